@@ -74,6 +74,7 @@
     X(script_lease_endless, 0, "a node reads a script again when the lease of its copy has ended") \
     X(script_change_not_delayed, 0, "a removal of code waits for the leases of the nodes")         \
     X(functions_not_refreshed, 0, "a node keeps its list of functions current without calls")      \
+    X(script_fails_its_job, 18, "commands that have failed with a script run again without it")    \
     /* Scans. */                                                                                   \
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \

@@ -97,7 +97,10 @@ static void supply(struct txn_executor *executor, uint32_t index,
         executor->loads_budget -=
             (uint32_t)MIN(result->record.value.size / LOAD_BYTES, (size_t)executor->loads_budget);
     } else {
-        executor->load_failure = outcome;
+        /* A read that finds no replica at once has not waited, so the other keys are still read. */
+        if (outcome != OUTCOME_NO_QUORUM || !executor->running) {
+            executor->load_failure = outcome;
+        }
         executor->blocking_partition = result->blocking_partition;
         txn_view_supply_failure(executor->view, index, outcome);
     }
@@ -281,11 +284,30 @@ static void note_likely_key(const struct txn_executor *executor, struct txn_job 
     }
 }
 
+/* End the current program's time. That of a script does not count for the jobs that have none. */
+static void end_program_time(struct txn_executor *executor)
+{
+    struct env *env = executor->env;
+
+    if (executor->preempted_ns == 0) {
+        return;
+    }
+    LIST_FOR (item, executor->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        if (!job->has_script) {
+            txn_job_set_deadline(job, env,
+                                 job->deadline_ns + (env->now.ns - executor->preempted_ns));
+        }
+    }
+    executor->preempted_ns = 0;
+}
+
 static void evict_job(struct txn_executor *executor)
 {
     struct txn_job *job = current_job(executor);
 
     ASSERT(job->state == TXN_JOB_RUNNING);
+    end_program_time(executor);
     txn_view_rollback(executor->view, executor->job_start, false /* keep_reads */);
     next_job(executor);
     list_remove(&job->link);
@@ -434,12 +456,12 @@ static void note_yield(struct txn_executor *executor, struct txn_job *job)
 {
     uint64_t now_ns = executor->env->now.ns;
 
-    if (!job->has_script || job->runs_long || is_loading(executor)) {
+    if (!job->has_script || !txn_view_has_script(executor->view) || is_loading(executor)) {
         return;
     }
     if (executor->preempted_ns == 0) {
         executor->preempted_ns = now_ns;
-    } else if (now_ns - executor->preempted_ns >= LONG_SCRIPT_MS * NS_PER_MS) {
+    } else if (!job->runs_long && now_ns - executor->preempted_ns >= LONG_SCRIPT_MS * NS_PER_MS) {
         executor->hooks.on_long(executor->hooks.context, job);
     }
 }
@@ -468,7 +490,6 @@ static bool execute(struct txn_executor *executor)
         txn_view_set_splices(executor->view, &program->splices);
         program->output_start = job->output.size;
         executor->checks_token = program->token.id.size > 0;
-        executor->preempted_ns = 0;
         program->replayed = false;
         program->partition = 0;
     }
@@ -477,7 +498,8 @@ static bool execute(struct txn_executor *executor)
     uint64_t start_ns = attempt != 0 ? tracer_clock_ns(tracer) : 0;
     enum txn_execution execution = call_program(executor, job, program);
     if (attempt != 0) {
-        tracer_add(tracer, attempt, job->has_script ? "run script" : "run commands", start_ns);
+        bool has_script = job->has_script && txn_view_has_script(executor->view);
+        tracer_add(tracer, attempt, has_script ? "run script" : "run commands", start_ns);
     }
     bool has_failed = txn_view_outcome(executor->view) != OUTCOME_DONE;
     executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
@@ -489,6 +511,7 @@ static bool execute(struct txn_executor *executor)
         note_yield(executor, job);
         return false;
     }
+    end_program_time(executor);
     record_result(executor, job, execution);
     if (!may_stay(executor, job)) {
         evict_job(executor);

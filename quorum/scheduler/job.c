@@ -70,7 +70,7 @@ void txn_job_add_key(struct txn_job *job, struct bytes key)
             grown(&job->arena, job->keys, job->keys_count, job->keys_capacity, sizeof(*job->keys));
     }
     job->keys[job->keys_count++] =
-        (struct txn_key){arena_copy_bytes(&job->arena, key), hash_xxh3(key)};
+        (struct txn_key){.key = arena_copy_bytes(&job->arena, key), .hash = hash_xxh3(key)};
     job->long_keys_size += key.size - MIN(key.size, (size_t)SHORT_KEY_SIZE);
 }
 
@@ -103,8 +103,8 @@ static void add_token_keys(struct txn_job *job, const struct txn_token *token)
     }
 }
 
-/* Return true if `key` is among the first `count` keys of the job. */
-static bool has_key(const struct txn_job *job, uint32_t count, struct bytes key)
+/* Return the entry of `key` among the first `count` keys of the job, or NULL. */
+static struct txn_key *find_key(const struct txn_job *job, uint32_t count, struct bytes key)
 {
     uint64_t hash = count == 0 ? 0 : hash_xxh3(key);
 
@@ -113,7 +113,14 @@ static bool has_key(const struct txn_job *job, uint32_t count, struct bytes key)
            (job->keys[count - 1].hash != hash || !bytes_equal(job->keys[count - 1].key, key))) {
         count--;
     }
-    return count > 0;
+    return count > 0 ? &job->keys[count - 1] : NULL;
+}
+
+static struct txn_key *declare_key(struct txn_job *job, struct bytes key)
+{
+    txn_job_add_key(job, key);
+    job->size += key.size;
+    return &job->keys[job->keys_count - 1];
 }
 
 void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter)
@@ -123,10 +130,9 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     ASSERT(!job->sealed);
     job->read_only = job->read_only || job->programs_count == 0;
     for (uint32_t i = 0; i < request->keys_count; i++) {
-        if (!has_key(job, known_count, request->keys[i])) {
-            txn_job_add_key(job, request->keys[i]);
-            job->size += request->keys[i].size;
-        }
+        struct txn_key *key = find_key(job, known_count, request->keys[i]);
+        key = key != NULL ? key : declare_key(job, request->keys[i]);
+        key->is_plain = key->is_plain || !request->has_script;
     }
     if (request->token.id.size > 0) {
         add_token_keys(job, &request->token);
@@ -137,10 +143,48 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
+    job->programs[job->programs_count - 1].has_script = request->has_script;
     for (uint32_t i = 0; request->splices != NULL && i < request->splices->count; i++) {
         splices_add(&job->programs[job->programs_count - 1].splices, request->splices->items[i]);
         job->size += request->splices->items[i].bytes.size;
     }
+}
+
+static bool may_have_effect(const struct txn_program *program)
+{
+    return program->outcome == OUTCOME_DONE || program->outcome == OUTCOME_UNCERTAIN;
+}
+
+struct txn_job *txn_job_split(struct txn_job *job)
+{
+    struct txn_job *rest = NULL;
+    uint32_t first = job->programs_count;
+
+    ASSERT(job->origin.member == QUORUM_MEMBER_NONE);
+    while (job->has_script && first > 0 && !may_have_effect(&job->programs[first - 1])) {
+        first--;
+    }
+    for (uint32_t i = first; i < job->programs_count; i++) {
+        struct txn_program *program = &job->programs[i];
+        const struct txn_request request = {.program = program->code,
+                                            .splices = &program->splices,
+                                            .token = program->token,
+                                            .timeout_ms = job->timeout_ms,
+                                            .read_only = job->read_only,
+                                            .local = true,
+                                            .reports_batch = program->reports_batch};
+        if (!program->has_script) {
+            rest = rest != NULL ? rest : txn_job_new();
+            txn_job_append(rest, &request, program->waiter);
+            program->has_moved = true;
+        }
+    }
+    for (uint32_t i = 0; rest != NULL && i < job->keys_count; i++) {
+        if (job->keys[i].is_plain) {
+            (void)declare_key(rest, job->keys[i].key);
+        }
+    }
+    return rest;
 }
 
 size_t txn_request_size(const struct txn_request *request)

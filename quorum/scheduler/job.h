@@ -1,6 +1,6 @@
 /* quorum/scheduler/job.h - transactions that are routed, queued and retried as one unit.
  *
- * A job usually holds one program. Pipelined requests of one connection for one key are appended to
+ * A job usually holds one program. Pipelined requests of one connection are appended to
  * the same job, which keeps them in order wherever the job runs. The job owns copies of its
  * programs and keys, and holds the results of its latest execution.
  *
@@ -23,6 +23,7 @@
 struct txn_key {
     struct bytes key;
     uint64_t hash; /* hash_xxh3 of the key, which is the same on every node. */
+    bool is_plain; /* A program without a script has declared it. Known only at the origin. */
 };
 
 struct txn_program {
@@ -31,6 +32,8 @@ struct txn_program {
     struct splices splices; /* Of `code`. */
     struct callback waiter; /* Empty in a job from a peer. */
     bool reports_batch;     /* txn_request.reports_batch, until the waiter has been told. */
+    bool has_script;        /* txn_request.has_script. Known only at the origin. */
+    bool has_moved;         /* txn_job_split has given the program to another job. */
 
     /* The result of the latest execution. */
     enum outcome outcome;
@@ -127,6 +130,10 @@ void txn_job_free(struct txn_job *job);
 /* Append a copy of the request's program, of the keys that the job lacks, and of its token's keys.
  */
 void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter);
+/* If a finished job of this node has a script, move the programs without one that have failed to a
+ * new job, and return it. Return NULL if there is none. A program stays if it or a later one may
+ * have taken effect, because it could not run again in its place. */
+struct txn_job *txn_job_split(struct txn_job *job);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);
 /* Return true if the job is large (txn_is_bulk), by its programs and declared keys. */

@@ -7,6 +7,7 @@
  * A job in any later state can return to INCOMING, and a job in any state but HELD can finish. */
 #include "quorum/scheduler/scheduler.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
@@ -102,6 +103,46 @@ static void resume_awaiting_memory(struct txn_scheduler *scheduler)
     submit(scheduler, first);
 }
 
+/* Return the deadline of a job of this node whose time begins now. */
+static uint64_t first_deadline_ns(const struct env *env, const struct txn_job *job)
+{
+    return env->now.ns + env->config->txn_time_max_ms * NS_PER_MS +
+           txn_allowance_ns(job->keys_count);
+}
+
+static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t deadline_ns);
+
+/* A script may be the reason why the other programs of its job have failed. They become the next
+ * job of the stream, and have their whole time again. So have the later jobs without a script, if
+ * they have waited for a long one. */
+static void spare_plain_programs(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    struct env *env = scheduler->env;
+
+    for (struct txn_job *later = job->next_in_stream; job->runs_long && later != NULL;
+         later = later->next_in_stream) {
+        if (!later->has_script) {
+            txn_job_set_deadline(later, env, first_deadline_ns(env, later));
+        }
+    }
+    struct txn_job *rest = txn_job_split(job);
+    if (rest == NULL) {
+        return;
+    }
+    rest->claim.budget = env->options.budget; /* Its execution claims what `job` releases. */
+    rest->started_ms = job->started_ms;
+    rest->suspects_until_ns = job->suspects_until_ns;
+    rest->cutoff_ns = job->cutoff_ns;
+    rest->stream = job->stream;
+    rest->next_in_stream = job->next_in_stream;
+    job->next_in_stream = rest;
+    if (rest->next_in_stream == NULL) {
+        map_set(&scheduler->streams, rest->stream, rest);
+    }
+    adopt(scheduler, rest, MIN(first_deadline_ns(env, rest), rest->cutoff_ns));
+    rest->stopwatch = job->stopwatch;
+}
+
 /* Remove a job from the scheduler, and let the next job of its stream begin. */
 static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
 {
@@ -135,6 +176,11 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     }
     txn_job_charge(job, scheduler->env->now.ns);
     reply.waits = job->stopwatch.waits;
+    if (job->has_script && job->stream != 0 && !MUTANT(script_fails_its_job)) {
+        uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
+        spare_plain_programs(scheduler, job);
+        tracer_leave(&scheduler->env->tracer, outer);
+    }
     unlink_job(scheduler, job);
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
     if (job->origin.member != QUORUM_MEMBER_NONE) {
@@ -146,7 +192,9 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     for (uint32_t i = 0; job->origin.member == QUORUM_MEMBER_NONE && i < job->programs_count; i++) {
         struct txn_result result = txn_job_result(job, i);
         result.share = share;
-        deliver(scheduler->env, &job->programs[i].waiter, &result);
+        if (!job->programs[i].has_moved) {
+            deliver(scheduler->env, &job->programs[i].waiter, &result);
+        }
     }
     tracer_leave(&scheduler->env->tracer, outer);
     job->output = output;
@@ -652,7 +700,6 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
     ASSERT(job->next_in_stream == NULL);
     return !job->sealed && !txn_job_has_cutoff(job) &&
            (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
-           job->has_script == request->has_script && /* A long script is never repeated. */
            job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.id.size == 0 &&
            !txn_is_bulk(txn_cost((uint64_t)job->keys_count + request->keys_count,
                                  job->size + txn_request_size(request)));
@@ -689,9 +736,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     job->started_ms = env->now.wall_ms;
     job->suspects_until_ns = env->now.ns + job->timeout_ms * NS_PER_MS;
     job->stream = stream;
-    adopt(scheduler, job,
-          env->now.ns + env->config->txn_time_max_ms * NS_PER_MS +
-              txn_allowance_ns(job->keys_count));
+    adopt(scheduler, job, first_deadline_ns(env, job));
     if (stream != 0) {
         map_set(&scheduler->streams, stream, job);
     }

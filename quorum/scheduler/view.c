@@ -49,7 +49,7 @@ struct txn_view {
     uint64_t bytes, held;
     uint32_t flushed; /* A bit for each database. */
     enum outcome outcome;
-    bool must_defer, is_provisional, publishes;
+    bool must_defer, is_provisional, publishes, has_script;
     struct txn_continuation continuation;
 };
 
@@ -666,7 +666,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->flushed = 0;
     view->outcome = OUTCOME_DONE;
     view->must_defer = false;
-    view->is_provisional = view->publishes = false;
+    view->is_provisional = view->publishes = view->has_script = false;
     return (struct txn_savepoint){view->changes_count, view->largest_size};
 }
 
@@ -713,6 +713,16 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
 void txn_view_set_publishes(struct txn_view *view)
 {
     view->publishes = true;
+}
+
+void txn_view_set_has_script(struct txn_view *view)
+{
+    view->has_script = true;
+}
+
+bool txn_view_has_script(const struct txn_view *view)
+{
+    return view->has_script;
 }
 
 bool txn_view_publishes(const struct txn_view *view)

@@ -146,6 +146,8 @@ void txn_view_set_provisional(struct txn_view *view);
 /* Record that the output of the running program has messages, which need a place in the order of
  * its keys (txn_result.publication). */
 void txn_view_set_publishes(struct txn_view *view);
+/* Record that the running program has begun a script. A peer knows only that the job has one. */
+void txn_view_set_has_script(struct txn_view *view);
 /* Attach state to the execution, which must not have any yet. */
 void txn_view_set_continuation(struct txn_view *view, struct txn_continuation continuation);
 /* Return the attached state, or NULL in the first call of an execution. */
@@ -225,6 +227,8 @@ bool txn_view_must_defer(const struct txn_view *view);
 bool txn_view_is_provisional(const struct txn_view *view);
 /* Return true if the running program has called txn_view_set_publishes. */
 bool txn_view_publishes(const struct txn_view *view);
+/* Return true if the running program has called txn_view_set_has_script. */
+bool txn_view_has_script(const struct txn_view *view);
 /* As txn_view_prefetch, but from a quorum, unless the owner has begun to load the record. */
 void txn_view_prefetch_latest(struct txn_view *view, struct bytes key);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */

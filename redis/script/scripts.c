@@ -259,6 +259,7 @@ void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
     enum vm_status status;
 
     context->cleanup = (struct txn_continuation){run, run_free};
+    txn_view_set_has_script(context->view);
     while ((status = run_slice(run, call, task)) == VM_WAITING || status == VM_PREEMPTED ||
            data_has_failed(context)) {
         context->host.scripts->unyielded_ns = 0;

@@ -196,6 +196,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_script_lease_endless] = true,
     [MUTANT_script_change_not_delayed] = true,
     [MUTANT_functions_not_refreshed] = true,
+    [MUTANT_script_fails_its_job] = true,
     [MUTANT_region_counts_any_replica] = true,
     [MUTANT_region_of_coordinator] = true,
     [MUTANT_region_forwards_anywhere] = true,

@@ -35,6 +35,7 @@ KILLED_BY = {
     "script_lease_endless": "a_change_of_code_reaches_every_node",
     "script_change_not_delayed": "a_change_of_code_reaches_every_node",
     "functions_not_refreshed": "a_function_runs_without_any_of_its_replicas",
+    "script_fails_its_job": "a_lost_script_fails_no_other_command",
     "scan_ahead_ignores_writes": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_flush": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_expiry": "a_write_outdates_the_keys_read_ahead",
