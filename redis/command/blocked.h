@@ -30,6 +30,8 @@ void blocked_free(struct clients *clients);
  * run_transaction, -ERR if the command exceeds the limits above, -BUSY if the node waits for too
  * many keys, and -UNBLOCKED. */
 enum run run_blocking(struct invocation *in);
+/* Return false if a request for a blocking command does not ask to wait, as XREAD without BLOCK. */
+bool blocked_may_wait(const struct invocation *in);
 /* End the session's wait as if it had timed out, or with -UNBLOCKED, for CLIENT UNBLOCK. Return
  * false if the session is not blocked. No reply may be half written. */
 bool blocked_unblock(struct session *session, bool with_error);

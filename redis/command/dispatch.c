@@ -112,10 +112,11 @@ static bool check_keys(struct invocation *in)
         in->key = key_encode(&in->clients->arena, in->session->database,
                              in->argv[command_key_index(&keys, 0)]);
     }
-    in->exclusive =
-        in->command->traits.admission.exclusive || in->command->traits.transaction.script ||
-        in->command->traits.transaction.other_database || count > 1 ||
-        in->consistency.token.size > 0 || in->consistency.trace.reply != TRACE_REPLY_NONE;
+    in->exclusive = in->command->traits.admission.exclusive ||
+                    in->command->traits.transaction.script ||
+                    in->command->traits.transaction.other_database ||
+                    in->command->keys == KEYS_SORT || count > 1 || in->consistency.token.size > 0 ||
+                    in->consistency.trace.reply != TRACE_REPLY_NONE;
     return true;
 }
 
@@ -540,6 +541,13 @@ enum session_block dispatch_run(struct invocation *in, const struct bytes *argv,
     return BLOCK_NONE;
 }
 
+void dispatch_run_at_once(struct invocation *in)
+{
+    ASSERT(!command_accesses_data(in->command));
+    in->call = call_of(in);
+    run_handler(in);
+}
+
 /* ---- The hooks of redis/session/ ---- */
 
 void dispatch_resume(struct call *call)
@@ -563,11 +571,14 @@ void dispatch_resume(struct call *call)
     call->timed_out = false;
     call->started_ns = clients->now.ns;
     call->timing = call_timing_start(call->session, call->arrived_ns);
+    uint8_t selected = in.session->database; /* A later SELECT may have run. */
+    in.session->database = call->database;
     if (dispatch_check(&in)) {
         run_handler(&in);
     } else {
         reply_early(&in, call);
     }
+    in.session->database = selected;
 }
 
 /* Report the latency of a command that accesses data, and does not wait for other clients. The time

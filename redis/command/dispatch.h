@@ -27,6 +27,8 @@ struct invocation dispatch_invocation(struct session *session, const struct byte
 bool dispatch_check(struct invocation *in);
 /* Run or defer a checked request, or return why it must wait. `argv` includes any RF.WITH. */
 enum session_block dispatch_run(struct invocation *in, const struct bytes *argv, uint32_t argc);
+/* Run a checked request that accesses no data, whatever its session would otherwise wait for. */
+void dispatch_run_at_once(struct invocation *in);
 /* Answer a request that has no call with the reply that is already in in->reply. If in->command is
  * set, that command counts as rejected. Return BLOCK_NONE. */
 enum session_block dispatch_reply(struct invocation *in);

@@ -3,6 +3,7 @@
 #include "base/time_units.h"
 #include "redis/command/admin/monitor.h"
 #include "redis/command/dispatch.h"
+#include "redis/command/path.h"
 #include "redis/command/result.h"
 #include "redis/command/transact.h"
 #include "redis/info/audit.h"
@@ -23,6 +24,7 @@
 enum {
     SLICE_NS = 10 * NS_PER_MS, /* EXEC yields to the event loop after this time. */
     AUDITED_MAX = 1024, /* The audited commands of a transaction, which are logged at once. */
+    STREAMED_SIZE_MAX = 64 * 1024, /* The replies of such a queue are collected in one event. */
 };
 
 static bool is_in_program(const struct command *command)
@@ -231,7 +233,6 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
             survey->misfit_database = cursor.database;
         }
     }
-    survey->waiter.exclusive = true;
     return true;
 }
 
@@ -367,17 +368,17 @@ static void on_committed(struct call *call, const struct bytes *results)
     call_finish(call);
 }
 
-static void commit(struct invocation *in, const struct consistency_options *consistency,
-                   bool adds_data)
+/* Return the transaction of the queue, as the state of in->call. */
+static struct transact *build(struct invocation *in, const struct consistency_options *consistency,
+                              bool adds_data)
 {
     struct cursor cursor = cursor_of(in);
 
-    in->call = call_new(in->session, in->command);
     in->call->consistency = *consistency;
     if (adds_data) {
         maxmemory_on_start(in->call);
     }
-    call_trace_attach(in->call, call_trace_begin(in, 0 /* queued_us */));
+    call_trace_attach(in->call, call_trace_begin(in, in->call->timing.queued_us));
     struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
     for (uint32_t index = 0; cursor_next(&cursor);) {
         if (is_in_program(cursor.in.command)) {
@@ -385,8 +386,128 @@ static void commit(struct invocation *in, const struct consistency_options *cons
             transact_add(transact, &cursor.in, cursor.database);
         }
     }
-    transact_start(transact, on_committed);
+    return transact;
 }
+
+/* ---- EXEC in the stream ---- */
+
+/* Return true if the session can go on before it knows whether this command has taken effect. */
+static bool fits_stream(const struct cursor *cursor)
+{
+    const struct command *command = cursor->in.command;
+
+    if (is_in_program(command)) {
+        return !command->traits.admission.exclusive;
+    }
+    return command->apply == apply_ping || command->apply == apply_echo ||
+           command->apply == apply_time ||
+           (command->in_multi == IN_MULTI_SELECT &&
+            cursor->database == cursor->in.session->database);
+}
+
+/* Return true if EXEC may be a transaction of the session's stream. Outside a pipeline it gains
+ * nothing by that, and would copy its large replies. A monitor must see the commands in order. */
+static bool may_stream(const struct invocation *in)
+{
+    const struct session *session = in->session;
+    const struct multi_queue *multi = session->multi;
+    struct cursor cursor = cursor_of(in);
+
+    if ((session->calls.count == 0 && !session->input.has_more) || !path_may_stream(in) ||
+        session->watches.keys.size > 0 || sessions_monitors_count(in->clients) > 0 ||
+        multi->requests.count > 0 || multi->commands.size >= STREAMED_SIZE_MAX) {
+        return false;
+    }
+    while (cursor_next(&cursor)) {
+        if (!fits_stream(&cursor)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Collect the replies of the session's running queue, which has passed may_stream. */
+static void collect_at_once(struct session *session)
+{
+    struct cursor cursor =
+        cursor_of(&(struct invocation){.clients = session->clients, .session = session});
+
+    while (!session->closed && cursor_next(&cursor)) {
+        if (is_in_program(cursor.in.command)) {
+            replay(&cursor.in);
+            continue;
+        }
+        struct invocation in = dispatch_invocation(session, cursor.in.argv, cursor.in.argc);
+        if (dispatch_check(&in)) {
+            dispatch_run_at_once(&in);
+        } else {
+            (void)dispatch_reply(&in);
+        }
+    }
+}
+
+/* The session has gone on to later requests, so it returns to the queue and the database of this
+ * EXEC while the replies are collected. */
+static void reply_in_stream(struct call *call, struct bytes results)
+{
+    struct session *session = call->session;
+    struct multi_queue *later = session->multi;
+    const struct command *last_command = session->last_command;
+    uint8_t selected = session->database;
+    struct multi_queue multi = {.commands = call->args,
+                                .running = true,
+                                .is_atomic = true,
+                                .timing = call->timing,
+                                .results = reader_of(results)};
+    uint32_t count = 0, argc;
+
+    for (size_t at = 0; at < multi.commands.size; count++) {
+        (void)multi_queue_read(&multi, &at, &call->clients->arena, &argc);
+    }
+    buf_init(&multi.replies, SIZE_MAX / 2); /* The transaction has bounded the size. */
+    reply_array(&(struct reply){.buf = &multi.replies, .resp = call->resp}, count);
+    session->multi = &multi;
+    session->database = call->database;
+    collect_at_once(session);
+    session->multi = later;
+    session->database = selected;
+    session->last_command = last_command;
+    session_update_memory(session);
+
+    refbuf_release(call->output);
+    call->output = refbuf_from_buf(&multi.replies);
+    call->value_bytes = call->output->buf.size;
+    call_reply_encoded(call, buf_bytes(&call->output->buf));
+}
+
+static void on_streamed_end(struct call *call, const struct bytes *results)
+{
+    audit_end_queued(call, results);
+    if (call->session != NULL && results != NULL) {
+        reply_in_stream(call, *results);
+    }
+    call_finish(call);
+}
+
+/* Start the transaction with a call that keeps the queue, and let the session go on. */
+static void stream(struct invocation *in, const struct consistency_options *consistency,
+                   bool adds_data)
+{
+    struct session *session = in->session;
+
+    in->call = call_new(session, in->command);
+    in->call->path = PATH_TRANSACTION;
+    in->call->is_streamed = true;
+    key_order_enter(in->call, ORDER_ANY_KEYS);
+    dispatch_announce(in);
+    maxmemory_on_delete(session, in->command);
+    struct transact *transact = build(in, consistency, adds_data);
+    buf_put_bytes(&in->call->args, buf_bytes(&session->multi->commands));
+    multi_queue_end(session);
+    transact_start(transact, on_streamed_end);
+}
+
+/* ---- EXEC: the start ---- */
 
 enum session_block multi_begin_exec(struct invocation *in)
 {
@@ -394,8 +515,9 @@ enum session_block multi_begin_exec(struct invocation *in)
     struct multi_queue *multi = session->multi;
     struct consistency_options consistency;
     struct survey survey;
+    bool is_streamed = may_stream(in);
 
-    if (session->calls.count > 0) { /* An earlier WATCH may still be in flight. */
+    if (!is_streamed && session->calls.count > 0) {
         return BLOCK_IDLE;
     }
     if (!check_slots(in)) {
@@ -413,11 +535,19 @@ enum session_block multi_begin_exec(struct invocation *in)
         return multi_abort(in);
     }
     session->input.request_size = multi->commands.size + multi->requests.size; /* For admission. */
+    survey.waiter.exclusive = !is_streamed || !multi->is_atomic;
+    survey.waiter.order = ORDER_ANY_KEYS;
     enum session_block block = multi->is_atomic || survey.waiter.must_hold
                                    ? dispatch_wait_reason(&survey.waiter)
-                                   : BLOCK_NONE;
+                               : session->calls.count > 0 ? BLOCK_IDLE
+                                                          : BLOCK_NONE;
     if (block != BLOCK_NONE) {
         return block;
+    }
+    bool adds_data = command_adds_data(survey.waiter.command);
+    if (!survey.waiter.exclusive) {
+        stream(in, &consistency, adds_data);
+        return BLOCK_NONE;
     }
     multi->trace =
         call_trace_begin(in, call_timing_start(session, session->input.arrived_ns).queued_us);
@@ -425,7 +555,8 @@ enum session_block multi_begin_exec(struct invocation *in)
     multi->exec = in->command;
     multi->timing = call_timing_start(session, session->input.arrived_ns);
     if (multi->is_atomic) {
-        commit(in, &consistency, command_adds_data(survey.waiter.command));
+        in->call = call_new(session, in->command);
+        transact_start(build(in, &consistency, adds_data), on_committed);
     }
     return multi_continue_exec(in);
 }

@@ -6,6 +6,9 @@
  * effect unless the transaction has committed. The session stays blocked on its EXEC request until
  * the last reply is there.
  *
+ * In a pipeline, an EXEC that has no watches and changes no setting of the session is instead a
+ * transaction of the session's stream (path.h). Its call keeps the queue, and the session goes on.
+ *
  * A queue with one data command and no watched keys needs no transaction to be atomic. This makes
  * it the only form that works in a database with consistency = quorum, and frees a lone KEYS or
  * FLUSHDB from the limits of transactions. redis/session/multi_queue.h holds the state. Pure. */

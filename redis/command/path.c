@@ -1,17 +1,21 @@
 #include "redis/command/path.h"
 
+#include "redis/command/blocked.h"
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
 #include "redis/session/output.h"
 
 /* The order of a stream is the order of submission, and a session that has used weaker consistency
  * may have to read first. A large request runs alone, so that a pipeline holds few of them. */
-static bool may_stream(const struct invocation *in)
+bool path_may_stream(const struct invocation *in)
 {
     const struct session *session = in->session;
+    bool is_exclusive = in->command->path == PATH_BLOCKING
+                            ? in->path == PATH_BLOCKING
+                            : in->command->traits.admission.exclusive;
 
-    return !in->has_options && !in->command->traits.admission.exclusive &&
-           session->guarantees == NULL && consistency_is_default(session) &&
+    return !in->has_options && !is_exclusive && session->guarantees == NULL &&
+           consistency_is_default(session) &&
            session->input.request_size < in->clients->options->large_value_bytes;
 }
 
@@ -60,6 +64,8 @@ static enum command_path lone_path(const struct invocation *in)
         return !is_transaction && command->run_in_quorum_database != NULL && !has_transactions(in)
                    ? PATH_QUORUM_DATABASE
                    : PATH_TRANSACTION;
+    case PATH_BLOCKING:
+        return blocked_may_wait(in) ? PATH_BLOCKING : PATH_TRANSACTION;
     default:
         return command->path;
     }
@@ -74,9 +80,8 @@ static bool joins_stream(const struct invocation *in)
                       (in->command->traits.access.writes && counts[ORDER_ONE_KEY] > 0) ||
                       (in->keyed && key_order_is_streamed(in->session, key_position(in->key)));
 
-    return would_wait &&
-           (in->command->traits.transaction.may_join || in->path == PATH_COLLECTION_READ) &&
-           in->keyed && !in->exclusive && may_stream(in) && has_transactions(in);
+    return would_wait && in->path != PATH_HANDLER && !in->command->traits.transaction.never_joins &&
+           in->keyed && !in->exclusive && path_may_stream(in) && has_transactions(in);
 }
 
 void path_choose(struct invocation *in)
@@ -88,8 +93,10 @@ void path_choose(struct invocation *in)
     }
     in->order = in->command->traits.access.writes ? ORDER_PLAIN_WRITE : ORDER_PLAIN_READ;
     if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING) {
-        if (may_stream(in)) {
-            in->order = in->keyed && !in->exclusive ? ORDER_ONE_KEY : ORDER_ANY_KEYS;
+        if (path_may_stream(in)) {
+            in->order = in->keyed && !in->exclusive && !key_order_has_awaited_read(in->session)
+                            ? ORDER_ONE_KEY
+                            : ORDER_ANY_KEYS;
             in->exclusive = false;
             in->is_streamed = true;
         }

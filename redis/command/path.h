@@ -11,6 +11,8 @@
  *   also sees the keys that were written before it in the same pipeline.
  * - A transaction waits for the earlier plain reads of any key that it may use.
  * - A plain command that would have to wait for the stream joins it as a transaction if it can.
+ * - A transaction that has waited for a read of its key is ordered as if it could use any key. The
+ *   later reads then join it, so a pipeline of such pairs waits once, and not for each pair.
  *
  * A PUBLISH is deferred until the earlier calls have ended, and later requests start meanwhile.
  * Pure. */
@@ -23,6 +25,9 @@ struct invocation;
 /* Set in->path, in->order and in->is_streamed for a checked request. Clear in->exclusive if the
  * request is part of the stream. */
 void path_choose(struct invocation *in);
+/* Return true if the request's options, size and session allow it to be part of the stream. For a
+ * blocking command, in->path must be set. */
+bool path_may_stream(const struct invocation *in);
 /* Return true if a request must wait for earlier calls because of its order. The caller must then
  * block the session with BLOCK_ORDER. */
 bool path_must_wait(const struct invocation *in);

@@ -115,7 +115,7 @@
 #define NO_SLOWLOG .reporting.no_slowlog = true
 #define SCRIPT .transaction.script = true
 #define OTHER_DATABASE .transaction.other_database = true
-#define MAY_JOIN .transaction.may_join = true
+#define NEVER_JOINS .transaction.never_joins = true
 
 #define NONE .form.container = false
 #define UNTUNABLE_READ .access.reads = true
@@ -124,8 +124,8 @@
 #define ACCESS READ, .reporting.resets_idle = true
 #define WRITE UNTUNABLE_WRITE, TUNABLE
 #define GROW WRITE, DENYOOM
-#define GET ACCESS, MAY_JOIN, SEES_VALUE, .coalescing.kind = COALESCE_GET
-#define SET GROW, MAY_JOIN, SEES_VALUE, .coalescing.kind = COALESCE_SET
+#define GET ACCESS, SEES_VALUE, .coalescing.kind = COALESCE_GET
+#define SET GROW, SEES_VALUE, .coalescing.kind = COALESCE_SET
 #define INCR GROW, SEES_VALUE, .coalescing.kind = COALESCE_INCR
 #define INCR_FLOAT GROW, SEES_VALUE /* A floating-point sum depends on the order. */
 

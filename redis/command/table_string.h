@@ -117,7 +117,7 @@
      "string",
      "Overwrites a byte range of a value and returns its size.",
      "key:key offset:integer value:string", PATH_TRANSACTION, NULL, 0, apply_setrange},
-    {"strlen", 2, {ACCESS, MAY_JOIN}, "readonly fast", "read string fast", 1, 1, 1, "RO", "",
+    {"strlen", 2, {ACCESS}, "readonly fast", "read string fast", 1, 1, 1, "RO", "",
      "2.2.0", "string",
      "Returns a value's size in bytes.",
      "key:key", PATH_READ, run_read, 0, apply_strlen},

@@ -68,9 +68,9 @@ struct command_traits {
          * each command that it calls. Such a command also reads or writes. */
         bool script;
         bool other_database; /* MOVE, SWAPDB: uses keys of another database. */
-        /* A plain read or write that has the same result as a transaction, so it may join the
-         * transactions of a pipeline. */
-        bool may_join;
+        /* A plain read that knows more than it would in a transaction, and therefore does not join
+         * the transactions of a pipeline. */
+        bool never_joins;
     } transaction;
 };
 

@@ -87,7 +87,7 @@ static struct bytes key_argument(const struct call *call)
 /* The keys are compared because different keys can have the same position. */
 static bool can_coalesce(const struct call *call, const struct call *previous)
 {
-    return kind_of(call) == kind_of(previous) &&
+    return kind_of(call) == kind_of(previous) && call->database == previous->database &&
            bytes_equal(key_argument(call), key_argument(previous));
 }
 
@@ -179,8 +179,19 @@ void key_order_release(struct call *call)
 bool key_order_may_stream(struct session *session, uint64_t position)
 {
     session->keys.blocked_position = position;
-    return session->keys.counts[ORDER_PLAIN_WRITE] == 0 &&
-           (!key_order_is_held(session, position) || key_order_is_streamed(session, position));
+    if (session->keys.counts[ORDER_PLAIN_WRITE] > 0) {
+        return false;
+    }
+    if (key_order_is_held(session, position) && !key_order_is_streamed(session, position)) {
+        session->keys.awaited_read_at = 1 + session->input.request_start;
+        return false;
+    }
+    return true;
+}
+
+bool key_order_has_awaited_read(const struct session *session)
+{
+    return session->keys.awaited_read_at == 1 + session->input.request_start;
 }
 
 /* ---- Deferred calls ---- */

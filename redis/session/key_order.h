@@ -38,6 +38,7 @@ struct session_keys {
     uint32_t deferred_count;
     size_t deferred_bytes;                   /* The copied arguments of all deferred calls. */
     uint64_t blocked_position;               /* The key that BLOCK_KEY or BLOCK_ORDER waits for. */
+    uint64_t awaited_read_at;                /* 1 + the offset of a request that met a read. */
     struct call *buckets[KEY_ORDER_BUCKETS]; /* A hash table of the calls that hold a key. */
 };
 
@@ -63,6 +64,8 @@ bool key_order_is_streamed(const struct session *session, uint64_t position);
 /* Return true if a transaction on the key at `position` may enter the stream now. Otherwise it must
  * wait with BLOCK_ORDER, for a plain write or for a plain call on its key. */
 bool key_order_may_stream(struct session *session, uint64_t position);
+/* Return true if key_order_may_stream has made the current request wait for a plain read. */
+bool key_order_has_awaited_read(const struct session *session);
 /* Count a new call under its order until key_order_release. A key must be held before this. */
 void key_order_enter(struct call *call, enum call_order order);
 /* Make later commands on the key at `position` wait for `call`, which must hold no key yet. */

@@ -33,6 +33,17 @@ def a_script_runs_inside_multi(cluster):
     check_equal(replies[-1][1:], [2, b"2"], "EXEC")
 
 
+def a_killed_script_fails_no_other_command_of_its_pipeline(cluster):
+    busy, other = cluster[0].connect(60), cluster[0].connect(60)
+    commands = [("INCR", "mixed"), ("EVAL", ENDLESS, 0), ("GET", "mixed"), ("MULTI",), ("INCR", "mixed"), ("EXEC",),
+                ("SELECT", 1), ("MULTI",), ("INCRBY", "mixed", 5), ("EXEC",), ("SELECT", 0), ("GET", "mixed")]
+    busy.send(b"".join(encode(*command) for command in commands))
+    wait_until(lambda: other.call("SCRIPT", "KILL") == "OK", "the script is killed")
+    replies = [busy.read() for _ in commands]
+    check("killed by user" in replies.pop(1), "the error of the killed script")
+    check_equal(replies, [1, b"1", "OK", "QUEUED", [2], "OK", "OK", "QUEUED", [5], "OK", b"2"], "the other replies")
+
+
 def an_endless_script_blocks_nobody_and_writes_nothing(cluster):
     busy, other = cluster[0].connect(60), cluster[0].connect(60)
     busy.send(encode("EVAL", ENDLESS, 0))
@@ -91,6 +102,7 @@ def body():
         run_claims([
             contending_scripts_are_atomic,
             a_script_runs_inside_multi,
+            a_killed_script_fails_no_other_command_of_its_pipeline,
             an_endless_script_blocks_nobody_and_writes_nothing,
             acls_apply_inside_scripts,
             code_works_on_all_nodes_after_a_restart,

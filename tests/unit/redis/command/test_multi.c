@@ -34,6 +34,28 @@ TEST(a_transaction_waits_for_earlier_commands)
 }
 END_TEST
 
+/* The session is in another database, and inside its next MULTI, when the results arrive. */
+TEST(pipelined_transactions_are_in_flight_together)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    fake->later = true;
+    fake_send(fake, 1,
+              "MULTI\r\nINCR a\r\nSELECT 0\r\nLLEN a\r\nPING\r\nEXEC\r\nSELECT 1\r\n"
+              "MULTI\r\nINCRBY a 5\r\nEXEC\r\nSELECT 2\r\nMULTI\r\nGET a\r\n");
+    ck_assert_uint_eq(fake->pending_count, 2);
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*4\r\n:1\r\n+OK\r\n"
+                     "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
+                     "+PONG\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:5\r\n+OK\r\n+OK\r\n+QUEUED\r\n");
+    fake->later = false;
+    expect(fake, "EXEC", "*1\r\n$-1\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO commandstats"), "cmdstat_incr:calls=1,"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO commandstats"), "cmdstat_exec:calls=3,"));
+    fake_free(fake);
+}
+END_TEST
+
 /* A push message must not appear inside the reply to EXEC. */
 TEST(a_push_message_precedes_the_reply_to_exec)
 {
@@ -318,8 +340,9 @@ UNIT_MAIN(a_subscription_begins_with_the_reply_to_exec,
           no_data_command_can_follow_a_change_of_protocol,
           a_node_that_is_not_serving_starts_no_transaction,
           a_write_and_a_publish_can_be_a_transaction, a_transaction_waits_for_earlier_commands,
-          a_push_message_precedes_the_reply_to_exec, errors_of_a_transaction_are_those_of_redis,
-          a_failed_transaction_queues_nothing_more, a_transaction_after_a_failed_watch_is_aborted,
+          pipelined_transactions_are_in_flight_together, a_push_message_precedes_the_reply_to_exec,
+          errors_of_a_transaction_are_those_of_redis, a_failed_transaction_queues_nothing_more,
+          a_transaction_after_a_failed_watch_is_aborted,
           exec_runs_only_if_no_watched_key_has_changed, closing_a_connection_frees_its_transaction,
           a_stopping_node_redirects_the_whole_transaction, a_running_transaction_is_not_redirected,
           a_long_queue_is_one_transaction, the_queue_is_limited_by_max_request_bytes,

@@ -33,7 +33,7 @@ TEST(only_reads_of_one_key_and_plain_sets_bypass_transactions)
         CHECK(command->is_plain == NULL || path == PATH_WRITE);
         CHECK(command->run_in_quorum_database == NULL ||
               ((path == PATH_TRANSACTION || command->is_plain != NULL) && writes));
-        CHECK(!command->traits.transaction.may_join || path == PATH_READ || path == PATH_WRITE);
+        CHECK(!command->traits.transaction.never_joins || path == PATH_READ);
     }
 }
 END_TEST
@@ -121,13 +121,39 @@ TEST(commands_wait_only_where_the_order_requires_it)
         {"INCR a\r\nGET b\r\nINCR c\r\nGET c\r\n", "tptt "},
         {"GET a\r\nINCR a\r\nINCR b\r\n", "p tt "},
         {"GET a\r\nDEL b c\r\nEVAL return 0\r\nGET d\r\nMGET a b\r\n", "p tttt "},
-        {"MSET a 1 b 2\r\nGETRANGE c 0 1\r\n", "t p "},
+        {"MSET a 1 b 2\r\nGETRANGE c 0 1\r\nEXISTS d\r\nMGET e\r\n", "tttt "},
+        {"MSET a 1 b 2\r\nOBJECT IDLETIME c\r\n", "t p "},
+        {"GET a\r\nEXPIRE a 5\r\nGET b\r\nEXPIRE b 5\r\n", "p ttt "},
+        {"INCR a\r\nSELECT 1\r\nCLIENT SETINFO LIB-VER 1\r\nPING\r\nINCR a\r\n", "tt "},
+        {"INCR a\r\nSCRIPT LOAD return\r\nSORT b\r\nXREAD STREAMS c 0\r\n", "tttt "},
+        {"MULTI\r\nINCR a\r\nEXEC\r\nGET b\r\nMULTI\r\nSELECT 0\r\nINCR c\r\nEXEC\r\n", "ttt "},
+        {"SET a 1\r\nMULTI\r\nINCR b\r\nEXEC\r\nSET c 1\r\n", "p tt "},
+        {"INCR a\r\nMULTI\r\nSELECT 1\r\nINCR b\r\nEXEC\r\nINCR c\r\n", "t p t "},
+        {"INCR a\r\nWATCH b\r\nMULTI\r\nINCR b\r\nEXEC\r\nINCR c\r\n", "t p p t "},
         {"INCR a\r\nRF.WITH W 1 SET b 1\r\n", "t p "},
         {"HGET a x\r\nHGET a y\r\nHLEN a\r\nHSET a x 1\r\n", "p tt t "},
     };
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         ck_assert_str_eq(rounds_of(CASES[i][0]), CASES[i][1]);
     }
+}
+END_TEST
+
+/* Keys of the same name wait for each other in all databases. */
+TEST(a_deferred_command_keeps_its_database)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    fake_send(fake, 1,
+              "SET a 0\r\nSET a 1\r\nSELECT 1\r\nSET a 2\r\nGET a\r\nSELECT 0\r\nGET a\r\n"
+              "SELECT 2\r\n");
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     "+OK\r\n+OK\r\n+OK\r\n+OK\r\n$1\r\n2\r\n+OK\r\n$1\r\n1\r\n+OK\r\n");
+    fake->later = false;
+    expect(fake, "GET a", "$-1\r\n");
+    fake_free(fake);
 }
 END_TEST
 
@@ -148,5 +174,5 @@ END_TEST
 
 UNIT_MAIN(only_reads_of_one_key_and_plain_sets_bypass_transactions,
           the_path_of_a_request_depends_on_its_arguments_and_its_database,
-          commands_wait_only_where_the_order_requires_it,
+          commands_wait_only_where_the_order_requires_it, a_deferred_command_keeps_its_database,
           a_message_is_published_after_the_earlier_writes)
