@@ -3,7 +3,7 @@
 
 Callgrind counts the instructions of three node cores per request (main.c). The counts include
 the C library, but not RocksDB, the event loop or the kernel. A second program counts messages,
-records, fsyncs and copies (work.c), and strace counts the system calls of a real node
+records, fsyncs, commits and copies (work.c), and strace counts the system calls of a real node
 (system_calls.py). Instructions, copies and system calls depend on the architecture, the compiler and
 its libraries, so recorded.json has one entry per toolchain for them, and the entry "any" for the rest.
 """

@@ -3,13 +3,15 @@
  *     work [VALUE_SIZE]
  *
  * One client sends one request after another to three nodes with default options. The program
- * prints one line per workload, with the sums over all nodes divided by the number of requests.
+ * prints one line per workload, with the sums over all nodes divided by the number of requests. A
+ * pipeline counts as one request.
  *
  * An fsync takes a thousand times as long as anything else, so the virtual time that the client
  * waits is the number of sequential fsyncs. The linker redirects the calls of memcpy and memmove to
  * this file, which counts those inside node_step. */
 #include "base/time_units.h"
 #include "node/peer/wire.h"
+#include "quorum/stats.h"
 #include "tests/lib/harnesses/cluster.h"
 
 #include <stdio.h>
@@ -18,6 +20,8 @@
 enum {
     NODES = 3,
     REQUESTS = 50,
+    PIPELINES = 2,       /* The requests of a workload that is a pipeline. */
+    PIPELINE_TURNS = 40, /* How often a pipeline repeats its commands. */
     HASH_FIELDS = 20000,
     TICK_NS = 1000, /* The duration of a message, a disk read and a loop iteration. */
     SYNC_NS = 1000 * TICK_NS,
@@ -41,7 +45,11 @@ struct workload {
     const char *request; /* An inline command. A final space stands for the value. */
     enum client waiter;  /* The client that is blocked in BLPOP before each request, or 0. */
     bool has_workers;    /* The next request does not wait for them. */
+    bool is_pipeline;    /* `request` has several commands, and # is the number of their turn. */
 };
+
+#define SCRIPT "EVAL \"return redis.call('INCR', KEYS[1])\" 1 a#\n"
+#define LAST_REPLY "last-reply"
 
 static const struct workload WORKLOADS[] = {
     {"SET", .request = "SET string "},
@@ -56,6 +64,16 @@ static const struct workload WORKLOADS[] = {
     {"BLPOP-same-node", "RPUSH near ", .waiter = CLIENT_BESIDE},
     {"BLPOP-other-node", "RPUSH far ", .waiter = CLIENT_ELSEWHERE},
     {"BRPOP-workers", "LPUSH jobs ", .has_workers = true},
+    {"EVAL+GET", SCRIPT "GET b#\n", .is_pipeline = true},
+    {"EVAL+writes", "SET b# 1\n" SCRIPT "HSET c# f 1\n", .is_pipeline = true},
+    {"EVAL+reads", SCRIPT "EXISTS b#\nHGET c# f\nPING\n", .is_pipeline = true},
+    {"GET+EXPIRE", "GET a#\nEXPIRE a# 100\n", .is_pipeline = true},
+    {"MULTI", "MULTI\nINCR a#\nEXEC\n", .is_pipeline = true},
+    {"MULTI+others", "MULTI\nSELECT 0\nINCR b#\nEXEC\nGET c#\n" SCRIPT, .is_pipeline = true},
+    {"INCR+SELECT", "SELECT 0\nINCR a#\nSELECT 1\nINCR b#\n", .is_pipeline = true},
+    {"INCR+PUBLISH", "INCR a#\nPUBLISH news #\n", .is_pipeline = true},
+    {"SUBSCRIBE", "SUBSCRIBE a#\nPSUBSCRIBE b#\nUNSUBSCRIBE a#\nPUNSUBSCRIBE b#\n",
+     .is_pipeline = true},
 };
 
 static struct counts {
@@ -64,7 +82,7 @@ static struct counts {
     uint64_t done_ns;  /* The wait for the replies of all clients. */
 } counts;
 
-static bool is_in_step;
+static bool is_in_step, is_in_pipeline;
 static char *value;
 static unsigned jobs_count;              /* Pushed, and not yet received by a worker. */
 static uint64_t replied_ns[CLIENTS_END]; /* 0 while a client waits. */
@@ -110,14 +128,16 @@ static void step(struct cluster *cluster, unsigned index, const struct event *ev
     is_in_step = false;
 }
 
-/* Control messages, such as pings, depend on time and not on requests, and are left out. */
+/* Control messages, such as pings, depend on time and not on requests, and are left out. Those with
+ * which a subscription reaches the other nodes are counted. */
 static void count_messages(struct bytes bytes)
 {
     struct frame frame;
     size_t size;
 
     while (wire_next(bytes, SIZE_MAX, &frame, &size) == OK) {
-        if (message_row(frame.type) != NULL) {
+        if (message_row(frame.type) != NULL || frame.type == WIRE_SUBSCRIBERS ||
+            frame.type == WIRE_BARRIER || frame.type == WIRE_BARRIER_ANSWER) {
             counts.messages++;
             counts.message_bytes += size;
         }
@@ -139,12 +159,16 @@ static void ask_for_job(struct cluster *cluster, enum client worker)
 
 static void note_reply(struct cluster *cluster, const struct effect_client_send *send)
 {
-    if (send->bytes.data[0] == '-') {
+    if (send->bytes.data[0] == '-' ||
+        memmem(send->bytes.data, send->bytes.size, "\n-", 2) != NULL) {
         fprintf(stderr, "work: unexpected reply %.*s", (int)send->bytes.size,
                 (const char *)send->bytes.data);
         exit(EXIT_FAILURE);
     }
-    replied_ns[send->id] = cluster->now_ns;
+    if (!is_in_pipeline ||
+        memmem(send->bytes.data, send->bytes.size, LAST_REPLY, strlen(LAST_REPLY)) != NULL) {
+        replied_ns[send->id] = cluster->now_ns;
+    }
     if (send->id >= CLIENT_WORKER) {
         jobs_count--;
         ask_for_job(cluster, (enum client)send->id);
@@ -230,6 +254,32 @@ static void fill_hash(struct cluster *cluster)
     }
 }
 
+static void put_pipeline(struct buf *line, const char *commands)
+{
+    for (unsigned turn = 0; turn < PIPELINE_TURNS; turn++) {
+        for (const char *at = commands; *at != '\0'; at++) {
+            if (*at == '#') {
+                buf_printf(line, "%u", turn);
+            } else {
+                buf_put_u8(line, (uint8_t)*at);
+            }
+        }
+    }
+    buf_printf(line, "ECHO " LAST_REPLY);
+}
+
+static uint64_t commits_count(const struct cluster *cluster)
+{
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < NODES; i++) {
+        struct quorum_stats stats;
+        quorum_stats(node_quorum(cluster->hosts[i].core), &stats);
+        count += stats.txn_batches;
+    }
+    return count;
+}
+
 static void run_request(struct cluster *cluster, const struct workload *workload)
 {
     static unsigned serial;
@@ -247,9 +297,15 @@ static void run_request(struct cluster *cluster, const struct workload *workload
     }
     uint64_t sent_ns = cluster->now_ns;
     jobs_count += workload->has_workers;
-    buf_printf(&line, "%s%s", request, request[strlen(request) - 1] == ' ' ? value : "");
+    is_in_pipeline = workload->is_pipeline;
+    if (is_in_pipeline) {
+        put_pipeline(&line, request);
+    } else {
+        buf_printf(&line, "%s%s", request, request[strlen(request) - 1] == ' ' ? value : "");
+    }
     send_line(cluster, CLIENT_MAIN, &line);
     counts.reply_ns += await_reply(cluster, CLIENT_MAIN) - sent_ns;
+    is_in_pipeline = false;
     if (workload->waiter != 0) {
         (void)await_reply(cluster, workload->waiter);
     }
@@ -258,7 +314,8 @@ static void run_request(struct cluster *cluster, const struct workload *workload
 
 static void measure(struct cluster *cluster, const struct workload *workload)
 {
-    const double each = REQUESTS;
+    const unsigned requests_count = workload->is_pipeline ? PIPELINES : REQUESTS;
+    const double each = requests_count;
 
     for (enum client worker = CLIENT_WORKER; workload->has_workers && worker < CLIENTS_END;
          worker++) {
@@ -267,7 +324,8 @@ static void measure(struct cluster *cluster, const struct workload *workload)
     run_request(cluster, workload); /* Creates the keys, and compiles the script. */
     cluster_run(cluster, SETTLE_MS * NS_PER_MS);
     counts = (struct counts){0};
-    for (unsigned i = 0; i < REQUESTS; i++) {
+    uint64_t earlier_commits = commits_count(cluster);
+    for (unsigned i = 0; i < requests_count; i++) {
         run_request(cluster, workload);
     }
     uint64_t pushed_ns = cluster->now_ns;
@@ -276,11 +334,12 @@ static void measure(struct cluster *cluster, const struct workload *workload)
     }
     counts.done_ns += cluster->now_ns - pushed_ns;
     cluster_run(cluster, SETTLE_MS * NS_PER_MS);
-    printf("%-16s %8.1f %13.0f %7.1f %6.1f %17.1f %15.1f %12.0f %12.1f\n", workload->name,
+    printf("%-16s %8.1f %13.0f %7.1f %6.1f %17.1f %15.1f %12.0f %12.1f %7.1f\n", workload->name,
            (double)counts.messages / each, (double)counts.message_bytes / each,
            (double)counts.records / each, (double)counts.fsyncs / each,
            (double)counts.done_ns / SYNC_NS / each, (double)counts.reply_ns / SYNC_NS / each,
-           (double)counts.bytes_copied / each, (double)counts.value_copies / each);
+           (double)counts.bytes_copied / each, (double)counts.value_copies / each,
+           (double)(commits_count(cluster) - earlier_commits) / each);
 }
 
 int main(int arguments_count, char **arguments)
@@ -295,7 +354,7 @@ int main(int arguments_count, char **arguments)
     }
     value = memset(mem_alloc_zero((size_t)size + 1, 1), '#', (size_t)size);
     printf("workload         messages message_bytes records fsyncs sequential_fsyncs "
-           "fsyncs_to_reply bytes_copied value_copies\n");
+           "fsyncs_to_reply bytes_copied value_copies commits\n");
     for (size_t i = 0; i < ARRAY_COUNT(WORKLOADS); i++) {
         struct cluster cluster;
         start(&cluster);
