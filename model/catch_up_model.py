@@ -12,11 +12,19 @@ that has only missed some writes. Quorum intersection, which the other models re
  4. For the keys up to the cursor, the dots of the chunks count as applied. That holds for replicated writes, and also
     for the read repair of the replica's own requests. The version vector gains these dots only after the last chunk,
     and a version that arrived in between would outlive the write that replaced it.
+ 5. A replica that has applied a write covers every version that the write has replaced: by its version vector, or by a residual
+    dot in the record. A transfer yields the vector that the sender had at the first key, so each later chunk must still name the
+    residual dots of that moment. The sender *pins* them until all replicas have applied them. Another sender has no such pins,
+    and neither has one that has lost its data, so the transfer then begins again at the first key.
+ 6. A corrupt replica gives a rebuild no dots, but it may be the only one that knows what a write has replaced. The receiver drops
+    a sibling that this sender has applied and lacks, if the sender holds a later one. The sibling may come from the other source,
+    so the corrupt copy is merged again after that one.
 
 No replica has a dot log here, so only replicated writes, read repair and transfers spread data. Checks:
   (1) a replica that counts holds every write that it has acknowledged, or something that supersedes that write;
   (2) a replica that counts never shows a version again that a flush has deleted there;
-  (3) replicas with equal version vectors show the same versions, apart from those that only read repair has spread.
+  (3) replicas with equal version vectors show the same versions, apart from those that only read repair has spread;
+  (4) the first sentence of rule 5.
 
 Usage: see seeds.py.
 """
@@ -28,12 +36,12 @@ import seeds
 
 MUTANTS = set()
 KEYS = ("a", "b", "c")  # In the order of a transfer.
-CAUSAL = "a"  # This key has causal writes, and the others have plain ones.
+CAUSAL = "b"  # This key has causal writes, and the others have plain ones.
 END = "z"
 
 # A dot is a number, which is also the timestamp of its write. A flush has no key, and `replaced` holds what it deletes.
 Write = namedtuple("Write", "dot key replaced")
-Chunk = namedtuple("Chunk", "clock flushes last keys")
+Chunk = namedtuple("Chunk", "clock withheld flushes last keys")
 
 
 class Replica:
@@ -41,6 +49,7 @@ class Replica:
         self.clock = set()
         self.store = {key: set() for key in KEYS}
         self.residual = {key: set() for key in KEYS}
+        self.pinned, self.is_corrupt = set(), False
         self.flushes = {}  # The range tombstones: dot -> the deleted dots.
         self.cursor, self.common, self.chunk = "", set(), None
         self.sender, self.sources = None, set()  # `sources` must still be merged after a data loss.
@@ -63,6 +72,13 @@ class Replica:
         self.store[key] -= dots
         self.residual[key] |= dots
 
+    def prune(self):
+        for key in KEYS:
+            self.residual[key] -= self.clock - self.pinned
+
+    def rewind(self, sender):
+        self.cursor, self.common, self.chunk, self.sender = "", set(), None, sender
+
     def apply(self, write):
         if write.key is None:
             if write.dot not in self.clock:
@@ -84,7 +100,10 @@ class Replica:
 
     def read_chunk(self, after, last):
         keys = {key: (self.shown(key), self.residual[key] | self.store[key] - self.shown(key)) for key in KEYS if after < key <= last}
-        return Chunk(set(self.clock), dict(self.flushes), last, keys)
+        if after == "" and "residual_not_pinned" not in MUTANTS:
+            self.pinned |= set().union(*self.residual.values()) - self.clock
+        clock, withheld = (set(), set(self.clock)) if self.is_corrupt else (set(self.clock), set())
+        return Chunk(clock, withheld, dict(self.flushes), last, keys)
 
     def merge_chunk(self):
         chunk, self.chunk = self.chunk, None
@@ -93,17 +112,75 @@ class Replica:
         if self.cursor == "" and "chunk_drops_range_tombstone" in MUTANTS:
             self.flushes = {dot: gone for dot, gone in self.flushes.items() if dot in chunk.flushes or dot not in chunk.clock}
         for key, (versions, residual) in chunk.keys.items():
-            self.drop(key, (self.store[key] & chunk.clock) - versions | residual - chunk.clock)
+            self.drop(key, (self.store[key] & chunk.clock) - versions | residual)
+            if "corrupt_sender_ignored" not in MUTANTS:
+                self.drop(key, {dot for dot in (self.store[key] & chunk.withheld) - versions if dot < max(versions, default=0)})
             self.store[key] |= {dot for dot in versions if not self.covers(key, dot)}
         self.common = chunk.clock if self.cursor == "" else self.common & chunk.clock
         self.cursor = chunk.last
         if chunk.last == END:
             self.clock |= self.common
             self.sources.discard(self.sender)
-            self.cursor, self.common, self.sender = "", set(), None
+            self.rewind(None)
+
+
+def change_sender(r, sender):
+    r.sender = sender
+    if "new_sender_resumes" not in MUTANTS or r.sources:
+        r.rewind(sender)
+
+
+def wipe(r, others):
+    acknowledged = r.acknowledged & r.clock
+    r.__init__()
+    r.acknowledged, r.sources = acknowledged, set(others)
+    for other in others:
+        other.chunk = None
+        if other.sender is r and "sender_reset_ignored" not in MUTANTS:
+            other.rewind(None)
+
+
+def overtaken_write(event):
+    """The sender has only the second of two writes at the first key, and both at the key that they have written."""
+    old, new = Write(0, CAUSAL, frozenset()), Write(1, CAUSAL, frozenset({0}))
+    receiver, sender, third = (Replica() for _ in range(3))
+    third.apply(old), third.apply(new), third.prune()
+    sender.apply(new)
+    receiver.sender, receiver.chunk = sender, sender.read_chunk("", "a")
+    receiver.merge_chunk()
+    if event == "change":
+        change_sender(receiver, third)
+    elif event == "wipe":
+        wipe(sender, [receiver, third])
+        sender.chunk = third.read_chunk("", END)
+        sender.merge_chunk()
+    sender.apply(old), sender.prune()
+    receiver.chunk = (receiver.sender or sender).read_chunk(receiver.cursor, END)
+    receiver.merge_chunk(), receiver.apply(old)
+    return "a replaced sibling has returned" if receiver.shown(CAUSAL) != {new.dot} else None
+
+
+def two_rebuilds():
+    """Both replicas of a write are corrupt, and the third holds the sibling that the write has replaced."""
+    old, new = Write(0, CAUSAL, frozenset()), Write(1, CAUSAL, frozenset({0}))
+    a, b, stale = replicas = [Replica() for _ in range(3)]
+    for r in replicas:
+        r.apply(old)
+    for r in a, b:
+        r.apply(new), r.prune()
+        r.is_corrupt = True
+    for r, other in (a, b), (b, a):
+        r.clock, r.is_corrupt = set(), False
+        for source in [other, stale] + [other] * (other.is_corrupt and "corrupt_copy_merged_once" not in MUTANTS):
+            r.chunk = source.read_chunk("", END)
+            r.merge_chunk(), r.prune()
+    return next(("a replaced sibling has returned" for r in (a, b) if r.shown(CAUSAL) != {new.dot}), None)
 
 
 def run(seed):
+    """The negative seeds are the schedules."""
+    if seed < 0:
+        return two_rebuilds() if seed == -1 else overtaken_write({-2: "none", -3: "change", -4: "wipe"}[seed])
     rnd = random.Random(seed)
     replicas = [Replica() for _ in range(3)]
     writes, network, collected = [], [], set()
@@ -133,8 +210,8 @@ def run(seed):
     def transfer_step(r, other):
         if r.chunk:
             r.merge_chunk()
-        elif r.sender is None:
-            r.sender = other
+        elif r.sender is None or rnd.random() < 0.1 and other is not r.sender:
+            change_sender(r, other)
         elif not r.sender.sources:
             r.chunk = r.sender.read_chunk(r.cursor, next((key for key in KEYS[:-1] if key > r.cursor), END))
 
@@ -143,6 +220,9 @@ def run(seed):
         for dot in r.acknowledged - held:
             if writes[dot].key and not any(supersedes(writes[later], writes[dot]) for later in held):
                 return "a replica has acknowledged %r, and holds only %r" % (writes[dot], sorted(held))
+        for write in (writes[dot] for dot in r.clock if writes[dot].key == CAUSAL):
+            if any(not r.covers(CAUSAL, dot) or dot in r.shown(CAUSAL) for dot in write.replaced):
+                return "a replica has applied %r, and accepts a sibling that it has replaced" % (write,)
         if held & r.flushed:
             return "the flushed versions %r are back" % sorted(held & r.flushed)
         r.flushed |= {dot for key in KEYS for dot in r.store[key] if r.is_flushed(key, dot)}
@@ -169,14 +249,16 @@ def run(seed):
             r.sweep(rnd.choice(KEYS))
         elif action < 0.42:
             collect(r)
-        elif action < 0.425 and not any(o.sources or o.sender is r for o in replicas):
+            r.pinned -= set.intersection(*(o.clock for o in replicas))
+        elif action < 0.44 and not any(o.sources for o in replicas):
             rest = [o for o in replicas if o is not r]
-            if all(o.clock == r.clock and set(o.flushes) == set(r.flushes) for o in rest):  # The rebuild can restore everything.
-                acknowledged = r.acknowledged & r.clock
-                r.__init__()
-                r.acknowledged, r.sources = acknowledged, set(rest)
+            # The rebuild can restore everything.
+            if r.clock <= rest[0].clock | rest[1].clock and all(set(o.flushes) == set(r.flushes) for o in rest):
+                wipe(r, rest)
         else:
             transfer_step(r, other)
+        for replica in replicas:
+            replica.prune()
         failure = r.counts() and check(r)
         if failure:
             return failure
@@ -184,10 +266,15 @@ def run(seed):
 
 
 CAUGHT_BY = {
-    "lost_replica_counts": 353,
-    "chunk_omits_range_tombstones": 3,
-    "chunk_drops_range_tombstone": 251,
-    "repair_ignores_cursor": 207,
+    "lost_replica_counts": 2,
+    "chunk_omits_range_tombstones": 0,
+    "chunk_drops_range_tombstone": 497,
+    "repair_ignores_cursor": 54,
+    "corrupt_sender_ignored": -1,
+    "corrupt_copy_merged_once": -1,
+    "residual_not_pinned": -2,
+    "new_sender_resumes": -3,
+    "sender_reset_ignored": -4,
 }
 
 if __name__ == "__main__":
