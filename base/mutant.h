@@ -227,6 +227,12 @@
     X(transfer_overwrites_live_write, 6, "a transfer reads a key again that a client has written") \
     X(read_overtakes_transfer, 6, "a disk read waits for a transfer's write of the key")           \
     X(transfer_skips_local_keys, 5, "a transfer also merges keys that the sender lacks")           \
+    X(residual_not_pinned, 4, "a sender keeps the residual dots that it had at the first chunk")   \
+    X(pins_not_stored, 4, "a sender keeps its pinned dots through a restart")                      \
+    X(new_sender_resumes, 4, "a transfer from another sender begins at the first key")             \
+    X(corrupt_sender_ignored, 4,                                                                   \
+      "a rebuild drops the siblings that a corrupt source has replaced")                           \
+    X(corrupt_copy_merged_once, 4, "a corrupt copy is merged again after the other sources")       \
     X(transfer_applies_late_write, 5, "a late write that the transfer covered is dropped")         \
     X(transfer_cursor_early, 6, "the transfer cursor is stored only after its keys")               \
     X(transfer_overtakes_read, 6, "a transfer waits for a disk read of the same key")              \

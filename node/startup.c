@@ -4,6 +4,7 @@
 #include "quorum/record/meta.h"
 #include "quorum/recovery.h"
 #include "quorum/vnode/holds.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/host.h"
 
 #include <string.h>
@@ -254,6 +255,10 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         suspect_corruption(node, quorum_recover_vote_epoch(quorum, value), "the log of votes");
     } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, HOLD_RECORD_PREFIX)) {
         quorum_recover_hold(quorum, (struct bytes){name.data + 4, name.size - 4}, value);
+    } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, PINS_RECORD_PREFIX)) {
+        suspect_corruption(
+            node, quorum_recover_pins(quorum, (struct bytes){name.data + 4, name.size - 4}, value),
+            "the pinned dots of a partition");
     } else if (name.size == 9 && name.data[0] == 't') {
         suspect_corruption(node, quorum_recover_votes(quorum, be64_at(name.data + 1), value),
                            "the log of votes");

@@ -16,6 +16,12 @@ enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition, st
     return vnode_recover_checkpoint(&quorum->vnode.vnodes, partition, value);
 }
 
+enum err quorum_recover_pins(struct quorum *quorum, struct bytes number, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    return vnode_recover_pins(&quorum->vnode.vnodes, number, value);
+}
+
 enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t partition, struct bytes value)
 {
     ASSERT(!quorum->env.serving);

@@ -15,6 +15,9 @@ struct quorum;
  * log. */
 MUST_CHECK enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition,
                                               struct bytes value);
+/* Restore a partition's pinned dots, like vnode_recover_pins. */
+MUST_CHECK enum err quorum_recover_pins(struct quorum *quorum, struct bytes number,
+                                        struct bytes value);
 /* Restore the description of a partition's log archive from its record in the meta family. */
 MUST_CHECK enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t partition,
                                                struct bytes value);

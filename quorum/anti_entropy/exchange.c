@@ -380,8 +380,10 @@ static void take_vector(struct anti_entropy *anti_entropy, uint16_t from, uint64
     } else if (epoch == env->replicas[partition].epoch && replica >= 0) {
         /* Check against the previous report first: under load, the new one is always ahead. */
         readiness_update(anti_entropy->readiness, partition);
-        vnode_set_report(&anti_entropy->vnodes->partitions[partition], (unsigned)replica,
-                         &reported->vector, env->now.ns);
+        if (!vnode_set_report(&anti_entropy->vnodes->partitions[partition], (unsigned)replica,
+                              &reported->vector, env->now.ns)) {
+            vnodes_notify_replica_reset(anti_entropy->vnodes, partition, (unsigned)replica);
+        }
         health_note_peer_excluded(anti_entropy->health, partition, from, false);
         health_note_peer_behind(anti_entropy->health, partition, from, false);
     }
@@ -444,6 +446,8 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
         (anti_entropy->vnodes->round + index) % DIGEST_ROUNDS == 0) {
         handoff_confirm_drained(anti_entropy->transfers, index);
     }
+    vnode_unpin_replicated(partition, replicas_count, (unsigned)self);
+    vnode_save_pins(anti_entropy->vnodes, index);
     if (partition->tombstones_due && round->tombstones_left > 0 &&
         !handoff_keeps_tombstones(anti_entropy->vnodes, index) &&
         vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {

@@ -495,7 +495,7 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
             add_dot(anti_entropy, response->partition, &write, &object);
         }
     }
-    object_prune_residual(&object, &partition->vector);
+    vnode_prune_residual(partition, &object);
     store_save(anti_entropy->store, key->key, &object, before);
     return merged_all;
 }

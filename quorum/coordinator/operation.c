@@ -622,7 +622,7 @@ static void resolve_record(struct coordinator *coordinator, struct request *requ
     }
     if (changed) {
         vnode_recheck_tombstones(partition);
-        object_prune_residual(&updated, &partition->vector);
+        vnode_prune_residual(partition, &updated);
         store_save(coordinator->store, request->op.key, &updated, local);
     }
 }

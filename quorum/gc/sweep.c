@@ -254,7 +254,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         /* An orphan would keep a tombstone here forever. */
         orphan_set_note(sweep->orphans, key, &object, NULL);
     }
-    object_prune_residual(&object, &partition->vector);
+    vnode_prune_residual(partition, &object);
     env->stats.versions_expired += expired;
     env->stats.tombstones_collected += collected;
     bool compacts = convergent_needs_compaction(&object, limit_ms, &env->step);

@@ -232,6 +232,35 @@ void dotset_intersect(struct dotset *set, const struct dotset *other)
     *set = both;
 }
 
+void dotset_subtract(struct dotset *set, const struct dotset *other)
+{
+    struct dotset rest;
+
+    dotset_init(&rest);
+    for (uint32_t i = 0; i < set->count; i++) {
+        struct dotset_interval own = set->intervals[i];
+        if (own.actor == 0 || is_closed(other, own.actor)) {
+            continue;
+        }
+        for (uint32_t j = dotset_search(other, (struct dot){own.actor, own.first});
+             j < other->count && other->intervals[j].actor == own.actor &&
+             other->intervals[j].first <= own.last;
+             j++) {
+            const struct dotset_interval *theirs = &other->intervals[j];
+            if (own.first < theirs->first) {
+                dotset_add_interval(
+                    &rest, (struct dotset_interval){own.actor, own.first, theirs->first - 1});
+            }
+            own.first = theirs->last + 1;
+        }
+        if (own.first <= own.last) {
+            dotset_add_interval(&rest, own);
+        }
+    }
+    dotset_release(set);
+    *set = rest;
+}
+
 uint64_t dotset_missing_count(const struct dotset *set, const struct dotset *other)
 {
     uint64_t missing = 0;

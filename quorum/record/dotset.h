@@ -92,6 +92,8 @@ bool dotset_equal_before(const struct dotset *a, const struct dotset *b, unsigne
 void dotset_join(struct dotset *set, const struct dotset *other);
 /* Keep only the dots that `other` contains too. */
 void dotset_intersect(struct dotset *set, const struct dotset *other);
+/* Keep only the listed dots that `other` lacks. The result is closed for no generation. */
+void dotset_subtract(struct dotset *set, const struct dotset *other);
 /* Return true if `set` contains every dot of `other`. */
 bool dotset_covers(const struct dotset *set, const struct dotset *other);
 /* Return true if both sets contain the same dots. */

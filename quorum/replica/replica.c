@@ -186,7 +186,7 @@ static bool apply_joined(struct replica *replica, const struct message *write,
         fresh |= vnode_add_dot(replica->vnodes, write->partition, dot, write->key,
                                write->write.replaced, write->write.replaced_count);
     }
-    object_prune_residual(object, &partition->vector);
+    vnode_prune_residual(partition, object);
     return fresh;
 }
 

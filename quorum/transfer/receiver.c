@@ -291,6 +291,32 @@ static void keep_own_versions(const struct receiver *receiver, struct message_ke
     theirs->versions_count = count;
 }
 
+/* Rule 6 of model/catch_up_model.py. A corrupt sender may be the only replica that knows what a
+ * write has replaced, and is about to discard that knowledge. Its absences prove nothing by
+ * themselves, so a sibling is dropped only if a quorum read would believe the sender too. */
+static void drop_replaced_siblings(const struct receiver *receiver,
+                                   const struct message_key *theirs, struct object *object)
+{
+    const struct message_vector *withheld = receiver->merge.chunk->withheld;
+    const struct vnode *vnode = &receiver->vnodes->partitions[receiver->partition];
+    const struct object listed = {.versions = (struct version *)theirs->versions,
+                                  .versions_count = theirs->versions_count};
+
+    if (withheld == NULL || MUTANT(corrupt_sender_ignored)) {
+        return;
+    }
+    const struct dotset *applied =
+        object_has_unapplied(object, &vnode->vector) ? NULL : &vnode->vector;
+    for (uint32_t i = object->versions_count; i > 0; i--) {
+        const struct version *own = &object->versions[i - 1];
+        if (version_is_sibling(own) && dotset_has(&withheld->vector, own->dot) &&
+            object_find(&listed, own->dot) == NULL &&
+            !version_may_be_lost(own, theirs, false /* may_lack */, applied)) {
+            object_drop(object, own->dot, &receiver->env->step);
+        }
+    }
+}
+
 static void on_range_tombstone_loaded(void *context, const struct load_waiter *waiter,
                                       struct bytes key, enum err err)
 {
@@ -376,6 +402,7 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
     keep_own_versions(receiver, &theirs, before);
     lost_record_on_versions(receiver->health, receiver->partition, before, theirs.versions,
                             theirs.versions_count);
+    drop_replaced_siblings(receiver, &theirs, &object);
     vnode_join_key(&receiver->vnodes->partitions[receiver->partition], &object,
                    &receiver->merge.chunk->vector->vector, theirs.versions, theirs.versions_count,
                    theirs.residual, theirs.residual_count, &env->step);
@@ -419,7 +446,7 @@ static bool restore_quarantined(struct receiver *receiver, struct bytes key)
     }
     store_discard(receiver->store, key);
     object_init(&none);
-    object_prune_residual(&object, &receiver->vnodes->partitions[receiver->partition].vector);
+    vnode_prune_residual(&receiver->vnodes->partitions[receiver->partition], &object);
     receiver->merge.applying = true;
     store_save(receiver->store, key, &object, &none);
     receiver->merge.applying = false;
@@ -428,7 +455,7 @@ static bool restore_quarantined(struct receiver *receiver, struct bytes key)
 }
 
 /* Finish with a sender whose whole copy has been merged. */
-static void sender_done(struct receiver *receiver)
+static void sender_done(struct receiver *receiver, bool is_corrupt)
 {
     struct vnode *partition = &receiver->vnodes->partitions[receiver->partition];
     uint16_t sender = receiver->sender;
@@ -442,7 +469,7 @@ static void sender_done(struct receiver *receiver)
     receiver->slot_end = 0;
     receiver->cost_left = 0;
     rewind_position(receiver);
-    receiver->hooks->on_copied(receiver->context, sender);
+    receiver->hooks->on_copied(receiver->context, sender, is_corrupt);
 }
 
 /* Advance the cursor to `until`, or past the last key if that is empty. The keys in between are
@@ -451,6 +478,7 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
                     struct bytes until)
 {
     const struct dotset *vector = &chunk->vector->vector;
+    bool is_corrupt = chunk->withheld != NULL;
 
     ASSERT(!receiver_has_unsynced_keys(receiver));
     if (receiver->position.cursor.size == 0) {
@@ -465,7 +493,7 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
     if (until.size == 0 && receiver->needs_other_source) {
         receiver->hooks->on_postponed(receiver->context);
     } else if (until.size == 0) {
-        sender_done(receiver);
+        sender_done(receiver, is_corrupt);
     } else if (!receiver->needs_other_source) { /* Otherwise a restart reads this range again. */
         receiver->hooks->on_advanced(receiver->context);
         record_save(receiver);
@@ -1045,7 +1073,7 @@ void receiver_set_sender(struct receiver *receiver, uint16_t sender)
     receiver->sender = sender;
     receiver->slot_end = 0;
     receiver->needs_other_source = false;
-    if (receiver->rules.needs_whole_copies) {
+    if (!MUTANT(new_sender_resumes)) {
         rewind_position(receiver);
     }
 }

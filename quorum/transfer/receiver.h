@@ -8,9 +8,10 @@
  * Each chunk is merged under its own dot set (model/partition_model.py). Every key of the range is
  * merged, including local keys that the sender does not list. At the end the vnode gains the
  * intersection of all chunks' dot sets. Until then those dots count as known only for keys up to
- * the cursor (vnode_transfer_covers). The cursor is written with the last batch of a chunk, once
- * the earlier batches are durable. A crash of either side therefore repeats only the chunks that
- * were in flight.
+ * the cursor (vnode_transfer_covers). A copy comes from one sender, because only that one has
+ * pinned the residual dots which belong to the first dot set (vnode_pin_residual). The cursor is
+ * written with the last batch of a chunk, once the earlier batches are durable. A crash of either
+ * side therefore repeats only the chunks that were in flight.
  *
  * The owner (transfer.h) knows why the partition is needed. It chooses the senders, decides when a
  * request may be sent, stores the position, and ends the transfer. */
@@ -27,8 +28,7 @@ struct vnode_layer;
 
 /* How the keys are merged. The rules are fixed for the life of a receiver. */
 struct receiver_rules {
-    bool needs_whole_copies; /* A new sender starts at the first key, and not at the cursor. */
-    bool rewrites_all;       /* No local record is trusted, so none is skipped or left as it is. */
+    bool rewrites_all; /* No local record is trusted, so none is skipped or left as it is. */
     bool takes_over; /* The vnode needs the sender's transactions: rule 12 of model/txn_model.py. */
     bool is_join;    /* The vnode is a new replica, and the sender an old one. */
     bool is_drain;   /* The sender is a leaving member. */
@@ -54,8 +54,9 @@ struct receiver_hooks {
     /* The position has advanced. The owner must write it to the open batch. */
     void (*on_advanced)(void *context);
     /* The whole copy of `sender` is merged, and the receiver is at the start, without a sender. The
-     * owner must write that to the open batch. */
-    void (*on_copied)(void *context, uint16_t sender);
+     * owner must write that to the open batch. `is_corrupt` means that the sender has withheld its
+     * dot set. */
+    void (*on_copied)(void *context, uint16_t sender, bool is_corrupt);
     /* A drain has reached the end, but a key needs another leaving member first. The owner must
      * change the sender, and return to this one later. */
     void (*on_postponed)(void *context);
@@ -87,7 +88,8 @@ void receiver_free(struct receiver *receiver);
 /* Give a new receiver a copy of the sender and position that were stored before a restart. */
 void receiver_recover(struct receiver *receiver, uint16_t sender, struct bytes cursor,
                       const struct dotset *vector);
-/* Change the sender, possibly to QUORUM_MEMBER_NONE. No chunk may be in the middle of its merge. */
+/* Change the sender, possibly to QUORUM_MEMBER_NONE, and return to the first key. No chunk may be
+ * in the middle of its merge. */
 void receiver_set_sender(struct receiver *receiver, uint16_t sender);
 /* Abandon the work in progress, and return to the first key, without a sender. */
 void receiver_restart(struct receiver *receiver);

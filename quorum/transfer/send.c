@@ -402,10 +402,28 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     transfer_send_step(transfers);
 }
 
+/* Pin the residual dots if the job's response, which has the current dot set, begins a copy. */
+static void pin_residual(const struct transfers *transfers, const struct send_job *job)
+{
+    struct vnode *vnode = &transfers->vnodes->partitions[job->partition];
+    int replica = replica_index(transfers->env, job->partition, job->member);
+
+    if (job->from.size > 0) {
+        return;
+    }
+    vnode_pin_residual(vnode);
+    /* The last report of a replica that is being rebuilt can be from before it discarded its dot
+     * set, and would release the pins. */
+    if (job->rebuilding && replica >= 0 && vnode->pinned.count > 0) {
+        vnode_discard_report(vnode, (unsigned)replica);
+    }
+}
+
 /* Fix the state that a job's scan will at least see. No batch may be open. */
 static void job_prepare(const struct transfers *transfers, struct send_job *job)
 {
     dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
+    pin_residual(transfers, job);
     job->clock_ready = true;
     if (job->check != NULL) {
         check_begin_scan(transfers, job);
@@ -468,6 +486,14 @@ static bool may_send_without_dots(struct transfers *transfers, const struct send
         }
     }
     return true;
+}
+
+/* Return true unless a readable record may lack a version that was silently lost. */
+static bool records_are_current(const struct transfers *transfers, const struct send_job *job)
+{
+    return !job->check->has_mismatch &&
+           !health_may_lack_siblings(transfers->health, job->partition) &&
+           transfers->health->partitions[job->partition].since_ns == 0;
 }
 
 /* Omit the values whose dots the requester has applied: it holds them, or has replaced them. Return
@@ -574,9 +600,10 @@ static void job_send_when_durable(struct transfers *transfers, struct send_job *
 {
     struct durable_waiter waiter = {
         .on_durable = transfer_send_on_durable, .context = transfers, .member = job->member};
-    uint64_t sequence = group_commit_newest(transfers->commit);
 
     ASSERT(!job->awaits_durable);
+    vnode_save_pins(transfers->vnodes, job->partition); /* The copy resumes after a crash. */
+    uint64_t sequence = group_commit_newest(transfers->commit);
     job->awaits_durable = !group_commit_may_reveal(transfers->commit, sequence);
     if (job->awaits_durable) {
         group_commit_wait_with_message(transfers->commit, sequence, waiter, chunk);
@@ -641,6 +668,7 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
         return;
     }
     job->scan_id = env_next_id(transfers->env);
+    pin_residual(transfers, job);
     if (job->hands_over) {
         response.chunk.handed = txn_voter_hand_over(transfers->voter, partition);
     }
@@ -657,6 +685,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
                      const struct quorum_scanned *entries, size_t end, bool all)
 {
     struct message_vector vector = {.partition = job->partition, .vector = job->vector};
+    const struct message_vector withheld = vector;
     struct message chunk = job_response(transfers, job, &vector);
 
     ASSERT(job->clock_ready);
@@ -670,6 +699,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     }
     if (bytes == 0 && may_send_without_dots(transfers, job, entries, end)) {
         vector.vector.count = 0;
+        chunk.chunk.withheld = records_are_current(transfers, job) ? &withheld : NULL;
         chunk.chunk.keys_count = 0;
         bytes = chunk_keys(transfers, job, entries, end, &chunk);
     }

@@ -69,8 +69,6 @@ static struct receiver_rules rules_of(enum transfer_reason reason)
     bool has_kept_data = transfer_fetches_missed_writes(reason) || reason == TRANSFER_DRAINING;
 
     return (struct receiver_rules){
-        /* Parts of two copies do not make a whole one. */
-        .needs_whole_copies = !transfer_fetches_missed_writes(reason),
         .rewrites_all = reason == TRANSFER_CORRUPT,
         .takes_over = !has_kept_data,
         .is_join = reason == TRANSFER_JOINING,
@@ -391,7 +389,7 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         receiver_restart(transfer->receiver);
         transfer->merged_count = 0;
         transfer->lock_serial = 0;
-        transfer->refused = transfer->rebuilding = transfer->waiting = 0;
+        transfer->refused = transfer->rebuilding = transfer->waiting = transfer->repeats = 0;
         transfer_save(transfers, transfer);
         return;
     }
@@ -428,6 +426,8 @@ void catchup_begin(struct transfers *transfers, uint16_t index, enum transfer_re
 static void cleanup_begin(struct transfers *transfers, uint16_t index)
 {
     vnode_clear_tombstones(&transfers->vnodes->partitions[index], SIZE_MAX);
+    vnode_unpin_all(&transfers->vnodes->partitions[index]);
+    vnode_save_pins(transfers->vnodes, index);
     handoff_state_set_dropped(transfers->vnodes, index);
     handoff_state_set_copied(transfers->vnodes, index, 0);
     transfer_discard_vnode(transfers, index);
@@ -1155,7 +1155,8 @@ static bool transfer_is_caught_up(const struct transfers *transfers, uint16_t in
 }
 
 /* Rank a source of a whole copy that has not been merged; 0: it is not needed. The first copy
- * carries nearly all data, so it comes from this node's region if possible. */
+ * carries nearly all data, so it comes from this node's region if possible. A repeated copy comes
+ * when no other is needed. */
 static uint64_t copy_score(const struct transfers *transfers, const struct transfer *transfer,
                            uint16_t member)
 {
@@ -1163,6 +1164,12 @@ static uint64_t copy_score(const struct transfers *transfers, const struct trans
     int replica = replica_index(env, transfer->partition, member);
     bool is_required = replica >= 0 && (regional_sources(env, transfer) >> replica & 1) != 0;
 
+    if (replica >= 0 && (transfer->repeats >> replica & 1) != 0) {
+        unsigned copies = transfer->merged_count + replica_count(transfer->repeats);
+        return transfer->merges_all || copies >= transfer_sources_needed(transfers, transfer)
+                   ? UINT64_MAX
+                   : 0;
+    }
     if (!is_required && !transfer->merges_all && transfer->merged_count > 0 &&
         transfer->merged_count >= transfer_sources_needed(transfers, transfer)) {
         return 0;
@@ -1296,11 +1303,22 @@ static void on_advanced(void *context)
     transfer_save(transfer->all, transfer);
 }
 
-static void on_copied(void *context, uint16_t sender)
+/* Rule 6 of model/catch_up_model.py. A corrupt copy leaves no dots that would refuse a replaced
+ * sibling from the next source. So it counts only when it is merged last, or for the second time.
+ */
+static void on_copied(void *context, uint16_t sender, bool is_corrupt)
 {
     struct transfer *transfer = context;
+    int replica = replica_index(transfer->all->env, transfer->partition, sender);
+    uint32_t bit = replica >= 0 ? 1U << replica : 0;
 
-    transfer_add_merged(transfer, sender);
+    if (is_corrupt && !sender_role(transfer).is_last && (bit & ~transfer->repeats) != 0 &&
+        !MUTANT(corrupt_copy_merged_once)) {
+        transfer->repeats |= bit;
+    } else {
+        transfer->repeats &= ~bit;
+        transfer_add_merged(transfer, sender);
+    }
     if (transfer->progress.reason == TRANSFER_DRAINING) {
         handoff_on_drained(transfer->all, transfer->partition, sender);
     }
@@ -1388,6 +1406,20 @@ static void on_change(void *context, struct bytes key, const struct object *befo
     }
 }
 
+/* A sender that has discarded its dot set may have lost its pinned dots too. */
+static void on_replica_reset(void *context, uint16_t partition, unsigned replica)
+{
+    struct transfers *transfers = context;
+    struct transfer *transfer = transfers->by_partition[partition];
+    uint16_t member = transfers->env->replicas[partition].members[replica];
+
+    if (transfer != NULL && receiver_sender(transfer->receiver) == member) {
+        receiver_restart(transfer->receiver);
+        transfer_save(transfers, transfer);
+        transfer_schedule_by(&transfers->schedule, 0);
+    }
+}
+
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                     struct store_epochs *epochs, struct txn_voter *voter)
 {
@@ -1414,7 +1446,9 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
         (struct timer){.fire = on_timer, .context = transfers, .rank = TIMER_RANK_TRANSFERS};
     transfer_schedule_init(&transfers->schedule, transfers->env, &transfers->timer);
     vnodes_observe(transfers->vnodes,
-                   (struct vnode_observer){.context = transfers, .on_change = on_change});
+                   (struct vnode_observer){.context = transfers,
+                                           .on_change = on_change,
+                                           .on_replica_reset = on_replica_reset});
 }
 
 void transfers_release(struct transfers *transfers)

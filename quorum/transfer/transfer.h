@@ -71,6 +71,7 @@ struct transfer {
     uint32_t refused;        /* Bit i: source i has refused recently. */
     uint32_t rebuilding;     /* Bit i: replica i has refused, because it has lost data too. */
     uint32_t waiting;        /* Bit i: this vnode has refused replica i for the same reason. */
+    uint32_t repeats;        /* Bit i: replica i is corrupt, and must be merged once more. */
     uint64_t first_cost; /* What the first comparison has found to differ. estimate.c sets it. */
 };
 

@@ -62,7 +62,8 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
     const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
     ASSERT(vnode->range_tombstones_held <= vnodes->range_tombstones_count);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
-        range_tombstone_apply_one(&vnode->range_tombstones[i], &vnode->vector, key, object,
+        /* Some dots may be pinned, so the residual dots are pruned only at the end. */
+        range_tombstone_apply_one(&vnode->range_tombstones[i], &(struct dotset){0}, key, object,
                                   &vnodes->env->step);
     }
     for (uint32_t i = 0; i < vnode->range_tombstones_held && !implied; i++) {
@@ -70,7 +71,7 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
             object_remove(object, vnode->range_tombstones[i].dot);
         }
     }
-    object_prune_residual(object, &vnode->vector);
+    vnode_prune_residual(vnode, object);
 }
 
 const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,

@@ -341,9 +341,10 @@ void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
 {
     const struct vnode *vnode = &schedule->vnodes->partitions[partition_of_key(schedule->env, key)];
 
-    /* A residual dot may never be covered, so such keys must not crowd out the tombstones. */
+    /* An unapplied dot may never arrive, so such keys must not crowd out the tombstones. */
     if (object_has_tombstone(object) ||
-        (object->residual_count > 0 && vnode->tombstones.size < TOMBSTONES_NOTED_MAX / 4)) {
+        (object->residual_count > 0 && (!object_has_unapplied(object, &vnode->vector) ||
+                                        vnode->tombstones.size < TOMBSTONES_NOTED_MAX / 4))) {
         queue_for_gc(schedule, key, object, fresh);
     }
 }

@@ -19,6 +19,7 @@ void vnode_release(struct vnode *vnode)
 {
     dotset_release(&vnode->vector);
     dotset_release(&vnode->stored);
+    dotset_release(&vnode->pinned);
     dotlog_release(&vnode->log);
     dotset_release(&vnode->held);
     dotset_release(&vnode->cursor_dots);
@@ -63,7 +64,7 @@ bool vnode_apply(struct vnode *vnode, struct object *object, const struct versio
     (void)dotset_add(&vnode->vector, version->dot);
     vnode->vector_version++;
     vnode->tombstones_due = true; /* The dot set may cover the reports now. */
-    object_prune_residual(object, &vnode->vector);
+    vnode_prune_residual(vnode, object);
 
     return true;
 }
@@ -112,7 +113,7 @@ bool vnode_repair(const struct vnode *vnode, struct object *object, const struct
         }
     }
     if (changed) {
-        object_prune_residual(object, &vnode->vector);
+        vnode_prune_residual(vnode, object);
     }
     return changed;
 }
@@ -186,7 +187,7 @@ void vnode_join_key(const struct vnode *vnode, struct object *object, const stru
             drop_obsolete(object, residual[i], arena);
         }
     }
-    object_prune_residual(object, &vnode->vector);
+    vnode_prune_residual(vnode, object);
 }
 
 void vnode_join_vector(struct vnode *vnode, const struct dotset *theirs)
@@ -203,18 +204,21 @@ void vnode_set_lags(struct vnode *vnode, bool lags)
     vnode->lags = lags;
 }
 
-void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *vector,
+bool vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *vector,
                       uint64_t now_ns)
 {
     ASSERT(replica < VNODE_REPLICAS_MAX);
     vnode->report_ns[replica] = now_ns;
     if (vnode->report_valid[replica] && dotset_equal(&vnode->reports[replica], vector)) {
-        return; /* Reports are repeated after a reconnect. */
+        return true; /* Reports are repeated after a reconnect. */
     }
+    bool has_grown =
+        !vnode->report_valid[replica] || dotset_covers(vector, &vnode->reports[replica]);
     dotset_copy(&vnode->reports[replica], vector);
     vnode->report_valid[replica] = true;
     vnode->reports_changed |= 1U << replica;
     vnode->tombstones_due = true;
+    return has_grown;
 }
 
 void vnode_discard_report(struct vnode *vnode, unsigned replica)
@@ -244,6 +248,60 @@ static bool other_reports(const struct vnode *vnode, unsigned replicas_count, un
         reports[(*count)++] = &vnode->reports[i];
     }
     return true;
+}
+
+void vnode_prune_residual(const struct vnode *vnode, struct object *object)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < object->residual_count; i++) {
+        struct dot dot = object->residual[i];
+        if (!dotset_has(&vnode->vector, dot) ||
+            (vnode->pinned.count > 0 && dotset_has(&vnode->pinned, dot))) {
+            object->residual[kept++] = dot;
+        }
+    }
+    object->residual_count = kept;
+}
+
+void vnode_pin_residual(struct vnode *vnode)
+{
+    struct dotset unapplied = {0};
+
+    dotset_copy(&unapplied, &vnode->stored);
+    dotset_subtract(&unapplied, &vnode->vector);
+    if (!dotset_covers(&vnode->pinned, &unapplied) && !MUTANT(residual_not_pinned)) {
+        dotset_join(&vnode->pinned, &unapplied);
+        vnode->pins_changed = true;
+    }
+    dotset_release(&unapplied);
+}
+
+void vnode_unpin_replicated(struct vnode *vnode, unsigned replicas_count, unsigned self)
+{
+    const struct dotset *reports[VNODE_REPLICAS_MAX];
+    struct dotset replicated = {0};
+    unsigned count = 0;
+
+    if (vnode->pinned.count == 0 || !other_reports(vnode, replicas_count, self, reports, &count)) {
+        return;
+    }
+    dotset_copy(&replicated, &vnode->pinned);
+    dotset_intersect(&replicated, &vnode->vector);
+    for (unsigned i = 0; i < count; i++) {
+        dotset_intersect(&replicated, reports[i]);
+    }
+    if (replicated.count > 0) {
+        dotset_subtract(&vnode->pinned, &replicated);
+        vnode->pins_changed = vnode->tombstones_due = true;
+    }
+    dotset_release(&replicated);
+}
+
+void vnode_unpin_all(struct vnode *vnode)
+{
+    vnode->pins_changed = vnode->pins_changed || vnode->pinned.count > 0;
+    dotset_release(&vnode->pinned);
 }
 
 /* Return and clear the mask of changed reports, numbered as other_reports numbers them. */

@@ -47,6 +47,8 @@ struct vnode {
     struct dot issued;    /* Our last dot before `vector` was reset. */
     /* With `vector`, a superset of the dots that stored records name. The journal keeps it. */
     struct dotset stored;
+    struct dotset pinned; /* These dots stay residual even when applied: vnode_pin_residual. */
+    bool pins_changed;    /* `pinned` differs from its record in the meta family. */
     struct dotlog log;
     bool is_held;              /* Cursors hold the log: holds.h. */
     struct dotset held;        /* The dots that all of them have. */
@@ -109,8 +111,23 @@ void vnode_join_key(const struct vnode *vnode, struct object *object, const stru
 /* Add all dots of `theirs` to the dot set, and schedule a checkpoint and tombstone GC. */
 void vnode_join_vector(struct vnode *vnode, const struct dotset *theirs);
 
-/* Store a copy of a replica's report, which has arrived at `now_ns`. */
-void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *vector,
+/* Remove the residual dots of `object` that are applied and not pinned. */
+void vnode_prune_residual(const struct vnode *vnode, struct object *object);
+/* Pin the dots that are residual in any record, because a transfer begins with the current dot set.
+ *
+ * The receiver gains only that dot set, but it gets each record later. A record that had meanwhile
+ * lost a residual dot would give it a write without the dot that this write has replaced. It would
+ * then accept the replaced sibling from a late message or a stale replica. This is rule 5 of
+ * model/catch_up_model.py. Only dots that are unapplied now are pinned, so no record grows. */
+void vnode_pin_residual(struct vnode *vnode);
+/* Unpin the dots that all replicas have applied. Nothing changes while a report is missing. */
+void vnode_unpin_replicated(struct vnode *vnode, unsigned replicas_count, unsigned self);
+/* Unpin all dots, because this node gives up the partition. */
+void vnode_unpin_all(struct vnode *vnode);
+
+/* Store a copy of a replica's report, which has arrived at `now_ns`. Return false if it lacks a dot
+ * of the previous report, which means that the replica has discarded its dot set. */
+bool vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *vector,
                       uint64_t now_ns);
 /* Record whether this anti-entropy round has found dots in a report that the dot set lacks. */
 void vnode_set_lags(struct vnode *vnode, bool lags);

@@ -58,6 +58,17 @@ enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, str
     return err == OK && !reader_done(&in) ? ERR_MALFORMED : err;
 }
 
+enum err vnode_recover_pins(struct vnodes *vnodes, struct bytes number, struct bytes value)
+{
+    struct reader in = reader_of(value);
+
+    if (number.size != 2 || be16_at(number.data) >= vnodes->env->options.partitions_count) {
+        return ERR_MALFORMED;
+    }
+    struct dotset *pinned = &vnodes->partitions[be16_at(number.data)].pinned;
+    return dotset_decode(pinned, &in, UINT32_MAX) == OK && reader_done(&in) ? OK : ERR_MALFORMED;
+}
+
 static void recover_entry(struct vnodes *vnodes, uint16_t index, const struct dotlog_entry *entry)
 {
     if (entry->segment <= vnodes->handoffs[index].log_floor && !MUTANT(dropped_log_returns)) {
@@ -158,6 +169,27 @@ void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
     vnodes->checkpointed = vnodes->commit->sequence;
 }
 
+void vnode_save_pins(struct vnodes *vnodes, uint16_t index)
+{
+    struct vnode *vnode = &vnodes->partitions[index];
+    struct buf name, value;
+
+    if (!vnode->pins_changed || MUTANT(pins_not_stored)) {
+        return;
+    }
+    buf_init(&name, SIZE_MAX);
+    buf_put_bytes(&name, BYTES_LITERAL(PINS_RECORD_PREFIX));
+    buf_put_be16(&name, index);
+    buf_init(&value, SIZE_MAX);
+    dotset_encode(&vnode->pinned, &value);
+    const struct bytes encoded = arena_copy_bytes(&vnodes->env->step, buf_bytes(&value));
+    group_commit_put_meta(vnodes->commit, arena_copy_bytes(&vnodes->env->step, buf_bytes(&name)),
+                          vnode->pinned.count > 0 ? &encoded : NULL);
+    buf_release(&name);
+    buf_release(&value);
+    vnode->pins_changed = false;
+}
+
 void vnodes_delete_segments(struct vnodes *vnodes, size_t steps)
 {
     for (uint64_t segment = segments_take_dead(&vnodes->segments, vnodes->commit->sequence, &steps);
@@ -189,7 +221,7 @@ bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct d
         env->stats.orphan_writes_resolved++;
     }
     if (count > 0) {
-        object_prune_residual(object, &partition->vector);
+        vnode_prune_residual(partition, object);
     }
     return count > 0;
 }

@@ -19,6 +19,8 @@ struct object;
 struct version;
 struct vnodes;
 
+#define PINS_RECORD_PREFIX "pins"
+
 /* -- Events for the layers above.
  *
  * Observers are called synchronously, in the order in which they were added. */
@@ -108,6 +110,12 @@ void vnodes_release(struct vnodes *vnodes);
  * unknown partition or an invalid value. */
 MUST_CHECK enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition,
                                              struct bytes value);
+/* Restore a vnode's pinned dots from the meta record whose name is PINS_RECORD_PREFIX followed by
+ * `number`. Return ERR_MALFORMED for an unknown partition or an invalid value. */
+MUST_CHECK enum err vnode_recover_pins(struct vnodes *vnodes, struct bytes number,
+                                       struct bytes value);
+/* Write a vnode's pinned dots into the open batch, if they have changed. */
+void vnode_save_pins(struct vnodes *vnodes, uint16_t index);
 /* Add the entries of a stored log segment to the dot sets and logs. Segments must come in ascending
  * order. Return ERR_MALFORMED for an invalid key or value. */
 MUST_CHECK enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key,

@@ -485,6 +485,10 @@ TEST(a_closed_set_obeys_the_set_operations)
         good = good && dotset_equal(&both, &a);
         dotset_join(&both, &b);
         good = good && (closed_bits(&both) & dots) == ((in_a | in_b) & dots) && is_canonical(&both);
+        dotset_copy(&both, &a);
+        dotset_subtract(&both, &b);
+        unsigned listed = dotset_closed(&a) == 0 ? dots : closed_bits(&both);
+        good = good && closed_bits(&both) == (in_a & ~in_b & dots & listed) && is_canonical(&both);
         if (!good) {
             ck_abort_msg("sets %u and %u", i / CLOSED_SETS, i % CLOSED_SETS);
         }
