@@ -133,8 +133,6 @@ struct sim {
     } clone;
     unsigned slow_transactions; /* In a row; see tests/sim/check/latency.c. */
     unsigned data_losses;       /* Number of disks that have lost synced data. */
-    /* Per partition, bit i: node i has had a corrupt record. */
-    uint16_t corrupt[SIM_PARTITIONS_MAX];
     /* A record became corrupt while another replica of the partition was damaged. */
     bool corrupt_together[SIM_PARTITIONS_MAX];
     /* Per partition, bit i: node i last reported its replica as damaged. */

@@ -177,6 +177,14 @@ void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored
     }
 }
 
+void workload_on_corruption(struct sim *sim, struct bytes stored)
+{
+    struct sim_key *key = key_of(sim, stored);
+    if (key != NULL) {
+        key->was_corrupt = true;
+    }
+}
+
 bool workload_is_silently_lost(struct sim *sim, struct bytes stored)
 {
     const struct sim_key *key = sim->swarm.faults[FAULT_SILENT_LOSS] ? key_of(sim, stored) : NULL;

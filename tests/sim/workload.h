@@ -19,6 +19,7 @@ struct sim_key {
     unsigned database;
     bool once;          /* The key is written at most once. */
     bool silently_lost; /* A disk has silently lost the key's record. */
+    bool was_corrupt;   /* A disk has made the key's record unreadable. */
     /* Other replicas may have lacked the lost record. The only remaining guarantees are that no
      * value is invented and that the replicas converge. */
     bool missed;
@@ -50,6 +51,8 @@ void workload_init(struct sim *sim);
 
 /* Free the keys and their histories. */
 void workload_release(struct sim *sim);
+/* Record that a disk has made the record with storage key `stored` unreadable. */
+void workload_on_corruption(struct sim *sim, struct bytes stored);
 /* Record that the disk of `node` silently lost the record with storage key `stored`. */
 void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored);
 

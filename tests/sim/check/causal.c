@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "quorum/quorum.h"
+#include "quorum/record/key.h"
 #include "ring/slot.h"
 #include "tests/sim/faults/forge.h"
 #include "tests/sim/sim.h"
@@ -311,20 +313,77 @@ static void fail_read(struct sim *sim, unsigned key, const struct causal_read *r
     buf_release(&text);
 }
 
-/* Return whether the cluster may have lost the record of which siblings were replaced. That happens
- * when too many replicas are damaged at once, or when several are corrupt and a lagging replica
- * cannot be brought up to date first: the dot logs are too short, or it cannot reach the only
- * readable copy. */
+static uint16_t partition_of(const struct sim *sim, unsigned key)
+{
+    return slot_partition(slot_of(bytes_of(sim->workload.keys[key].name)), sim->swarm.partitions);
+}
+
+/* Return whether W replicas of the key were damaged at once, and one of them has lost data. That
+ * exceeds the conditions of guarantee 4. */
 static bool knowledge_is_lost(const struct sim *sim, unsigned key)
 {
-    uint16_t slot = slot_of(bytes_of(sim->workload.keys[key].name));
-    unsigned partition = slot_partition(slot, sim->swarm.partitions);
-    unsigned corrupt = (unsigned)__builtin_popcount(sim->corrupt[partition]);
-    bool was_cut = sim->marks.counts[MARK_LINK_CUT] + sim->marks.counts[MARK_LINK_CUT_ONE_WAY] > 0;
-    bool may_lag = sim->swarm.log_small || (sim->corrupt_together[partition] && was_cut);
+    uint16_t partition = partition_of(sim, key);
 
-    return sim->unrecoverable[partition] || (may_lag && corrupt > 1) ||
-           corrupt >= sim->swarm.shape.n;
+    return sim->unrecoverable[partition] ||
+           (sim->corrupt_together[partition] && sim->workload.keys[key].was_corrupt);
+}
+
+/* Return whether a replica holds or would accept a sibling that `write` has replaced. */
+static bool accepts_replaced(struct sim *sim, const struct causal_write *write,
+                             const struct object *object, const struct dotset *vector)
+{
+    for (uint32_t i = 0; i < write->replaced.count; i++) {
+        const struct sim_dot *old = invariants_causal_dot(sim, write->replaced.values[i]);
+        if (old != NULL &&
+            (object_find(object, old->dot) != NULL || !object_covers(object, vector, old->dot))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
+{
+    const struct sim_key *checked = &sim->workload.keys[key];
+    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    struct storage *storage = sim->nodes[node].storage;
+    struct arena *arena = &sim->invariants.scratch;
+    uint16_t partition = partition_of(sim, key);
+    const uint8_t name[3] = {'c', (uint8_t)(partition >> 8), (uint8_t)partition};
+    struct buf record, checkpoint;
+    struct dotset applied = {0};
+    struct object object = {0};
+
+    arena_reset(arena);
+    struct bytes stored = key_encode(arena, (uint8_t)checked->database, bytes_of(checked->name));
+    if (quorum == NULL || knowledge_is_lost(sim, key) || sim->clone.made ||
+        workload_is_silently_lost(sim, stored)) {
+        return;
+    }
+    buf_init(&record, SIZE_MAX);
+    buf_init(&checkpoint, SIZE_MAX);
+    enum err err = storage_get(storage, STORAGE_DATA, stored, STORAGE_TIER_ALL, &record);
+    err = err == OK ? object_decode(buf_bytes(&record), stored, arena, &object) : err;
+    bool is_read = (err == OK || err == ERR_NOT_FOUND) &&
+                   storage_get(storage, STORAGE_META, (struct bytes){name, sizeof(name)},
+                               STORAGE_TIER_ALL, &checkpoint) == OK;
+    struct reader in = reader_of(buf_bytes(&checkpoint));
+    is_read = is_read && dotset_decode(&applied, &in, UINT32_MAX) == OK;
+    for (size_t i = 0; i < checked->causal.writes_count && is_read; i++) {
+        const struct causal_write *write = &checked->causal.writes[i];
+        const struct sim_dot *dot = invariants_causal_dot(sim, write->value);
+        /* The log has the dots that were applied after the checkpoint. */
+        if (write->status == HISTORY_DONE && dot != NULL && dotset_has(&applied, dot->dot) &&
+            dotset_has(quorum_dotset(quorum, partition), dot->dot) &&
+            accepts_replaced(sim, write, &object, quorum_dotset(quorum, partition))) {
+            sim_fail(sim, CHECK_CAUSAL,
+                     "key %s: n%u has applied write %" PRIu64 ", and accepts what it has replaced",
+                     checked->name, node + 1, write->value);
+        }
+    }
+    dotset_release(&applied);
+    buf_release(&record);
+    buf_release(&checkpoint);
 }
 
 static void check_read(struct sim *sim, unsigned key, const struct causal_read *read)
@@ -375,9 +434,10 @@ static void check_ranks(struct sim *sim, unsigned key)
     const struct causal *causal = &sim->workload.keys[key].causal;
     for (size_t i = 0; i < causal->writes_count; i++) {
         const struct causal_write *write = &causal->writes[i];
-        uint64_t rank = invariants_timestamp(sim, write->value);
-        for (uint32_t j = 0; rank != 0 && j < write->replaced.count; j++) {
-            if (invariants_timestamp(sim, write->replaced.values[j]) >= rank) {
+        const struct sim_dot *dot = invariants_causal_dot(sim, write->value);
+        for (uint32_t j = 0; dot != NULL && j < write->replaced.count; j++) {
+            const struct sim_dot *old = invariants_causal_dot(sim, write->replaced.values[j]);
+            if (old != NULL && old->timestamp >= dot->timestamp) {
                 sim_fail(sim, CHECK_CAUSAL,
                          "key %s: value %" PRIu64 " replaced %" PRIu64
                          " but has no higher timestamp",

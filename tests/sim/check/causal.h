@@ -6,7 +6,10 @@
  *   acked(x) and not returned(x)  =>  some y replaced x, and y is a delete, returned or replaced
  *   acked(y) and x in context(y)  =>  not returned(x)
  *
- * A read must not return any value that was never written. */
+ * A read must not return any value that was never written.
+ *
+ * A replaced sibling returns only if a stale copy reaches a replica at the wrong moment, which few
+ * runs achieve. So the replicas are checked too: one that has applied y must refuse x. */
 #pragma once
 
 #include "tests/lib/checkers/history.h"
@@ -64,5 +67,8 @@ void causal_on_reply(struct sim *sim, struct sim_client *client, const struct co
 void causal_on_error(struct sim *sim, const struct command *command, bool refused);
 /* Check every read of `key`, and fail the run at the first violation. */
 void causal_check(struct sim *sim, unsigned key);
+/* Check that the committed state of `node` covers every sibling of `key` that an acknowledged write
+ * in its version vector has replaced. */
+void causal_check_replica(struct sim *sim, unsigned node, unsigned key);
 /* Exclude the reads that began at or before logical time `until` from the check. */
 void causal_ignore_reads(struct sim_key *key, uint64_t until);

@@ -44,7 +44,7 @@ void invariants_release(struct sim *sim)
     map_release(&sim->invariants.issued);
     map_release(&sim->invariants.asked);
     tombstones_release(sim);
-    mem_free(sim->invariants.timestamps);
+    mem_free(sim->invariants.causal_dots);
     arena_release(&sim->invariants.arena);
     arena_release(&sim->invariants.scratch);
 }
@@ -54,9 +54,9 @@ unsigned invariants_partition(const struct sim *sim, struct bytes key)
     return key_slot(key) * sim->swarm.partitions / SLOTS_COUNT;
 }
 
-uint64_t invariants_timestamp(const struct sim *sim, uint64_t value)
+const struct sim_dot *invariants_causal_dot(const struct sim *sim, uint64_t value)
 {
-    return value < sim->invariants.timestamps_count ? sim->invariants.timestamps[value] : 0;
+    return value < sim->invariants.causal_dots_count ? sim->invariants.causal_dots[value] : NULL;
 }
 
 /* Return whether `version` is the tombstone of an expired counter, which reuses the timestamp of
@@ -71,31 +71,29 @@ static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* Record the timestamp of a value that RF.SET has written. Other payloads, such as pages, are
+/* Record the dot of a value that RF.SET has written. Other payloads, such as pages, are
  * binary and can look like any value id. */
-static void note_causal(struct sim *sim, const struct version *version)
+static void note_causal(struct sim *sim, const struct version *version, const struct sim_dot *dot)
 {
     struct sim_invariants *invariants = &sim->invariants;
     if (version->kind != VERSION_VALUE || (version->flags & VERSION_CAUSAL) == 0) {
         return;
     }
     uint64_t value = workload_value_id(sim, version->payload);
-    if (value >= invariants->timestamps_count) {
+    if (value >= invariants->causal_dots_count) {
         uint64_t count = MAX((uint64_t)256, 2 * value);
-        invariants->timestamps =
-            mem_resize(invariants->timestamps, count * sizeof(*invariants->timestamps));
-        memset(invariants->timestamps + invariants->timestamps_count, 0,
-               (count - invariants->timestamps_count) * sizeof(*invariants->timestamps));
-        invariants->timestamps_count = count;
+        invariants->causal_dots = mem_resize(invariants->causal_dots, count * sizeof(dot));
+        memset(invariants->causal_dots + invariants->causal_dots_count, 0,
+               (count - invariants->causal_dots_count) * sizeof(dot));
+        invariants->causal_dots_count = count;
     }
-    invariants->timestamps[value] = version->timestamp;
+    invariants->causal_dots[value] = dot;
 }
 
 /* Record and check a dot that is stored for the first time. */
 static void note_new(struct sim *sim, unsigned node, struct bytes key,
                      const struct version *version)
 {
-    note_causal(sim, version);
     if ((version->flags & VERSION_TRANSACTIONAL) == 0 && !key_is_internal(key)) {
         net_partition_on_write(sim, node);
     }
@@ -176,6 +174,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
     if (first == NULL) {
         note_new(sim, node, key, version);
         first = arena_copy(&invariants->arena, &now, sizeof(now));
+        note_causal(sim, version, first);
         note_issued(sim, invariants_partition(sim, key), version->dot);
         (void)map_set(&invariants->dots, id, first);
         first->next_of_key = map_set(&invariants->keys, first->key_hash, first);
@@ -251,6 +250,9 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
     if (effect->family == STORAGE_HINT && bytes_compare(effect->key, kept_entries_begin()) < 0) {
         hints_on_put(sim, node, effect);
     }
+    if (effect->family == STORAGE_META && effect->key.size == 3 && effect->key.data[0] == 'c') {
+        sim->invariants.checkpointed |= 1U << node;
+    }
     if (effect->family != STORAGE_DATA) {
         return;
     }
@@ -269,6 +271,19 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
     }
     sim->invariants.timestamp_max = MAX(sim->invariants.timestamp_max, *applied_max);
     tombstones_on_change(sim, node, effect->key, &object);
+}
+
+void invariants_on_commit(struct sim *sim, unsigned node)
+{
+    if ((sim->invariants.checkpointed >> node & 1) == 0) {
+        return;
+    }
+    sim->invariants.checkpointed &= ~(1U << node);
+    for (unsigned key = 0; key < sim->workload.keys_count; key++) {
+        if (sim->workload.keys[key].class == KEY_CAUSAL) {
+            causal_check_replica(sim, node, key);
+        }
+    }
 }
 
 void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect)

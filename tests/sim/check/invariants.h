@@ -37,8 +37,9 @@ struct sim_invariants {
     struct map tombstones; /* See tests/sim/check/tombstones.c. */
     struct map asked;      /* See tests/sim/check/catch_up.c. */
     struct place *place;
-    uint64_t *timestamps; /* Indexed by value id. */
-    uint64_t timestamps_count;
+    const struct sim_dot **causal_dots; /* Indexed by value id. */
+    uint64_t causal_dots_count;
+    uint32_t checkpointed;     /* Bit i: the open batch of node i has a version vector. */
     uint64_t timestamp_max;    /* The highest that any node has stored. */
     bool verified_by_transfer; /* A replica has found no trace of a write that it had missed. */
     struct arena arena;
@@ -64,8 +65,10 @@ bool invariants_vector_is_true(const struct sim *sim, unsigned partition,
 
 /* Return the partition of a storage key. */
 unsigned invariants_partition(const struct sim *sim, struct bytes key);
-/* Return the HLC timestamp of the causal value `value`, or 0 if it was never stored. */
-uint64_t invariants_timestamp(const struct sim *sim, uint64_t value);
+/* Return the first stored form of the causal value `value`, or NULL if it was never stored. */
+const struct sim_dot *invariants_causal_dot(const struct sim *sim, uint64_t value);
+/* Check the version vectors that `node` has just committed. */
+void invariants_on_commit(struct sim *sim, unsigned node);
 /* Check that the running process of `node`, if any, has begun no needless partition transfer. */
 void invariants_check_transfers(struct sim *sim, unsigned node);
 /* Check the statistics of an exiting node, and add them to the coverage marks. */

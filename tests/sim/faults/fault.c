@@ -150,7 +150,7 @@ static void damage_record(struct sim *sim, bool silent)
         node->silently_lost = true;
     } else {
         unsigned partition = invariants_partition(sim, key);
-        sim->corrupt[partition] |= (uint16_t)(1U << node->index);
+        workload_on_corruption(sim, key);
         data_loss_update(sim);
         sim->corrupt_together[partition] |=
             (sim->damaged_last[partition] & ~(1U << node->index)) != 0;

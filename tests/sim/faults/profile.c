@@ -147,6 +147,29 @@ static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->anti_entropy_interval_ms = 50;
 }
 
+/* All replicas keep missing causal writes, and a transfer takes seconds. Its sender therefore gets
+ * writes in the meantime that it has already replaced. */
+static void profile_transfers(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    profile_logs(swarm, prng, false);
+    if (any_shape) { /* Both ends of a transfer can miss an acknowledged write. */
+        swarm->shape = (struct shape){4, 4, 3, 2};
+    }
+    only_keys(swarm, KEY_CAUSAL, 8);
+    only_faults(swarm, 1U << FAULT_RESET | 1U << FAULT_LINK |
+                           (prng_chance(prng, 3) ? 1U << FAULT_KILL : 0));
+    busy_partition(swarm, 10000);
+    swarm->flush_percent = 0;
+    swarm->delete_percent = 10;
+    swarm->faults_gap_ns = 100 * NS_PER_MS;
+    swarm->outage_ns = (500 + prng_below(prng, 1500)) * NS_PER_MS;
+    swarm->log_small = true;
+    swarm->log_bytes = 128;
+    swarm->transfer_chunk_keys = 1;
+    swarm->disk_read = (struct delay){50 * NS_PER_MS, 400 * NS_PER_MS, 1, 0};
+    swarm->cache_bytes = 1 << 20;
+}
+
 /* Connections break constantly while the version vectors of many partitions are in flight. */
 static void profile_version_vectors(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -1027,6 +1050,7 @@ static const struct {
     [PROFILE_CHANGES] = {"changes", profile_transactions},
     [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
     [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
+    [PROFILE_TRANSFERS] = {"transfers", profile_transfers},
     [PROFILE_RACKS] = {"racks", profile_racks},
 };
 

@@ -56,6 +56,7 @@ enum profile {
     PROFILE_BYSTANDERS,      /* One node fails again and again. See check/messages.h. */
     PROFILE_EVICTIONS,       /* Keys are evicted while they are written. See check/evictions.h. */
     PROFILE_RACKS,           /* Nodes restart with other racks, while others join and leave. */
+    PROFILE_TRANSFERS,       /* Siblings are transferred slowly, by replicas that are behind too. */
     PROFILES_COUNT,
 };
 

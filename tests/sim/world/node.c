@@ -232,8 +232,11 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
         invariants_on_delete(sim, node->index, &effect->disk_delete);
         break;
     case EFFECT_DISK_COMMIT:
-        return disk_commit(sim, node->index, &effect->disk_commit) ? PROCESS_CONTINUES
-                                                                   : DISK_FAILED;
+        if (!disk_commit(sim, node->index, &effect->disk_commit)) {
+            return DISK_FAILED;
+        }
+        invariants_on_commit(sim, node->index);
+        break;
     case EFFECT_DISK_CORRUPT:
         return FATAL; /* The simulated disk never has this kind of corruption. */
     case EFFECT_DISK_COMPACT:
