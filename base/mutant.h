@@ -92,6 +92,11 @@
     X(cursor_lists_no_keys, 0, "a key with a write outside the cursor is read again")              \
     /* Forwarding. */                                                                              \
     X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
+    X(slow_quorum_is_missing, 18, "a job whose quorum is only slow is tried again")                \
+    X(hung_voter_awaited, 18, "an attempt with a spare voter does not wait for a hung one")        \
+    X(minority_reason_reported, 18, "the refusal of a voter that is not needed is no error")       \
+    X(hung_voter_always_asked, 18, "a voter that confirms no outcomes is no longer asked")         \
+    X(full_queue_drops_responses, 18, "a response waits for room in a full peer queue")            \
     X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \
     X(message_follows_nothing, 19, "a vote names the last publications of the written keys")       \
     X(receipt_follows_nothing, 19, "a message from a receipt waits for unknown predecessors")      \

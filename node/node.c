@@ -212,7 +212,7 @@ static void on_peer_blocked(struct node *node, const struct event_peer_blocked *
         return;
     }
     connection_set_blocked(connection, event->blocked);
-    if (!event->blocked) {
+    if (!connection->blocked) {
         pubsub_bus_on_unblocked(&node->bus, connection);
     }
     if (connection->state >= CONNECTION_ESTABLISHED) {

@@ -54,6 +54,13 @@ static void on_member_down(void *context)
     clients_on_member_down(node_of(context)->clients);
 }
 
+static uint8_t adopted_feature_level(void *context)
+{
+    const struct node *node = context;
+
+    return node->topology.latest.feature_level;
+}
+
 static struct peer_status own_status(void *context)
 {
     const struct node *node = context;
@@ -158,7 +165,8 @@ static void wire_peer_modules(struct node *node)
                    .closed = on_link_closed,
                    .tick = on_link_tick,
                    .down = on_member_down,
-                   .status = own_status},
+                   .status = own_status,
+                   .feature_level = adopted_feature_level},
     };
     node->clock_skew = (struct clock_skew){USES_PEERS(node)};
     node->delivery = (struct delivery){USES(node, env)};

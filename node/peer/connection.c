@@ -29,6 +29,7 @@ struct connection *connection_new(struct node_env *env, const struct event_peer_
     buf_init(&connection->hello, SIZE_MAX);
     buf_init(&connection->in, CONNECTION_HANDSHAKE_FRAME_MAX);
     buf_init(&connection->out, SIZE_MAX);
+    buf_init(&connection->backlog, SIZE_MAX);
     (void)snprintf(connection->address, sizeof(connection->address), "%s",
                    event->address != NULL ? event->address : "?");
     return connection;
@@ -38,6 +39,7 @@ void connection_free(struct connection *connection)
 {
     buf_release(&connection->in);
     buf_release(&connection->out);
+    buf_release(&connection->backlog);
     buf_release(&connection->hello);
     mem_free(connection);
 }
@@ -70,7 +72,18 @@ void connection_move(struct connection *connection, enum connection_state state,
     buf_release(&connection->hello);
 }
 
+void connection_send_backlog(struct connection *connection)
+{
+    if (connection->backlog.size > 0) {
+        buf_put_bytes(&connection->out, buf_bytes(&connection->backlog));
+        buf_release(&connection->backlog);
+    }
+}
+
 void connection_set_blocked(struct connection *connection, bool blocked)
 {
-    connection->blocked = blocked;
+    connection->blocked = blocked || connection->has_overflowed;
+    if (!connection->blocked) {
+        connection_send_backlog(connection);
+    }
 }

@@ -34,6 +34,8 @@ struct connection {
     char local_ip[48];      /* The local end of the socket; "" if unknown or loopback. */
     struct buf in;          /* An incomplete frame. Its size_max is the frame size limit. */
     struct buf out;         /* The frames of the current step. */
+    struct buf backlog;     /* The awaited messages that were sent while `blocked`. */
+    bool has_overflowed;    /* The backlog had no room for one, so the connection must be closed. */
     uint64_t opened_ns, received_ns, sent_ns;
 };
 
@@ -50,5 +52,8 @@ void connection_identify(struct connection *connection, uint64_t run_id, struct 
  * accepts frames of up to `frame_size_max` bytes. */
 void connection_move(struct connection *connection, enum connection_state state,
                      size_t frame_size_max);
-/* Record whether the shell's send queue is full. The caller then calls link_update. */
+/* Move the backlog to the output of the current step. */
+void connection_send_backlog(struct connection *connection);
+/* Record whether the shell's send queue is full, and send the backlog if it is not. A connection
+ * that has overflowed stays blocked. The caller then calls link_update. */
 void connection_set_blocked(struct connection *connection, bool blocked);

@@ -1,9 +1,11 @@
 #include "node/peer/link.h"
 
+#include "base/mutant.h"
 #include "base/refbuf.h"
 #include "base/time_units.h"
 #include "node/peer/wire.h"
 #include "quorum/membership.h"
+#include "ring/feature_level.h"
 
 #include <string.h>
 
@@ -142,33 +144,62 @@ static void put_write(struct links *links, struct connection *connection,
     memcpy(&links->last_write.message, message, sizeof(*message)); /* Including the padding. */
 }
 
+/* The peer cannot see that this node's queue is full, and would wait in vain for a response that
+ * was dropped. The responses to reads may fill half of the backlog, and the peer is told to ask for
+ * further ones again. If the other half fills too, the end of the connection tells the peer. */
+static void put_in_backlog(struct links *links, struct connection *connection,
+                           const struct message *message)
+{
+    uint64_t size_max = links->env->options.peer_queue_max_bytes;
+    struct buf *backlog = &connection->backlog;
+    size_t before = backlog->size;
+    struct message refusal;
+
+    if (before > size_max) {
+        connection->has_overflowed = true;
+        link_tick_soon(links);
+        return;
+    }
+    wire_put_message(backlog, message);
+    if (backlog->size > size_max / 2 && message_make_refusal(message, &refusal)) {
+        backlog->size = before;
+        if (links->events.feature_level(links->events.context) >= FEATURE_LEVEL_2_1) {
+            wire_put_message(backlog, &refusal);
+        }
+    }
+}
+
 void link_send_message(struct links *links, uint16_t member, const struct message *message)
 {
     ASSERT(member_table_is_peer(links->members, member));
     struct connection *connection = links->peers[member].connection;
-    if (connection == NULL || connection->blocked) {
+    if (connection == NULL || (connection->blocked && (!message_is_awaited(message) ||
+                                                       MUTANT(full_queue_drops_responses)))) {
         links->stats.writes_dropped += message->type == MESSAGE_WRITE;
         return;
     }
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
-    size_t before = connection->out.size;
-    if (message->type == MESSAGE_WRITE) {
+    struct buf *out = connection->blocked ? &connection->backlog : &connection->out;
+    size_t before = out->size;
+    if (connection->blocked) {
+        put_in_backlog(links, connection, message);
+    } else if (message->type == MESSAGE_WRITE) {
         put_write(links, connection, message);
     } else {
-        wire_put_message(&connection->out, message);
+        wire_put_message(out, message);
     }
-    if (connection->out.size - before > FRAME_SIZE_MAX) {
+    if (out->size - before > FRAME_SIZE_MAX) {
         node_env_log(links->env, LOG_ERROR,
                      "dropped a message of %zu bytes to %s: it exceeds the maximum frame size",
-                     connection->out.size - before, member_table_name(links->members, member));
-        connection->out.size = before;
+                     out->size - before, member_table_name(links->members, member));
+        out->size = before;
         links->last_write.connection = NULL;
         return;
     }
     connection->sent_ns = links->env->now.ns;
     links->stats.messages_sent++;
     if (message->type == MESSAGE_REPORT) {
-        links->peers[member].report_bytes_sent += connection->out.size - before;
+        links->peers[member].report_bytes_sent += out->size - before;
     }
 }
 
@@ -190,6 +221,7 @@ static void emit_send(struct links *links, struct connection *connection, size_t
 /* Emit the output of a connection that is about to be freed. */
 static void emit_last_send(struct links *links, struct connection *connection)
 {
+    connection_send_backlog(connection);
     if (connection->out.size > 0) {
         emit_send(links, connection, 0 /* kept_max */);
     }
@@ -707,6 +739,16 @@ void link_tick_soon(struct links *links)
 /* Return false if the connection was closed. */
 static bool tick_connection(struct links *links, struct connection *connection)
 {
+    if (connection->has_overflowed) {
+        node_env_log(
+            links->env, LOG_WARNING,
+            "closed the connection to %s: its queue is full, and further responses of more "
+            "than peer-queue-max-bytes are waiting",
+            member_table_name(links->members, connection->member));
+        emit_close(links, connection->id, true /* discard_unsent */);
+        discard(links, connection);
+        return false;
+    }
     if (connection->state == CONNECTION_HELD) {
         return links->events.tick(links->events.context, connection);
     }

@@ -60,6 +60,8 @@ struct link_events {
     void (*down)(void *context);
     /* Return this node's status for an outgoing control frame. */
     struct peer_status (*status)(void *context);
+    /* Return the feature level of the latest configuration. */
+    uint8_t (*feature_level)(void *context);
 };
 
 /* The state of the peer port. A single node opens the port only when it needs to. */
@@ -140,8 +142,9 @@ void link_close_all(struct links *links);
 
 /* -- Sending. Frames are buffered until link_flush. */
 
-/* Send a message of the quorum layer. The message is dropped if the member is disconnected or
- * blocked, or if the message exceeds the frame size. */
+/* Send a message of the quorum layer. The message is dropped if the member is disconnected, or if
+ * the message exceeds the frame size. While the connection is blocked, an awaited message
+ * (message_is_awaited) is kept until it has room, and any other is dropped. */
 void link_send_message(struct links *links, uint16_t member, const struct message *message);
 /* Send a control message, with this node's status in its flags. */
 void link_send_control(struct links *links, struct connection *connection, struct control control);

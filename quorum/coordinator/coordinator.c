@@ -415,9 +415,9 @@ static void on_forward_result(struct forward *forward, uint16_t from, const stru
     struct request *request = forwarded_request(forward);
     enum outcome outcome = message->result.outcome;
     bool is_copy = request->op.step == OP_STEP_WRITE;
-    /* Another replica may reach more members, or may have space for a read repair. */
+    /* Another replica may reach more members, be less busy, or have space for a read repair. */
     bool is_refusal = outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_BLOCKED ||
-                      (outcome == OUTCOME_UNCERTAIN && is_copy) ||
+                      outcome == OUTCOME_BUSY || (outcome == OUTCOME_UNCERTAIN && is_copy) ||
                       (outcome == OUTCOME_DISK_FULL && !op_is_write(request->op.kind));
 
     request->may_be_issued |= is_copy && (outcome == OUTCOME_UNCERTAIN || forward->has_lost_target);
@@ -456,7 +456,9 @@ static void on_forward_end(struct forward *forward, enum forward_end end)
     } else if (end == FORWARD_LOST && !forward->plan.repeatable) {
         request_fail(forward->owner, request, OUTCOME_UNCERTAIN, request->round.w.needed[0], 0);
     } else {
-        request_fail(forward->owner, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
+        bool is_slow = end == FORWARD_LOST && vnode_has_quorum(forward->vnodes, request->partition);
+        request_fail(forward->owner, request, is_slow ? OUTCOME_SLOW_QUORUM : OUTCOME_NO_QUORUM,
+                     request->round.r.needed[0], 0);
     }
 }
 

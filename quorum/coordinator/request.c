@@ -221,6 +221,9 @@ static void deliver_result(struct env *env, const struct request *request)
             .key = request->op.key,
             .result = *result,
         };
+        message.result.outcome = outcome_for_peer(result->outcome);
+        message.result.only_reads =
+            !op_is_write(request->op.kind) || request->op.step == OP_STEP_QUERY;
         forward_reply(env, request->origin, &message);
         return;
     }
@@ -265,7 +268,7 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     result->partition = request->partition;
     result->waited_ms = (uint32_t)((env->now.ns - request->round.start_ns) / NS_PER_MS);
     result->waits = request->round.stopwatch.waits;
-    env->stats.outcome_no_quorum += outcome == OUTCOME_NO_QUORUM;
+    env->stats.outcome_no_quorum += outcome_lacks_responses(outcome);
     env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
     env->stats.outcome_busy += outcome == OUTCOME_BUSY;
     deliver_result(env, request);
@@ -384,7 +387,7 @@ void request_give_up(struct coordinator *coordinator, struct request *request, e
     const struct round *round = &request->round;
     bool writes = request_writes(request), uncertain = false;
     struct tally need = writes ? round->w : round->r;
-    uint32_t reached = 0;
+    uint32_t reached = 0, refused = round->kind != ROUND_NONE ? round->failed : 0;
 
     ASSERT(request->state != REQUEST_DONE);
     ASSERT(request->state != REQUEST_FORWARDED);
@@ -413,6 +416,9 @@ void request_give_up(struct coordinator *coordinator, struct request *request, e
     case REQUEST_AWAITING_LOCKS:
     case REQUEST_DONE:
         break;
+    }
+    if (outcome == OUTCOME_SLOW_QUORUM && !tally_is_met(need, round_ready(round) & ~refused)) {
+        outcome = OUTCOME_NO_QUORUM;
     }
     request->result.blocking_partition = outcome == OUTCOME_BLOCKED ? round->blocking_partition : 0;
     request_fail_quorum(coordinator, request, uncertain ? OUTCOME_UNCERTAIN : outcome, need,

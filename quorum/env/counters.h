@@ -144,6 +144,16 @@
     SAMPLED(txn_oldest_lock_ms, locks_oldest_ns(&quorum->vnode.locks) / NS_PER_MS, \
         GAUGE, TRANSACTIONS, "ringfort_transaction_oldest_lock_age_seconds", \
         "Age of the oldest lock, or 0.") \
+    SAMPLED(txn_entries, quorum->txn.voter.entries.by_id.count, GAUGE, TRANSACTIONS, \
+        "ringfort_transaction_entries", \
+        "Attempts that this node remembers until all their voters have confirmed the outcome.") \
+    SAMPLED(txn_entries_bytes, quorum->txn.voter.entries.size, GAUGE, TRANSACTIONS, \
+        "ringfort_transaction_entries_bytes", "Memory of those attempts.") \
+    SAMPLED(txn_receipts, quorum->txn.voter.receipts.count, GAUGE, TRANSACTIONS, \
+        "ringfort_transaction_receipts", \
+        "Replies of forwarded transactions that this node keeps in case they are repeated.") \
+    SAMPLED(txn_receipts_bytes, quorum->txn.voter.receipts.size, GAUGE, TRANSACTIONS, \
+        "ringfort_transaction_receipts_bytes", "Memory of those replies.") \
     \
     TITLE("Records") \
     FAMILY(COUNTER, "ringfort_cache_lookups_total", "Lookups in the record cache.") \

@@ -287,6 +287,8 @@ static void on_response(struct pending_request *request, uint16_t from,
         forward->kind->on_answer(forward, from, message);
     } else if (message->type != MESSAGE_REFUSE) {
         return;
+    } else if (message->refusal.reason == REFUSE_QUEUE_FULL && forward->plan.repeatable) {
+        forward->kind->send(forward, from);
     } else if (message->refusal.reason != REFUSE_EPOCH) { /* Even an unknown reason. */
         if (forward_settle(forward, from, FORWARD_REFUSED)) {
             forward->kind->on_end(forward, FORWARD_UNSERVED);

@@ -265,3 +265,50 @@ uint64_t message_keys_bytes(const struct message *message)
     }
     return bytes;
 }
+
+bool message_is_awaited(const struct message *message)
+{
+    switch (message->type) {
+    case MESSAGE_READ_RESPONSE:
+    case MESSAGE_ACKS:
+    case MESSAGE_REFUSE:
+    case MESSAGE_RESULT:
+    case MESSAGE_SCAN_PAGE:
+    case MESSAGE_COUNT_RESPONSE:
+    case MESSAGE_STORE_EPOCHS: /* It must precede the responses that follow it. */
+    case MESSAGE_TXN_PREPARE:  /* A part is never sent again. */
+    case MESSAGE_TXN_VOTE:
+    case MESSAGE_TXN_RECORD:
+    case MESSAGE_TXN_RESULT:
+    case MESSAGE_TXN_RESERVE:
+    case MESSAGE_TXN_PROMISE:
+    case MESSAGE_PROBE:
+    case MESSAGE_POLL_RESPONSE:
+    case MESSAGE_CHANGES_PAGE:
+        return true;
+    default:
+        return false;
+    }
+}
+
+bool message_make_refusal(const struct message *response, struct message *refusal)
+{
+    enum message_type type = response->type;
+
+    if (type != MESSAGE_READ_RESPONSE && type != MESSAGE_TXN_RECORD && type != MESSAGE_SCAN_PAGE &&
+        type != MESSAGE_CHANGES_PAGE && !(type == MESSAGE_RESULT && response->result.only_reads)) {
+        return false;
+    }
+    *refusal = (struct message){.type = type == MESSAGE_SCAN_PAGE ? type : MESSAGE_REFUSE,
+                                .partition = response->partition,
+                                .read_number = response->read_number,
+                                .request = response->request,
+                                .epoch = response->epoch,
+                                .hlc = response->hlc};
+    if (type == MESSAGE_SCAN_PAGE) {
+        refusal->scan_page = (struct message_scan_page){.reason = REFUSE_QUEUE_FULL};
+    } else {
+        refusal->refusal = (struct message_refusal){.reason = REFUSE_QUEUE_FULL};
+    }
+    return true;
+}

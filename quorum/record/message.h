@@ -48,7 +48,8 @@ enum refuse_reason {
     /* The write or repair is durable, but a transaction may have skipped it: vnode/settling.h. Only
      * a linearizable operation does not count this as an acknowledgement. */
     REFUSE_LATE,
-    REFUSE_BLOCKED, /* The key is locked by a transaction that lacks a quorum: vnode/locks.h. */
+    REFUSE_BLOCKED,    /* The key is locked by a transaction that lacks a quorum: vnode/locks.h. */
+    REFUSE_QUEUE_FULL, /* The response to a read did not fit in the send queue. Ask again. */
 };
 
 /* What a read request does about the locks of transactions on its key. */
@@ -132,6 +133,13 @@ void message_encode(const struct message *message, struct buf *out);
 MUST_CHECK bool message_decode(struct bytes encoded, struct arena *arena, struct message *message);
 /* Copy a message and all that it borrows into `arena`. */
 struct message *message_copy(const struct message *message, struct arena *arena);
+
+/* Return true if the loss of the message would make a client wait for a timeout. A member that
+ * misses any other message gets it again when it is live, or catches up by itself. */
+bool message_is_awaited(const struct message *message);
+/* If `response` answers a read and may be large, store the REFUSE_QUEUE_FULL that can take its
+ * place, and return true. */
+bool message_make_refusal(const struct message *response, struct message *refusal);
 
 /* Return true if `text` may be the name, the detail or the error of a span. Such a text needs no
  * escaping in a reply or on a terminal. */

@@ -1,11 +1,13 @@
 /* quorum/record/outcome.h - how an operation, a transaction or one of its steps has ended. */
 #pragma once
 
+#include <stdbool.h>
+
 /* Only DONE and UNCERTAIN can have applied anything. The numbers are on the wire.
  * redis/session/outcome.c has the error that a client gets for each. */
 enum outcome {
     OUTCOME_DONE,              /* This includes a program that has aborted itself. */
-    OUTCOME_NO_QUORUM,         /* Too few replicas have responded in time. */
+    OUTCOME_NO_QUORUM,         /* Too few replicas are reachable, or able to serve the key. */
     OUTCOME_UNCERTAIN,         /* All writes may have been applied, or may still be, or none. */
     OUTCOME_BUSY,              /* A queue is full, or a node is stopping. */
     OUTCOME_UNREADABLE,        /* Too few replicas can read their copy. */
@@ -25,5 +27,19 @@ enum outcome {
     OUTCOME_NO_MEMORY,    /* Other commands hold the node's memory budget. */
     OUTCOME_MEMORY_LIMIT, /* The program needs more of that budget than one command gets. */
     OUTCOME_SCRIPT_LOST,  /* The node that ran a long script is lost, and may have failed by it. */
+    OUTCOME_SLOW_QUORUM,  /* Enough replicas are reachable, but they did not respond in time. */
     OUTCOME_END,          /* One past the last outcome. */
 };
+
+/* Return true if too few replicas have responded, whether they are missing or slow. */
+static inline bool outcome_lacks_responses(enum outcome outcome)
+{
+    return outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_SLOW_QUORUM;
+}
+
+/* Return the outcome to report to a peer. A peer reaches other members than this node does, so it
+ * decides for itself whether a quorum is missing or slow. */
+static inline enum outcome outcome_for_peer(enum outcome outcome)
+{
+    return outcome_lacks_responses(outcome) ? OUTCOME_NO_QUORUM : outcome;
+}

@@ -903,6 +903,10 @@ static void on_query_refused(struct round *round, unsigned replica,
 {
     enum refuse_reason reason = refusal->reason;
 
+    if (reason == REFUSE_QUEUE_FULL && is_running(round)) {
+        send_read(round, replica);
+        return;
+    }
     mark_failed(round, 1U << replica);
     round->excluded |= (uint32_t)(reason == REFUSE_UNREADABLE) << replica;
     round->blocking_partition =
@@ -1179,7 +1183,7 @@ static void on_wake(struct pending_request *pending)
 
 static void on_timeout(struct pending_request *pending)
 {
-    round_of(pending)->options.owner->on_failed(round_of(pending), OUTCOME_NO_QUORUM);
+    round_of(pending)->options.owner->on_failed(round_of(pending), OUTCOME_SLOW_QUORUM);
 }
 
 /* -- Changes of members and of the placement. */

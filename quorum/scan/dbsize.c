@@ -218,7 +218,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
 
 static void on_timeout(struct pending_request *pending)
 {
-    finish(pending->context, request_of(pending), OUTCOME_NO_QUORUM);
+    finish(pending->context, request_of(pending), OUTCOME_SLOW_QUORUM);
 }
 
 static void on_wake(struct pending_request *pending)

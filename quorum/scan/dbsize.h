@@ -34,5 +34,6 @@ bool dbsize_is_idle(const struct dbsize *dbsize);
 /* Respond to the MESSAGE_COUNT of member `from`. */
 void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message);
 /* Start a count. `waiter` receives a struct count_result, possibly before this function returns.
- * The outcome is OUTCOME_NO_QUORUM on a timeout, or if a partition has no quorum. */
+ * The outcome is OUTCOME_SLOW_QUORUM on a timeout, and OUTCOME_NO_QUORUM if a partition has none.
+ */
 void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callback waiter);

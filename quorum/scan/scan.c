@@ -913,8 +913,10 @@ static void on_timeout(struct pending_request *pending)
     if (request->position > request->query.position) {
         finish(pending->context, request, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
     } else {
-        finish(pending->context, request, OUTCOME_NO_QUORUM, MAX(first_part(request)->needed, 1U),
-               0);
+        const struct scan_part *part = first_part(request);
+        bool is_refused = part->awaits_retry || part->refusers_count > 0;
+        finish(pending->context, request, is_refused ? OUTCOME_NO_QUORUM : OUTCOME_SLOW_QUORUM,
+               MAX(part->needed, 1U), 0);
     }
 }
 

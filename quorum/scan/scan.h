@@ -56,8 +56,8 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
 void key_scans_release(struct key_scans *scans);
 /* Start listing keys. The query is copied. `waiter` receives a struct list_result,
  * possibly before this function returns. The result may end early, at `position_next`. The outcome
- * is OUTCOME_NO_QUORUM, OUTCOME_UNREADABLE or OUTCOME_BLOCKED if too few replicas list a page, or
- * that of a failed quorum read. */
+ * is OUTCOME_NO_QUORUM, OUTCOME_SLOW_QUORUM, OUTCOME_UNREADABLE or OUTCOME_BLOCKED if too few
+ * replicas list a page, or that of a failed quorum read. */
 void key_scan_start(struct key_scans *scans, const struct list_query *query,
                     struct callback waiter);
 /* Return true if no request and no read of the store is in flight. */

@@ -13,7 +13,8 @@ enum {
     FORWARD_TERM_MS = 3000,
     /* A script that runs for so long may be what stops its node. Most take a hundredth of it. */
     LONG_SCRIPT_MS = 20,
-    /* A repeat that has failed is tried again after a pause that is short beside its timeout. */
+    /* A repeat that has failed, or a job whose quorum is slow, is tried again after a pause that is
+       short beside its timeout. */
     REPEAT_PAUSE_MS = 50,
     /* A route outlives the pauses of a busy key, and is soon forgotten when the key is idle. */
     ROUTE_TTL_MS = 1000,

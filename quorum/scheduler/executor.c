@@ -314,6 +314,19 @@ static void evict_job(struct txn_executor *executor)
     executor->hooks.on_evict(executor->hooks.context, job);
 }
 
+/* Fail all programs of the current job, which can then be tried again in their order. */
+static void fail_job(struct txn_executor *executor, enum outcome outcome, uint16_t partition)
+{
+    struct txn_job *job = current_job(executor);
+
+    txn_view_rollback(executor->view, executor->job_start, false /* keep_reads */);
+    txn_job_fail(job, outcome, partition);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        job->programs[i].wrote = false;
+    }
+    next_job(executor);
+}
+
 /* Call the program, unless the record of its token holds the output of an earlier commit. */
 static enum txn_execution call_program(struct txn_executor *executor, struct txn_job *job,
                                        struct txn_program *program)
@@ -481,8 +494,7 @@ static bool execute(struct txn_executor *executor)
         return true;
     }
     if (job->route == TXN_ROUTE_INQUIRY) {
-        txn_job_fail(job, OUTCOME_SCRIPT_LOST, partition_of_key(executor->env, job->id));
-        next_job(executor);
+        fail_job(executor, OUTCOME_SCRIPT_LOST, partition_of_key(executor->env, job->id));
         return true;
     }
     if (!executor->resuming) {
@@ -513,7 +525,9 @@ static bool execute(struct txn_executor *executor)
     }
     end_program_time(executor);
     record_result(executor, job, execution);
-    if (!may_stay(executor, job)) {
+    if (program->outcome == OUTCOME_SLOW_QUORUM) {
+        fail_job(executor, program->outcome, program->partition);
+    } else if (!may_stay(executor, job)) {
         evict_job(executor);
     } else if (++executor->program == job->programs_count) {
         next_job(executor);

@@ -417,6 +417,7 @@ void txn_job_put_results(const struct txn_job *job, struct arena *arena,
     ASSERT(!body->declined);
     for (uint32_t i = 0; i < job->programs_count; i++) {
         results[i] = txn_job_result(job, i);
+        results[i].outcome = outcome_for_peer(results[i].outcome);
     }
     body->results = results;
     body->results_count = job->programs_count;

@@ -49,7 +49,7 @@ enum txn_job_state {
     TXN_JOB_QUEUED,          /* In a batch, outside an attempt. */
     TXN_JOB_RUNNING,         /* In an attempt. */
     TXN_JOB_FORWARDED,       /* Sent to another node. */
-    TXN_JOB_SUSPENDED,       /* Waits for suspect replicas, or is in doubt and has failed. */
+    TXN_JOB_SUSPENDED,       /* Waits for slow or suspect replicas, or has failed in doubt. */
     TXN_JOB_AWAITING_MEMORY, /* Was refused memory, and waits for the end of a large job. */
 };
 

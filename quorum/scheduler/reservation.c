@@ -227,7 +227,10 @@ static void announce_part(struct txn_reservations *reservations,
     ASSERT(reservation->member == env->options.self);
     apply(reservations, reservation);
     for (uint16_t member = 0; member < env->options.members_count; member++) {
-        if (member != env->options.self && member_is_live(env, member)) {
+        /* A suspect member may still delay its writes, so it gets the release. */
+        bool is_wanted = member_is_live(env, member) ||
+                         (env->members[member].silent && reservation->hold_ms == 0);
+        if (member != env->options.self && is_wanted) {
             send_message(env, member, &message);
         }
     }

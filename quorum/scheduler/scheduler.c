@@ -252,20 +252,22 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
     return false;
 }
 
+/* A job waits for a missing quorum for its timeout, and for a slow one until its deadline. The job
+ * of a peer returns to its origin in both cases. */
 static void on_batch_finish(void *context, struct txn_job *job, bool contended)
 {
     struct txn_scheduler *scheduler = context;
     struct env *env = scheduler->env;
+    bool is_slow = has_only_outcome(job, OUTCOME_SLOW_QUORUM) &&
+                   job->origin.member == QUORUM_MEMBER_NONE && !MUTANT(slow_quorum_is_missing);
 
     ASSERT(list_empty(&job->link));
-    /* A job in doubt gives up early only if it lacks a quorum, and not if the quorum is slow. */
-    if (txn_job_is_in_doubt(job) && has_only_outcome(job, OUTCOME_NO_QUORUM) &&
-        vnode_has_quorum(scheduler->routes.vnodes,
-                         (uint16_t)(job->programs[0].partition % env->options.partitions_count))) {
-        job->suspects_until_ns = env->now.ns + job->timeout_ms * NS_PER_MS;
+    if (is_slow) {
+        job->suspects_until_ns = env->now.ns + (REPEAT_PAUSE_MS + job->timeout_ms) * NS_PER_MS;
     }
-    if (txn_job_is_in_doubt(job) && may_be_suspended(env, job)) {
-        /* Its client could not act on a failure, so the job uses all its time. */
+    /* The client of a job in doubt could not act on a failure, so that job is repeated after any.
+     */
+    if ((is_slow || txn_job_is_in_doubt(job)) && may_be_suspended(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, env->now.ns + REPEAT_PAUSE_MS * NS_PER_MS);
     } else if (awaits_suspects(env, job)) {

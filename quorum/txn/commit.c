@@ -28,8 +28,9 @@ enum {
     LATE_SLACK_MS = 1,
 };
 
-/* What a voter has answered to the current part. A voter that is out gives no further yes. */
-enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8 };
+/* What a voter has answered to the current part. A voter that is out gives no further yes. One that
+ * is spare has refused only this attempt, as for its epoch or because a recovery has closed it. */
+enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8, IS_SPARE = 16 };
 
 enum phase { SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, ENDED };
 
@@ -112,16 +113,30 @@ static void end(struct transaction *txn, enum outcome outcome)
         outcome != OUTCOME_DONE && outcome != OUTCOME_UNCERTAIN ? txn->refusals : NULL;
 }
 
-/* Votes can be missing although the partition has a quorum, as when it moves. A new attempt may
- * then succeed. Waiting for suspect replicas is left to the caller, which knows the request's
- * timeout. */
+/* Return true if a voter has refused for a reason of its own, such as a stalled disk, and a new
+ * attempt can do without that voter. */
+static bool is_reason_of_minority(const struct transaction *txn)
+{
+    return txn->reason != OUTCOME_DONE && txn->reason != OUTCOME_CONFLICT &&
+           txn->reason != OUTCOME_BLOCKED && !MUTANT(minority_reason_reported) &&
+           attempt_find_short_group(&txn->header, txn->votes, SAID_YES | IS_AWAITED | IS_SPARE) ==
+               NULL;
+}
+
+/* Votes can be missing although the partition has a quorum, as when it moves or is slow. A new
+ * attempt may then succeed. Waiting for suspect replicas is left to the caller, which knows the
+ * request's timeout. */
 static enum outcome outcome_of_failure(const struct transaction *txn)
 {
-    enum outcome outcome = txn->reason != OUTCOME_DONE ? txn->reason : txn->failure;
-    bool may_pass = outcome == OUTCOME_NO_QUORUM && !txn->has_timed_out &&
-                    vnode_has_quorum(txn->protocol->vnodes, txn->result.partition);
+    enum outcome outcome = is_reason_of_minority(txn)    ? OUTCOME_NO_QUORUM
+                           : txn->reason != OUTCOME_DONE ? txn->reason
+                                                         : txn->failure;
 
-    return outcome == OUTCOME_DONE || may_pass ? OUTCOME_CONFLICT : outcome;
+    if (outcome == OUTCOME_NO_QUORUM &&
+        vnode_has_quorum(txn->protocol->vnodes, txn->result.partition)) {
+        return txn->has_timed_out ? OUTCOME_SLOW_QUORUM : OUTCOME_CONFLICT;
+    }
+    return outcome == OUTCOME_DONE ? OUTCOME_CONFLICT : outcome;
 }
 
 static void on_decided(void *context, enum txn_verdict outcome)
@@ -452,13 +467,21 @@ static bool has_any(const struct transaction *txn, uint8_t mask)
     return false;
 }
 
-/* Return true if a voter of `group` that is still awaited has probably stopped. A bulk part takes
- * long on any node, so only probes can tell. */
+/* Return true if a voter of `group` that is still awaited has probably stopped. One whose disk
+ * hangs answers probes, and gets half of the time, so that the requests that wait for this
+ * attempt's locks have the other half. A bulk part takes long on any node, so only probes can tell.
+ */
 static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_group *group)
 {
     enum { BULK_TIMES = 4 };
     struct env *env = txn->protocol->env;
+    uint64_t half_ns = txn->is_bulk || MUTANT(hung_voter_awaited)
+                           ? UINT64_MAX
+                           : txn->sent_ns / 2 + txn->pending.deadline_ns / 2;
 
+    if (env->now.ns >= half_ns) {
+        return true;
+    }
     for (unsigned k = 0; k < (unsigned)group->sets[0].count + group->sets[1].count; k++) {
         bool is_old = k >= group->sets[0].count;
         unsigned i = group->sets[is_old].voters[is_old ? k - group->sets[0].count : k];
@@ -474,7 +497,7 @@ static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_g
             return true;
         }
     }
-    uint64_t next_ns = snitch_next_probe_ns(env, txn->sent_ns);
+    uint64_t next_ns = MIN(snitch_next_probe_ns(env, txn->sent_ns), half_ns);
     pending_wake_at(env, &txn->pending,
                     txn->late_ns > env->now.ns ? MIN(txn->late_ns, next_ns) : next_ns);
     return false;
@@ -495,9 +518,8 @@ static bool count_votes(struct transaction *txn)
         /* Only a conflict is likely to be the answer of the missing voters too. */
         if (hopeless == NULL &&
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
-            /* A new attempt can use the voters that this one has left behind, and those that have
-             * refused only this one, as for its epoch or because a recovery has closed it. */
-            bool has_spare = txn->has_left_voter || txn->reason == OUTCOME_NO_QUORUM;
+            /* A new attempt can also use the voters that this one has left behind. */
+            bool has_spare = txn->has_left_voter || has_any(txn, IS_SPARE);
             if (!has_spare || !awaits_stopped_voter(txn, lacking)) {
                 return false;
             }
@@ -722,6 +744,21 @@ static void advance(struct transaction *txn)
 
 /* -- Events. */
 
+/* Return false if a voter is known to refuse every attempt, because it rebuilds a partition. */
+static bool is_ready(const struct transaction *txn, unsigned voter)
+{
+    for (unsigned i = 0; i < txn->header.groups_count; i++) {
+        uint16_t partition = txn->header.groups[i].partition;
+        int replica =
+            replica_index(txn->protocol->env, partition, txn->header.voters[voter].member);
+        if (replica >= 0 &&
+            !replica_is_ready(txn->protocol->vnodes, partition, (unsigned)replica)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void on_response(struct pending_request *pending, uint16_t from,
                         const struct message *message)
 {
@@ -737,6 +774,10 @@ static void on_response(struct pending_request *pending, uint16_t from,
     }
     bool is_yes = message->type == MESSAGE_ACKS || message->txn_vote.reason == OUTCOME_DONE;
     txn->votes[voter] = is_yes ? SAID_YES : SAID_NO | IS_OUT;
+    if (!is_yes && message->txn_vote.reason == OUTCOME_NO_QUORUM &&
+        is_ready(txn, (unsigned)voter)) {
+        txn->votes[voter] |= IS_SPARE;
+    }
     if (message->type == MESSAGE_TXN_VOTE) {
         (is_yes ? note_publications : note_no)(txn, &message->txn_vote);
     }

@@ -19,14 +19,25 @@ enum {
     RESEND_MS = 1000,
     ABSENT_MS = 10000, /* A member that returns wakes the decision, but one that leaves does not. */
     DONE_DELAY_MS = 50,
-    UNACKNOWLEDGED_MAX = 16384,
+    ARENA_SIZE = 960,
+    /* The attempts that wait for one member take this part of a voter's memory budget, which is a
+     * quarter of the room for small claims. Every member can coordinate, and has an equal share. */
+    UNCONFIRMED_BUDGET_DIVISOR = 16,
+    UNCONFIRMED_SIZE_MAX = 16 * 1024 * 1024, /* Of one share. It also limits the resent outcomes. */
     BALLOT_MEMBER_BITS = 16,
 };
 
 enum phase { VOTING, ASKING, PAUSED, INQUIRING, ACCEPTING, SPREADING };
 
 /* What a voter has answered in the current phase. An absence lasts for the whole round. */
-enum { IS_ABSENT = 1, HAS_YES = 2, HAS_PROMISED = 4, HAS_ACKNOWLEDGED = 8, MAY_ISSUE = 16 };
+enum {
+    IS_ABSENT = 1,
+    HAS_YES = 2,
+    HAS_PROMISED = 4,
+    HAS_ACKNOWLEDGED = 8,
+    MAY_ISSUE = 16,
+    IS_CHARGED = 32, /* The attempt is in the voter's `unconfirmed_size`. */
+};
 
 /* The state of the rounds with a ballot above 0. */
 struct recovery {
@@ -104,7 +115,7 @@ static struct txn_decision *decision_new(struct txn_decisions *decisions,
     struct env *env = decisions->env;
     struct arena arena;
 
-    arena_init(&arena, 960);
+    arena_init(&arena, ARENA_SIZE);
     struct txn_decision *decision = arena_alloc_zero(&arena, sizeof(*decision));
     decision->arena = arena;
     decision->all = decisions;
@@ -117,10 +128,29 @@ static struct txn_decision *decision_new(struct txn_decisions *decisions,
     return decision;
 }
 
+/* A voter that waits for long has a decision beside its entry, and each has a copy of the header.
+ */
+static uint64_t size_at_voter(const struct txn_decision *decision)
+{
+    return 2 * entry_size(&decision->header, decision->encoded) + ARENA_SIZE;
+}
+
+static void discharge(struct txn_decision *decision, unsigned voter)
+{
+    if ((decision->flags[voter] & IS_CHARGED) != 0) {
+        decision->flags[voter] &= (uint8_t)~IS_CHARGED;
+        decision->all->peers[decision->header.voters[voter].member].unconfirmed_size -=
+            size_at_voter(decision);
+    }
+}
+
 static void decision_free(struct txn_decision *decision)
 {
     struct arena arena = decision->arena;
 
+    for (unsigned i = 0; i < decision->header.voters_count; i++) {
+        discharge(decision, i);
+    }
     (void)map_remove(&decision->all->by_id, attempt_id_key(decision->header.id));
     pending_remove(decision->all->env, &decision->pending);
     arena_release(&arena);
@@ -182,7 +212,12 @@ static void send_done(void *context, struct timer *timer)
 
 bool txn_decisions_are_piling_up(const struct txn_decisions *decisions, uint16_t member)
 {
-    return decisions->peers[member].unacknowledged >= UNACKNOWLEDGED_MAX;
+    const struct env *env = decisions->env;
+    uint64_t limit = env->options.budget != NULL ? *env->options.budget->limit : 0;
+    uint64_t share = limit / UNCONFIRMED_BUDGET_DIVISOR / env->options.members_count;
+
+    share = limit != 0 ? MIN(share, (uint64_t)UNCONFIRMED_SIZE_MAX) : UNCONFIRMED_SIZE_MAX;
+    return decisions->peers[member].unconfirmed_size > share && !MUTANT(hung_voter_always_asked);
 }
 
 static bool is_awaited(const struct txn_decision *decision, unsigned voter)
@@ -191,11 +226,20 @@ static bool is_awaited(const struct txn_decision *decision, unsigned voter)
            (decision->flags[voter] & HAS_ACKNOWLEDGED) == 0;
 }
 
+static void charge_awaited_voters(struct txn_decision *decision)
+{
+    for (unsigned i = 0; i < decision->header.voters_count; i++) {
+        if (is_awaited(decision, i) && (decision->flags[i] & IS_CHARGED) == 0) {
+            decision->flags[i] |= IS_CHARGED;
+            decision->all->peers[decision->header.voters[i].member].unconfirmed_size +=
+                size_at_voter(decision);
+        }
+    }
+}
+
 static void note_acknowledged(struct txn_decision *decision, unsigned voter)
 {
-    if (decision->phase == SPREADING && decision->is_own && is_awaited(decision, voter)) {
-        decision->all->peers[decision->header.voters[voter].member].unacknowledged--;
-    }
+    discharge(decision, voter);
     decision->flags[voter] |= HAS_ACKNOWLEDGED;
 }
 
@@ -312,8 +356,8 @@ static void spread(struct txn_decision *decision, enum txn_verdict outcome)
     decision->waiter.on_decided = NULL;
     decision->awaits_coordinator = header->id.coordinator != decisions->env->options.self &&
                                    (coordinator < 0 || !header->voters[coordinator].is_asked);
-    for (unsigned i = 0; decision->is_own && i < header->voters_count; i++) {
-        decisions->peers[header->voters[i].member].unacknowledged += header->voters[i].is_asked;
+    if (decision->is_own) {
+        charge_awaited_voters(decision);
     }
     if (outcome == TXN_COMMIT && decision->is_own) {
         choose_issuers(decision);
@@ -662,6 +706,8 @@ static void on_wake(struct pending_request *pending)
     struct txn_decision *decision = pending->context;
 
     if (decision->phase == SPREADING) {
+        /* The coordinator may have restarted since, so this node counts the attempt as well. */
+        charge_awaited_voters(decision);
         send_outcome(decision, QUORUM_MEMBER_NONE);
     } else if (decision->known != TXN_UNDECIDED) {
         on_outcome(decision, decision->known);

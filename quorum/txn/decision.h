@@ -30,8 +30,9 @@ struct txn_decision_waiter {
 
 /* What this node's decisions share about one member. */
 struct txn_peer {
-    struct buf done;         /* The ids that it has yet to be told are done. */
-    uint32_t unacknowledged; /* This node's attempts whose outcome it has not confirmed. */
+    struct buf done; /* The ids that it has yet to be told are done. */
+    /* The memory that a voter needs for the attempts whose outcome the member has not confirmed. */
+    uint64_t unconfirmed_size;
 };
 
 struct txn_decisions {
@@ -68,8 +69,8 @@ void txn_decision_cancel(struct txn_decision *decision);
 /* Soon tell `member`, which may be this node, to drop its entry of the attempt `id`. */
 void txn_decisions_note_done(struct txn_decisions *decisions, uint16_t member,
                              struct attempt_id id);
-/* Return true if `member` has left so many outcomes unconfirmed that it must not be asked to vote.
- * The other voters keep their entries until it confirms them. */
+/* Return true if `member` must not be asked to vote. The other voters keep their entries until it
+ * confirms the outcomes, and these have reached this node's share of the memory for that. */
 bool txn_decisions_are_piling_up(const struct txn_decisions *decisions, uint16_t member);
 
 /* -- The other voters. */

@@ -50,21 +50,27 @@ struct entry *entry_find(const struct entries *entries, struct attempt_id id)
     return map_get(&entries->by_id, attempt_id_key(id));
 }
 
+size_t entry_size(const struct attempt_header *header, struct bytes encoded)
+{
+    return sizeof(struct entry) + attempt_header_size(header) + encoded.size;
+}
+
 struct entry *entry_new(struct entries *entries, const struct attempt_header *header,
                         struct bytes encoded)
 {
-    size_t size = sizeof(struct entry) + attempt_header_size(header);
-    struct entry *entry = mem_alloc(size + encoded.size);
+    size_t size = entry_size(header, encoded);
+    struct entry *entry = mem_alloc(size);
+    uint8_t *copy = (uint8_t *)entry + size - encoded.size;
 
-    *entry = (struct entry){
-        .id = header->id,
-        .slot.write = write_state,
-        .claim.budget = entries->env->options.budget,
-        .only_reads = header->only_reads,
-        .news_ns = entries->env->now.ns,
-        .decoded = attempt_header_copy(header, entry + 1),
-        .header = {memcpy((uint8_t *)entry + size, encoded.data, encoded.size), encoded.size}};
-    budget_force(&entry->claim, size + encoded.size);
+    *entry = (struct entry){.id = header->id,
+                            .slot.write = write_state,
+                            .claim.budget = entries->env->options.budget,
+                            .only_reads = header->only_reads,
+                            .news_ns = entries->env->now.ns,
+                            .decoded = attempt_header_copy(header, entry + 1),
+                            .header = {memcpy(copy, encoded.data, encoded.size), encoded.size}};
+    budget_force(&entry->claim, size);
+    entries->size += size;
     lock_holder_init(&entry->holder, header->id.coordinator, header->is_sole);
     list_init(&entry->parts);
     list_init(&entry->runnable);
@@ -85,6 +91,7 @@ void entry_free(struct entries *entries, struct entry *entry)
     entry_drop_parts(entries, entry);
     txn_log_drop(&entries->log, &entry->slot);
     budget_shrink(&entry->claim, 0);
+    entries->size -= entry_size(&entry->decoded, entry->header);
     (void)map_remove(&entries->by_id, attempt_id_key(entry->id));
     list_remove(&entry->link);
     list_remove(&entry->checked);
@@ -138,7 +145,7 @@ size_t entry_part_size(const struct entry_part *part)
     return sizeof(*part) + part->count * sizeof(part->items[0]) + part->encoded.size;
 }
 
-void entry_add_part(struct entry *entry, struct entry_part *part)
+void entry_add_part(struct entries *entries, struct entry *entry, struct entry_part *part)
 {
     struct list *next = &entry->parts;
 
@@ -147,6 +154,7 @@ void entry_add_part(struct entry *entry, struct entry_part *part)
         next = next->prev;
     }
     part->entry = entry;
+    entries->size += entry_part_size(part);
     list_insert_before(next, &part->link);
     for (uint32_t i = 0; i < part->count; i++) {
         entry->unfinished_count += part->items[i].state != ITEM_FINISHED;
@@ -170,12 +178,12 @@ void entry_drop_parts(struct entries *entries, struct entry *entry)
     LIST_FOR_SAFE (link, after, &entry->parts) {
         struct entry_part *part = CONTAINER_OF(link, struct entry_part, link);
         txn_log_drop(&entries->log, &part->slot);
+        entries->size -= entry_part_size(part);
         mem_free(part);
     }
     list_init(&entry->parts);
     entry->unfinished_count = 0;
-    budget_shrink(&entry->claim,
-                  sizeof(*entry) + attempt_header_size(&entry->decoded) + entry->header.size);
+    budget_shrink(&entry->claim, entry_size(&entry->decoded, entry->header));
 }
 
 /* -- Recovery. */
@@ -266,7 +274,7 @@ static bool restore_part(struct entries *entries, struct entry *entry, struct ea
     part->vote = PART_YES;
     txn_log_move(&part->slot, &early->slot);
     budget_force(&entry->claim, entry->claim.size + entry_part_size(part));
-    entry_add_part(entry, part);
+    entry_add_part(entries, entry, part);
     for (uint32_t i = 0; i < part->count && !MUTANT(txn_locks_not_recovered); i++) {
         entry_lock_item(entries, entry, &part->items[i]);
     }

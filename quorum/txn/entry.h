@@ -96,6 +96,7 @@ struct entries {
     struct txn_log log;
     struct map by_id;
     struct list all;
+    uint64_t size; /* The bytes of memory of all entries and their parts. */
     /* The same entries. Those that only wait to be done are in `applied`, by their `news_ns`. */
     struct list open, applied;
     struct list early_parts; /* Only during the recovery. */
@@ -110,6 +111,8 @@ void entries_release(struct entries *entries);
 
 /* Return the entry of an attempt, or NULL. */
 struct entry *entry_find(const struct entries *entries, struct attempt_id id);
+/* Return the bytes of memory that an entry without parts takes, if its header has this encoding. */
+size_t entry_size(const struct attempt_header *header, struct bytes encoded);
 /* Add an entry without parts, with copies of `header` and of `encoded`, its encoding. */
 struct entry *entry_new(struct entries *entries, const struct attempt_header *header,
                         struct bytes encoded);
@@ -126,7 +129,7 @@ struct entry_part *entry_part_decode(const struct entries *entries,
 /* Return the bytes of memory that a part takes. */
 size_t entry_part_size(const struct entry_part *part);
 /* Add a part to an entry, in the order of the numbers. The caller has claimed its memory. */
-void entry_add_part(struct entry *entry, struct entry_part *part);
+void entry_add_part(struct entries *entries, struct entry *entry, struct entry_part *part);
 /* Lock the key of an item, or watch it if the attempt only reads. */
 void entry_lock_item(struct entries *entries, struct entry *entry, struct entry_item *item);
 /* Free all parts of an entry, release its locks, and drop the parts from the log. */

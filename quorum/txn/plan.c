@@ -93,7 +93,7 @@ static enum outcome admit(const struct txn_protocol *protocol, const struct atte
     if (!tally_is_met(need, ready)) {
         return OUTCOME_NO_QUORUM;
     }
-    return tally_is_met(need, ready & prompt) ? OUTCOME_DISK_FULL : OUTCOME_BUSY;
+    return tally_is_met(need, ready & prompt) ? OUTCOME_DISK_FULL : OUTCOME_SLOW_QUORUM;
 }
 
 enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_access *accesses,

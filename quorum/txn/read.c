@@ -56,8 +56,11 @@ static void finish(struct forward *forward, const struct message_txn_record *rep
     uint64_t retry_ns = protocol->env->now.ns + RETRY_MS * NS_PER_MS;
     bool is_reported = reply->outcome == OUTCOME_DONE || reply->outcome == OUTCOME_BLOCKED ||
                        reply->outcome == OUTCOME_BUSY || reply->outcome == OUTCOME_UNREADABLE;
+    bool has_quorum = !is_reported && vnode_has_quorum(protocol->vnodes, forward->plan.partition);
     struct txn_read_result result = {
-        .outcome = is_reported ? reply->outcome : OUTCOME_NO_QUORUM,
+        .outcome = is_reported  ? reply->outcome
+                   : has_quorum ? OUTCOME_SLOW_QUORUM
+                                : OUTCOME_NO_QUORUM,
         .record = reply->record,
         .blocking_partition =
             (uint16_t)(reply->blocking_partition % protocol->env->options.partitions_count),
@@ -122,6 +125,7 @@ static void reply(struct txn_protocol *protocol, struct forward_origin caller,
 {
     struct message message = {.type = MESSAGE_TXN_RECORD, .txn_record = body};
 
+    message.txn_record.outcome = outcome_for_peer(body.outcome);
     message.txn_record.wall_ms = wall_clock_reported_ms(protocol->env);
     if (caller.member != protocol->env->options.self) {
         forward_reply(protocol->env, caller, &message);

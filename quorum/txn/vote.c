@@ -562,7 +562,7 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
     part->is_last = body->is_last;
     part->rechecks = body->rechecks;
     part->ignores_fields = body->ignores_fields;
-    entry_add_part(entry, part);
+    entry_add_part(&voter->entries, entry, part);
     entry->news_ns = env->now.ns;
     entry->until_ns = env->now.ns + MIN(body->left_ms, (uint32_t)WATCH_MAX_MS) * NS_PER_MS;
     return entry;

@@ -95,6 +95,12 @@ static void on_work(void *context, struct timer *timer)
     }
 }
 
+/* Each answer waits for a sync. While the disk hangs, those that nobody needs must not pile up. */
+static bool has_room_for_answer(const struct txn_voter *voter)
+{
+    return voter->layer->commit.waiters_count < 2 * (size_t)voter->env->config->requests_max;
+}
+
 /* -- Paxos (rules 8, 9, 13 and 14). */
 
 static bool has_lost_log(const struct txn_voter *voter, const struct attempt_voter *named)
@@ -208,6 +214,10 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
     struct entry *entry = entry_find(&voter->entries, id);
     struct group_commit *commit = &voter->layer->commit;
 
+    if ((entry == NULL || entry->is_applied) && from != voter->env->options.self &&
+        !has_room_for_answer(voter)) {
+        return NULL; /* The sender repeats the outcome. */
+    }
     if (entry != NULL && !entry->only_reads) {
         if (body->dots.size > 0) {
             apply_take_dots(voter, entry, from, body->dots);
@@ -257,6 +267,13 @@ static void on_done(struct txn_voter *voter, struct bytes ids)
     }
 }
 
+static bool is_asked(const struct env *env, const struct attempt_header *header)
+{
+    int self = attempt_voter_index(header, env->options.self);
+
+    return self >= 0 && header->voters[self].is_asked;
+}
+
 void txn_voter_on_message(struct txn_voter *voter, uint16_t from, const struct message *message)
 {
     struct env *env = voter->env;
@@ -275,7 +292,8 @@ void txn_voter_on_message(struct txn_voter *voter, uint16_t from, const struct m
         if (attempt_header_decode(inquires ? message->txn_inquire.header
                                            : message->txn_accept.header,
                                   env->options.partitions_count, &env->step, &header) &&
-            !header.only_reads && message->request != 0) {
+            !header.only_reads && message->request != 0 &&
+            (is_asked(env, &header) || has_room_for_answer(voter))) {
             (inquires ? on_inquire : on_accept)(voter, from, message, &header);
         }
     }

@@ -405,7 +405,7 @@ static void coalesce_on_result(struct clients *clients, struct coalesce_group *g
                                const struct op_result *result)
 {
     group->in_flight = false;
-    if (result->outcome == OUTCOME_NO_QUORUM &&
+    if (outcome_lacks_responses(result->outcome) &&
         group->op.waited_ms + result->waited_ms >= group->op.timeout_ms) {
         group->end = group->count; /* The remaining members have waited just as long. */
     }
@@ -582,7 +582,7 @@ static void operation_complete(struct clients *clients, uint64_t token,
         clients->stats.misses += !result->found;
     }
     call->value_bytes = MAX(call->value_bytes, (uint64_t)result->value.size);
-    if (result->outcome == OUTCOME_NO_QUORUM &&
+    if (outcome_lacks_responses(result->outcome) &&
         call->consistency.waited_ms + result->waited_ms >= call->consistency.timeout_ms) {
         call->timed_out = true;
     }

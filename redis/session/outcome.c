@@ -53,12 +53,14 @@ struct failure {
 static void reply_no_quorum(struct reply *reply, const struct failure *failure)
 {
     const struct op_result *result = failure->op;
+    bool is_slow = failure->outcome == OUTCOME_SLOW_QUORUM;
+    const char *cause = is_slow ? "timeout" : "no quorum";
     const char *suffix = failure->is_write ? "; nothing was applied" : "";
 
     if (result == NULL) {
-        reply_error_printf(reply, "TRYAGAIN no quorum: too few replicas of partition %u answered%s",
+        reply_error_printf(reply, "TRYAGAIN %s: too few replicas of partition %u answered%s", cause,
                            failure->partition, suffix);
-    } else if (result->waited_ms == 0) {
+    } else if (result->waited_ms == 0 && !is_slow) {
         reply_error_printf(
             reply, "TRYAGAIN no quorum: slot %u needs %u of its replicas, %u can be reached%s",
             result->slot, result->needed, result->got, suffix);
@@ -69,7 +71,7 @@ static void reply_no_quorum(struct reply *reply, const struct failure *failure)
                            result->slot, result->waited_ms, suffix);
     } else {
         reply_error_printf(
-            reply, "TRYAGAIN no quorum: slot %u needs %u of its replicas, %u answered in %u ms%s",
+            reply, "TRYAGAIN %s: slot %u needs %u of its replicas, %u answered in %u ms%s", cause,
             result->slot, result->needed, result->got, result->waited_ms, suffix);
     }
 }
@@ -134,7 +136,7 @@ static void reply_disk_full(struct reply *reply, const struct failure *failure)
 
 static void reply_failure(struct reply *reply, const struct failure *failure)
 {
-    if (failure->outcome == OUTCOME_NO_QUORUM) {
+    if (outcome_lacks_responses(failure->outcome)) {
         reply_no_quorum(reply, failure);
     } else if (failure->outcome == OUTCOME_UNCERTAIN) {
         reply_uncertain(reply, failure);

@@ -234,6 +234,8 @@ static const char *format_refusal(enum refuse_reason reason)
         return "it has newer replicas";
     case REFUSE_BLOCKED:
         return "the key is blocked";
+    case REFUSE_QUEUE_FULL:
+        return "my queue was full; ask again";
     case REFUSE_LATE:
         return "stored, but a transaction may have skipped it";
     }

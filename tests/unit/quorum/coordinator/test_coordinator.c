@@ -533,7 +533,7 @@ TEST(a_timeout_in_the_query_phase_has_written_nothing)
     advance_ms(&f, TIMEOUT_MS - 1);
     ck_assert_uint_eq(f.results_count, 0);
     advance_ms(&f, 1);
-    assert_outcome(&f, OUTCOME_NO_QUORUM);
+    assert_outcome(&f, OUTCOME_SLOW_QUORUM);
     ck_assert(!group_commit_is_open(&f.layer.commit));
     fixture_release(&f);
 }
@@ -560,7 +560,7 @@ TEST(a_timeout_during_read_repair_is_not_uncertain)
     respond_with_other_version(&f);
     sync_disk(&f);
     advance_ms(&f, TIMEOUT_MS);
-    assert_outcome(&f, OUTCOME_NO_QUORUM);
+    assert_outcome(&f, OUTCOME_SLOW_QUORUM);
     fixture_release(&f);
 }
 

@@ -139,7 +139,7 @@ TEST(a_count_without_a_response_fails_at_its_deadline)
     }
     ck_assert_uint_eq(f.env.now.ns - start_ns, TIMEOUT_MS * 1000000ULL);
     ck_assert_uint_eq(f.results_count, 1);
-    ck_assert_int_eq(f.result.outcome, OUTCOME_NO_QUORUM);
+    ck_assert_int_eq(f.result.outcome, OUTCOME_SLOW_QUORUM);
     fixture_release(&f);
 }
 

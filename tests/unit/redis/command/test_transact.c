@@ -64,6 +64,7 @@ TEST(each_outcome_has_an_error_that_names_its_cause)
     static const char *const EXPECTED[OUTCOME_END][2] = {
         [OUTCOME_UNCERTAIN] = {"-UNCERTAIN ", "may still take effect"},
         [OUTCOME_NO_QUORUM] = {"-TRYAGAIN ", "no quorum"},
+        [OUTCOME_SLOW_QUORUM] = {"-TRYAGAIN ", "timeout"},
         [OUTCOME_DISK_FULL] = {"-MISCONF ", "disk-reserve"},
         [OUTCOME_BUSY] = {"-BUSY ", "nothing was applied"},
         [OUTCOME_UNREADABLE] = {"-TRYAGAIN ", "unreadable"},
