@@ -176,6 +176,7 @@ static void end(struct sim *sim)
     replica_moves_release(sim);
     invariants_release(sim);
     sim_cancel(sim, &sim->fault);
+    sim_cancel(sim, &sim->starvation);
     net_partition_end(sim);
     ASSERT(heap_first(&sim->queue) == NULL);
     heap_release(&sim->queue);

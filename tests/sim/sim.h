@@ -150,7 +150,7 @@ struct sim {
         unsigned turn;     /* Index of the next cluster-wide change. */
     } members;
     struct replica_moves *moves;
-    struct sim_event fault;
+    struct sim_event fault, starvation;
     struct {
         struct sim_event event;
         unsigned node, left; /* The flapping node, and the number of flaps that remain. */

@@ -96,9 +96,21 @@ static void jump_clock(struct sim *sim)
                node->wall_offset_ms);
 }
 
+/* The process goes on, so it answers whatever needs no disk. */
+static void hang_disk(struct sim *sim)
+{
+    struct sim_node *node = &sim->nodes[sim->swarm.victim];
+
+    trace_line(&sim->trace, sim->now_ns, "%s: the disk hangs", node->name);
+    node->syncs_hang_until_ns = MAX(node->syncs_hang_until_ns, outage_end(sim));
+    if (prng_chance(&sim->prng, 4)) {
+        node->reads_hang_until_ns = node->syncs_hang_until_ns;
+    }
+}
+
 static void slow_disk(struct sim *sim)
 {
-    struct sim_node *node = &sim->nodes[pick_node(sim)];
+    struct sim_node *node = &sim->nodes[pick_victim(sim)];
     sim_mark(sim, MARK_DISK_SLOW);
     node->disk_slow_until_ns = outage_end(sim);
     node->disk_slow_factor = 2U << prng_below(&sim->prng, 9);
@@ -214,7 +226,7 @@ static void inject(struct sim *sim, enum fault_kind kind)
         jump_clock(sim);
         break;
     case FAULT_DISK_SLOW:
-        slow_disk(sim);
+        (sim->swarm.has_victim && !prng_chance(&sim->prng, 4) ? hang_disk : slow_disk)(sim);
         break;
     case FAULT_DISK_READ:
         fail_reads(sim);
@@ -262,8 +274,21 @@ static void fault_run(struct sim *sim, struct sim_event *event)
     sim_after(sim, event, around(&sim->prng, sim->swarm.faults_gap_ns));
 }
 
+/* A machine that is short of CPU stops one process after the other. */
+static void starve(struct sim *sim, struct sim_event *event)
+{
+    uint64_t stop_ns = 1 + prng_below(&sim->prng, sim->swarm.starved_ns);
+
+    node_pause(sim, pick_node(sim), sim->now_ns + stop_ns);
+    sim_after(sim, event, stop_ns + prng_below(&sim->prng, sim->swarm.starved_ns));
+}
+
 void faults_begin(struct sim *sim)
 {
+    sim->starvation.run = starve;
+    if (sim->swarm.starved_ns > 0) {
+        sim_at(sim, &sim->starvation, sim->swarm.faults_from_ns);
+    }
     for (unsigned i = 0; i < FAULTS_COUNT; i++) {
         if (sim->swarm.faults[i] && (i < FAULT_DATA_LOSS || data_loss_is_possible(sim))) {
             sim->fault_kinds[sim->fault_kinds_count++] = i;
@@ -298,6 +323,7 @@ void faults_end(struct sim *sim)
         sim->swarm.disk_read = (struct delay){.low = NS_PER_MS / 100, .high = NS_PER_MS};
     }
     sim_cancel(sim, &sim->fault);
+    sim_cancel(sim, &sim->starvation);
     net_partition_end(sim);
     regions_end_faults(sim);
     net_heal(sim);

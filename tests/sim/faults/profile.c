@@ -847,7 +847,7 @@ static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_
     swarm->one_slot = prng_chance(prng, 2);
     swarm->raised_percent = swarm->cluster_mode_percent = 0;
     only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_STOP | 1U << FAULT_PAUSE |
-                           1U << FAULT_PARTITION | 1U << FAULT_LINK);
+                           1U << FAULT_PARTITION | 1U << FAULT_LINK | 1U << FAULT_DISK_SLOW);
     if (prng_chance(prng, 3)) { /* The victim keeps writing, and one replica misses that. */
         only_faults(swarm, 1U << FAULT_LINK);
     } else if (swarm->seed % 5 == 0) { /* The victim stays live, but its replies are late. */
@@ -868,6 +868,18 @@ static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_
     swarm->disk_sync = (struct delay){100 * NS_PER_US, PICK(prng, 200, 5000) * NS_PER_US, 1, 0};
     swarm->disk_read = (struct delay){10 * NS_PER_US, 500 * NS_PER_US, 1, 0};
     swarm->slow_reads = false;
+}
+
+/* The disk of the victim is slow or hangs, so each quorum needs all other replicas. In most runs
+ * they are short of CPU, and stand still for long enough to prompt recoveries. */
+static void profile_hung_disk(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    profile_bystanders(swarm, prng, any_shape);
+    only_faults(swarm, 1U << FAULT_DISK_SLOW);
+    swarm->faults_from_ns = 3000 * NS_PER_MS;
+    swarm->faults_gap_ns = PICK(prng, 400, 2000) * NS_PER_MS;
+    swarm->outage_ns = 2000 * NS_PER_MS;
+    swarm->starved_ns = PICK(prng, 0, 50, 150, 150) * NS_PER_MS;
 }
 
 /* No fault loses acknowledged data, so a missing key can only have been evicted. */
@@ -1049,6 +1061,7 @@ static const struct {
     [PROFILE_SCANS] = {"scans", profile_transactions},
     [PROFILE_CHANGES] = {"changes", profile_transactions},
     [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
+    [PROFILE_HUNG_DISK] = {"hung", profile_hung_disk},
     [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
     [PROFILE_TRANSFERS] = {"transfers", profile_transfers},
     [PROFILE_RACKS] = {"racks", profile_racks},

@@ -135,7 +135,8 @@ struct swarm {
     bool strands_write; /* The first node that stores a plain write is cut off. */
     bool has_victim;    /* Only the node `victim` fails, and the others must give no error. */
     unsigned victim;
-    bool only_slow;                         /* Requests may time out, but no node or link fails. */
+    uint64_t starved_ns; /* If not 0: nodes often stand still for up to this long. */
+    bool only_slow;      /* Requests may time out, but no node or link fails. */
     uint64_t faults_from_ns, faults_gap_ns; /* Start of the faults; mean time between them. */
     uint64_t outage_ns;                     /* Mean duration of a fault. */
     unsigned down_max;                      /* Limit on nodes that are down or paused at once. */

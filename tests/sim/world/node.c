@@ -719,7 +719,8 @@ static void request_do(struct sim *sim, struct sim_request *request)
 static void request_run(struct sim *sim, struct sim_event *at)
 {
     struct sim_request *request = CONTAINER_OF(at, struct sim_request, event);
-    uint64_t ready = node_ready_ns(sim, request->index);
+    uint64_t ready =
+        MAX(node_ready_ns(sim, request->index), sim->nodes[request->index].reads_hang_until_ns);
     if (ready > sim->now_ns) {
         sim_at(sim, at, ready);
         return;
@@ -835,7 +836,7 @@ static void sync_run(struct sim *sim, struct sim_event *at)
 {
     struct sim_disk *disk = CONTAINER_OF(at, struct sim_disk, sync);
     struct sim_node *node = &sim->nodes[disk->index];
-    uint64_t ready = node_ready_ns(sim, node->index);
+    uint64_t ready = MAX(node_ready_ns(sim, node->index), node->syncs_hang_until_ns);
     if (ready > sim->now_ns) {
         sim_at(sim, at, ready);
         return;
@@ -1009,6 +1010,7 @@ void disk_end_faults(struct sim *sim, unsigned index)
     struct sim_node *node = &sim->nodes[index];
     node_disk_short(sim, index, 0);
     node->disk_slow_until_ns = node->read_error_until_ns = node->read_corrupt_until_ns = 0;
+    node->syncs_hang_until_ns = node->reads_hang_until_ns = 0;
     if (sim_is_pending(&node->disk->sync)) {
         sim_after(sim, &node->disk->sync, 0);
     }
