@@ -7,7 +7,8 @@ The voters of configuration e choose configuration e + 1 by Paxos. Rules, with t
   - A ballot belongs to one run of one proposer, so a restart never reuses it (ballot_reused).
   - A node that knows e + 1 no longer votes on it, and replies with e + 1 instead (decided_votes).
   - A voter is a name and a store epoch. A node that lost its disk does not vote until the others choose a
-    configuration with its new store epoch (amnesiac_votes).
+    configuration with its new store epoch (amnesiac_votes). One of two voters does vote, or its cluster would be stuck
+    (pair_waits). That is safe only while the other has kept its disk, and so is part of every decision (pair_both_vote).
   - A decision needs more than half of the voters of e (half_is_enough).
   - A departing node exits only after a majority of the new configuration's voters hold it durably (exit_early).
   - If a majority is lost, an operator forces a reconfiguration. Its number starts a new series above any number that
@@ -16,7 +17,7 @@ The voters of configuration e choose configuration e + 1 by Paxos. Rules, with t
 
 Random schedules mix proposals, lost, duplicate and reordered messages, crashes, lost disks and exits. Checked:
   - All nodes learn the same configuration for each number.
-  - After the faults end, another configuration can be chosen if a majority of the voters kept their disks.
+  - After the faults end, another configuration can be chosen if a majority of the voters, or one of two, kept their disks.
 
 Usage: topology_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -56,14 +57,12 @@ class Node:
             self.proposal = None
             self.sync()
 
-    def may_vote(self):
-        return dict(self.conf[1]).get(self.name) == self.epoch or "amnesiac_votes" in MUTANTS
-
 
 class Run:
     def __init__(self, seed):
         self.rnd = random.Random(seed)
-        names = "abc" if seed % 2 else "abcde"[:self.rnd.randint(2, 5)]
+        self.stays_pair = seed % 8 == 0
+        names = "abc" if seed % 2 else "ab" if self.stays_pair else "abcde"[:self.rnd.randint(2, 5)]
         first = (1, tuple((n, 0) for n in names))
         self.nodes = {n: Node(n, first) for n in names}
         self.net, self.learned, self.failure, self.next = [], {1: first}, None, 0
@@ -74,6 +73,8 @@ class Run:
         self.apart, self.forced_count = {}, 0      # node -> its side of a network partition
         if seed % 2:                       # competing proposers for one number
             self.weights = [self.rnd.choice((5, 10)), 70, 0, self.rnd.choice((2, 8)), self.rnd.choice((0, 2)), 0]
+        elif self.stays_pair:              # its disks fail often
+            self.weights = [6, 70, 8, 0, 6, 0]
 
     def fail(self, failure):
         self.failure = self.failure or failure
@@ -98,7 +99,9 @@ class Run:
             if n in self.nodes and not self.nodes[n].gone:
                 voters[n] = self.nodes[n].epoch
         act = self.rnd.random()
-        if act < 0.4 and len(voters) < 5:
+        if self.stays_pair:
+            pass
+        elif act < 0.4 and len(voters) < 5:
             self.next += 1
             voters["n%d" % self.next] = 0
         elif act < 0.8 and len(voters) > 1:
@@ -148,6 +151,17 @@ class Run:
 
     # -- The voter.
 
+    def kept(self, conf):
+        """Return the voters of `conf` that run and have kept their disks."""
+        return [n for n, e in conf[1] if n in self.nodes and not self.nodes[n].gone and self.nodes[n].epoch == e]
+
+    def may_vote(self, node):
+        voters = dict(node.conf[1])
+        if voters.get(node.name) == node.epoch or "amnesiac_votes" in MUTANTS:
+            return True
+        is_in_pair = len(voters) == 2 and node.name in voters and "pair_waits" not in MUTANTS
+        return is_in_pair and (self.kept(node.conf) or "pair_both_vote" in MUTANTS)
+
     def on_message(self, node, message):
         kind, sender, number = message[:3]
         if kind == "learn":
@@ -158,7 +172,7 @@ class Run:
             self.on_vote(node, *message[3:])
         elif number <= node.conf[0] and "decided_votes" not in MUTANTS:
             self.send(sender, ("learn", node.name, node.conf[0], node.conf))
-        elif number <= node.conf[0] + 1 and node.may_vote():
+        elif number <= node.conf[0] + 1 and self.may_vote(node):
             ballot, voter = message[3], (node.name, node.epoch)
             if ballot < node.promised:
                 return
@@ -217,17 +231,17 @@ class Run:
         return "exit_early" in MUTANTS or len(self.holders(node.conf)) >= majority(len(node.conf[1]))
 
     def may_lose(self, node):
-        """Return whether every configuration in use keeps a majority of intact voters without this node's disk."""
+        """Return whether every configuration in use, but a pair, keeps a majority of intact voters without this node's disk."""
         for conf in {n.conf for n in self.nodes.values() if not n.gone and n.conf[0] > 0} | {self.newest()}:
-            rest = [n for n, e in conf[1] if n in self.nodes and n != node.name and not self.nodes[n].gone
-                    and self.nodes[n].epoch == e]
-            if len(rest) < majority(len(conf[1])):
+            rest = [n for n in self.kept(conf) if n != node.name]
+            if len(rest) < majority(len(conf[1])) and len(conf[1]) != 2:
                 return False
         return True
 
     def lose_disk(self, node):
         source = self.newest()
-        if self.may_lose(node) and node.name in dict(source[1]):
+        has_copy = any(n is not node and n.conf[0] > 0 for n in self.nodes.values())
+        if has_copy and self.may_lose(node) and node.name in dict(source[1]):
             fresh = Node(node.name, (0, ()), node.epoch + 1)
             fresh.run_id = node.run_id + 1
             self.nodes[node.name] = fresh
@@ -260,10 +274,12 @@ class Run:
     def heal(self):
         """End all faults and check that another configuration can be chosen."""
         self.net = []
-        number, voters = self.newest()
-        kept = [n for n, e in voters if n in self.nodes and not self.nodes[n].gone and self.nodes[n].epoch == e]
-        if len(kept) < majority(len(voters)):
-            return                         # a majority is lost, so an operator must intervene
+        voters = self.newest()[1]
+        is_pair = len(voters) == 2 and not any(self.nodes[n].gone for n, _ in voters)
+        lost_pair = any(len(node.conf[1]) == 2 and all(self.nodes[n].epoch != e for n, e in node.conf[1])
+                        for node in self.nodes.values())
+        if lost_pair or len(self.kept(self.newest())) < (1 if is_pair else majority(len(voters))):
+            return                         # too many disks are lost, so an operator must intervene
         for _ in range(12):
             before = max(n.conf[0] for n in self.nodes.values() if not n.gone)
             for n in self.alive():
@@ -295,7 +311,7 @@ def run(seed):
 
 
 CAUGHT_BY = dict(unsynced_vote=169, own_value=53, ballot_reused=9059, decided_votes=11, amnesiac_votes=1651,
-                 half_is_enough=155, exit_early=474, era_kept=52, era_undrawn=654)
+                 half_is_enough=155, exit_early=606, era_kept=52, era_undrawn=654, pair_waits=2, pair_both_vote=424)
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ static void find_losses(const struct force_recover *recover, struct losses *out)
     for (unsigned i = 0; i < out->voters; i++) {
         uint16_t voter = voters[i];
         out->voters_lost += out->lost[voter];
-        out->voters_left += !out->lost[voter] && latest->members[voter].epoch == out->epochs[voter];
+        out->voters_left += !out->lost[voter] && topology_trusts_voter(recover->topology, voter);
     }
 }
 

@@ -86,8 +86,6 @@ static void send_to(struct paxos *paxos, uint16_t to, const struct paxos_message
 
 /* -- The acceptor. */
 
-/* A node that has lost data may have forgotten its promises. It votes again only after a
- * configuration has recorded its new store epoch. */
 static bool may_vote(const struct paxos *paxos)
 {
     const struct configuration *latest = &paxos->topology->latest;
@@ -99,7 +97,7 @@ static bool may_vote(const struct paxos *paxos)
         is_voter = is_voter || voters[i] == self;
     }
     return is_voter && paxos->identity->phase == PHASE_SERVING && !paxos->durability->rebuilding &&
-           latest->members[self].epoch == quorum_store_epoch(paxos->env->quorum, self);
+           topology_trusts_voter(paxos->topology, self);
 }
 
 static void store_acceptor(struct paxos *paxos)

@@ -267,6 +267,26 @@ void topology_apply(struct topology *topology)
     update_place(topology);
 }
 
+static bool has_kept_votes(const struct topology *topology, uint16_t member)
+{
+    return topology->latest.members[member].epoch ==
+           quorum_store_epoch(topology->env->quorum, member);
+}
+
+bool topology_trusts_voter(const struct topology *topology, uint16_t voter)
+{
+    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+
+    if (has_kept_votes(topology, voter)) {
+        return true;
+    }
+    if (configuration_voters(&topology->latest, voters) != 2) {
+        return false;
+    }
+    uint16_t other = voters[voters[0] == voter];
+    return link_is_up(topology->links, other) && has_kept_votes(topology, other);
+}
+
 bool topology_is_effective(const struct topology *topology)
 {
     ASSERT(topology->effective <= topology->latest.number);

@@ -103,6 +103,12 @@ void topology_on_frame(struct topology *topology, struct connection *connection,
 void topology_apply(struct topology *topology);
 /* Record that a majority of its voters has stored `latest`, and apply it if necessary. */
 void topology_make_effective(struct topology *topology);
+/* Return whether the votes of `voter` on the successor of `latest` count, as far as this node
+ * knows. A member that has lost data may have forgotten its promises, so they count again only once
+ * a configuration has recorded its new store epoch. One of two voters is an exception while the
+ * other is up and intact, because that one takes part in every decision (model/topology_model.py).
+ */
+bool topology_trusts_voter(const struct topology *topology, uint16_t voter);
 /* Return whether `latest` is effective. */
 bool topology_is_effective(const struct topology *topology);
 
