@@ -231,13 +231,13 @@ static const char *waiting_reason(const redisReply *reply, const char *error)
                : "the members have not agreed yet; run `ringfort status` on one of them to see why";
 }
 
-bool join_cluster(struct log *log, const struct options *options,
-                  const struct redis_client_options *client, const struct commit_marker *marker,
-                  struct buf *configuration)
+enum join_result join_cluster(struct log *log, const struct options *options,
+                              const struct redis_client_options *client,
+                              const struct commit_marker *marker, struct buf *configuration)
 {
     struct contacts contacts = {.client = redis_client_options_of_node(client, options)};
     char error[256] = "";
-    bool admitted = false, again = true;
+    bool admitted = false, again = true, has_left = false;
 
     if (!host_is_first(options->node_name)) {
         /* The only contact is the first member of this host, which has the same certificate. */
@@ -259,6 +259,7 @@ bool join_cluster(struct log *log, const struct options *options,
             log_line(log, LOG_ERROR, "%s: %s", address, error);
         } else if (!again) {
             log_line(log, LOG_ERROR, "%s refused to admit this node: %s", address, text_of(reply));
+            has_left = strstr(text_of(reply), "has left this cluster") != NULL;
         } else if (should_log || (reply == NULL && tries + 1 == contacts.count)) {
             log_line(log, LOG_WARNING, "still waiting for %s to admit this node: %s", address,
                      waiting_reason(reply, error));
@@ -268,7 +269,7 @@ bool join_cluster(struct log *log, const struct options *options,
         }
         freeReplyObject(reply);
     }
-    return admitted;
+    return admitted ? JOIN_ADMITTED : has_left ? JOIN_FORMER_MEMBER : JOIN_REFUSED;
 }
 
 /* `status` is a reply to RF.STATUS JSON. */

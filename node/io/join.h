@@ -16,12 +16,20 @@ struct redis_client_options;
  * has its first configuration, with this node in it, does not count: it restores an initial member
  * without the majority that a join needs (node/cluster/bootstrap.h). */
 bool join_finds_cluster(const struct options *options, const struct redis_client_options *client);
+
+enum join_result {
+    JOIN_ADMITTED,
+    JOIN_REFUSED,
+    JOIN_FORMER_MEMBER, /* Refused, because the data directory is that of a node that has left. */
+};
+
 /* Retry until the cluster admits this node, and append its encoded configuration to
- * `configuration`. `marker` is the data directory's commit marker, or NULL. Return false after
- * logging an error if the cluster refuses, as it does for the directory of a former member. */
-MUST_CHECK bool join_cluster(struct log *log, const struct options *options,
-                             const struct redis_client_options *client,
-                             const struct commit_marker *marker, struct buf *configuration);
+ * `configuration`. `marker` is the data directory's commit marker, or NULL. A refusal is logged
+ * as an error. */
+MUST_CHECK enum join_result join_cluster(struct log *log, const struct options *options,
+                                         const struct redis_client_options *client,
+                                         const struct commit_marker *marker,
+                                         struct buf *configuration);
 /* Ask what joining would copy, without changing anything. Return true and append the plan to
  * `text`, or return false and append an error message. */
 MUST_CHECK bool join_plan(const struct options *options, const struct redis_client_options *client,

@@ -157,6 +157,23 @@ static bool has_identity(struct server *server)
     return has_meta(server, BYTES_LITERAL("cluster"));
 }
 
+/* Return the exit status after a fatal error. Another start cannot help a node that has left,
+ * unless it then joins again. */
+static int fatal_status(const struct server *server)
+{
+    const struct options *options = server->options;
+
+    if (!node_has_left(server->node)) {
+        return 1;
+    }
+    if (is_instance(server)) {
+        return SERVER_LEFT;
+    }
+    return departure_of(options->data_dir, options->rejoin_id) == DEPARTURE_REJOINS
+               ? 1
+               : SERVER_REFUSED;
+}
+
 static void execute(struct server *server, const struct effect *effect)
 {
     switch (effect->type) {
@@ -224,7 +241,7 @@ static void execute(struct server *server, const struct effect *effect)
             has_identity(server)) {
             departure_mark(server->options, false /* has_handed_off */);
         }
-        _exit(is_instance(server) && node_has_left(server->node) ? SERVER_LEFT : 1);
+        _exit(fatal_status(server));
     }
 }
 
@@ -327,11 +344,13 @@ static void join_if_needed(struct server *server)
         return;
     }
     systemd_report_starting(SERVER_JOIN_STEP);
-    if (!join_cluster(&server->log, server->options, server->client,
-                      datadir->has_commit_marker ? &datadir->commit_marker : NULL,
-                      &server->joined)) {
+    enum join_result result =
+        join_cluster(&server->log, server->options, server->client,
+                     datadir->has_commit_marker ? &datadir->commit_marker : NULL, &server->joined);
+    if (result != JOIN_ADMITTED) {
         log_tick(&server->log, true /* all */);
-        log_fatal(&server->log, "this node cannot start, because the cluster did not admit it");
+        log_last(&server->log, "this node cannot start, because the cluster did not admit it");
+        _exit(result == JOIN_FORMER_MEMBER && !is_instance(server) ? SERVER_REFUSED : 1);
     }
 }
 

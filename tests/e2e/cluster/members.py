@@ -216,13 +216,13 @@ def a_node_removed_while_down_exits_on_restart(left, _):
         wait_until(lambda: left[0].live_count() == len(left.nodes), f"the exit of {gone.name} is noticed")
         run([left.binary, "remove", "--force", "-p", str(port), gone.name])
         ended, message = exit_of(gone.start_command() or gone.command)
-        check_equal(ended, 1, f"exit status of {gone.name}; output:\n{message}")
+        check_equal(ended, 2, f"exit status of {gone.name}; output:\n{message}")
         for part in (f"node '{gone.name}' has left this cluster", "an empty data-dir", "ringfort join 127.0.0.1:"):
             check(part in message, f"the output contains '{part}':\n{message}")
         ended, message = exit_of([left.binary, "join", f"127.0.0.1:{port}", "--node-name", gone.name, "--data-dir",
                                 gone.directory, "--client-listen", "off", "--peer-listen",
                                 f"127.0.0.1:{gone.peer_port}"])
-        check(ended == 1 and "has left" in message, f"neither may it join with that disk:\n{message}")
+        check(ended == 2 and "has left" in message, f"neither may it join with that disk:\n{message}")
         shutil.rmtree(gone.directory)
         count("members_removed_told", 1)
 

@@ -63,7 +63,7 @@ def check_values(node, word):
 def check_refused(cluster, node, directory):
     """Start `node` on an old directory, with the command by which a new node joins."""
     status, message = exit_of([*join_command(cluster, node), "--data-dir", directory])
-    check(status == 1 and "has left this cluster or was removed" in message and "empty data-dir" in message,
+    check(status == 2 and "has left this cluster or was removed" in message and "empty data-dir" in message,
           f"the old directory of {node.name} is refused: status {status}, {message}")
 
 
