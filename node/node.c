@@ -54,6 +54,7 @@ const struct quorum *node_quorum(const struct node *node)
 static void tick_configuration(struct node *node)
 {
     progress_on_tick(&node->progress);
+    view_cache_on_tick(&node->view);
     heartbeat_announce_changes(&node->heartbeat);
     if (removed_should_stop(&node->removed)) {
         shutdown_begin(node);

@@ -18,6 +18,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
         .commit = durability_reported_commit(heartbeat->durability),
         .backup_ms = last_backup_wall_ms(heartbeat->last_backup),
         .feature_level = heartbeat->topology->levels->required,
+        .named_master = heartbeat->peers[heartbeat->members->self].named_master,
     };
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
@@ -74,6 +75,17 @@ void heartbeat_announce_changes(struct heartbeat *heartbeat)
     }
 }
 
+void heartbeat_name_master(struct heartbeat *heartbeat, uint16_t named_master)
+{
+    uint16_t *own = &heartbeat->peers[heartbeat->members->self].named_master;
+
+    /* An outdated choice would count for the old master when that returns. */
+    if (*own != 0 && named_master != 0 && *own != named_master) {
+        node_env_mark(heartbeat->env, DIRTY_HEARTBEAT);
+    }
+    *own = named_master;
+}
+
 static void send_pong(struct heartbeat *heartbeat, struct connection *connection, uint64_t request)
 {
     struct control_pong pong = {.wall_ms = heartbeat->clock_skew->own_ms,
@@ -97,6 +109,10 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
 
     peer_record_on_commit(heartbeat->records, member, ping->commit);
     (void)last_backup_learn(heartbeat->last_backup, ping->backup_ms);
+    if (heartbeat->peers[member].named_master != ping->named_master) {
+        heartbeat->peers[member].named_master = ping->named_master;
+        node_env_mark(heartbeat->env, DIRTY_VIEW);
+    }
     if (ping->progress != NULL) {
         progress_on_stored(heartbeat->progress, member, ping->progress->stored);
         progress_on_reports(heartbeat->progress, member, ping->progress->reports,
@@ -151,5 +167,6 @@ void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member)
     ASSERT(member_table_is_peer(heartbeat->members, member));
     actor_gc_on_state(heartbeat->actor_gc, member, 0);
     capacity_on_report(heartbeat->capacity, member, 0, 0);
+    heartbeat->peers[member].named_master = 0;
     clock_skew_forget_member(heartbeat->clock_skew, member);
 }

@@ -2,7 +2,8 @@
  *
  *     PING   durable commit (peer_record.h), stored configuration and handoff reports (progress.h),
  *            disk usage (capacity.h), actor GC state (actor_gc.h),
- *            time of the latest backup (last_backup.h), required level (feature_levels.h)
+ *            time of the latest backup (last_backup.h), required level (feature_levels.h),
+ *            the master for Sentinel clients (redis/host/master.h)
  *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h)
  *
  * The request number of a PING is its send time, which the PONG repeats. A connection carries a
@@ -34,7 +35,8 @@ struct heartbeat {
     struct pubsub_bus *bus;
 
     struct {
-        uint64_t pinged_ns; /* When the last periodic PING was sent. */
+        uint64_t pinged_ns;    /* When the last periodic PING was sent. */
+        uint16_t named_master; /* As in PING. This node's own entry is what it sends. */
     } peers[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -46,6 +48,8 @@ void heartbeat_ping_all(struct heartbeat *heartbeat);
 void heartbeat_on_tick(struct heartbeat *heartbeat, struct connection *connection);
 /* Send a PING to every connected member if its content has changed. */
 void heartbeat_announce_changes(struct heartbeat *heartbeat);
+/* Set what PINGs report as named_master. */
+void heartbeat_name_master(struct heartbeat *heartbeat, uint16_t named_master);
 /* Pass the fields of a PING to their modules, and answer it. The connection may be closed. */
 void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connection,
                        const struct control *control);

@@ -3,6 +3,7 @@
 #include "base/time_units.h"
 #include "config/address.h"
 #include "quorum/membership.h"
+#include "redis/host/master.h"
 #include "ring/change_target.h"
 
 #include <stdio.h>
@@ -133,6 +134,7 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     out->wall_ahead_ms = cache->clock_skew->clocks[member].ahead_ms;
     out->clock_skewed = cache->clock_skew->clocks[member].skewed;
     out->feature_level = feature_levels_of(cache->topology->levels, member);
+    out->named_master = cache->heartbeat->peers[member].named_master;
     out->has_configuration = progress_has_stored(cache->progress, member);
     out->differing = cache->handshake->peers[member].differing;
     out->disk_space = disk_space_of(cache->disk_space, member);
@@ -382,6 +384,15 @@ static void fill_statistics(struct view_cache *cache)
     }
 }
 
+static void name_master(struct view_cache *cache)
+{
+    const struct view_member *master = master_choose(&cache->view);
+    uint16_t named = master != NULL ? (uint16_t)(1 + (master - cache->entries)) : 0;
+
+    cache->entries[cache->view.self].named_master = named;
+    heartbeat_name_master(cache->heartbeat, named);
+}
+
 const struct cluster_view *view_cache_get(struct view_cache *cache)
 {
     const struct durability *durability = cache->durability;
@@ -389,8 +400,9 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     struct cluster_view *view = &cache->view;
     uint8_t n, r, w;
 
-    if (node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
-        env->now.ns - cache->built_ns > MAX_AGE_MS * NS_PER_MS) {
+    bool is_outdated = node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
+                       env->now.ns - cache->built_ns > MAX_AGE_MS * NS_PER_MS;
+    if (is_outdated) {
         rebuild(cache);
     }
     view->has_duplicate = link_is_refused(cache->links);
@@ -418,5 +430,15 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     view->r = r;
     view->w = w;
     fill_statistics(cache);
+    if (is_outdated) {
+        name_master(cache);
+    }
     return view;
+}
+
+void view_cache_on_tick(struct view_cache *cache)
+{
+    if ((cache->env->dirty & DIRTY_VIEW) != 0) {
+        (void)view_cache_get(cache);
+    }
 }

@@ -27,7 +27,7 @@ struct view_cache {
     struct capacity *capacity;
     const struct disk_space_monitor *disk_space;
     const struct liveness *liveness;
-    const struct heartbeat *heartbeat;
+    struct heartbeat *heartbeat;
     const struct handshake *handshake;
     const struct rejoin *rejoin;
     struct user_replication *user_replication;
@@ -48,5 +48,8 @@ struct view_cache {
 
 /* Free the snapshot. */
 void view_cache_release(struct view_cache *cache);
+/* Rebuild the snapshot if DIRTY_VIEW is set. The choice of the master for Sentinel clients then
+ * follows each failure, whether or not a client asks. */
+void view_cache_on_tick(struct view_cache *cache);
 /* Return the current snapshot. The next call may overwrite it. */
 const struct cluster_view *view_cache_get(struct view_cache *cache);

@@ -151,7 +151,9 @@ CONTROL(4, PING, ping, on_ping, node, true,
     FIELD_POINTER(5, control_capacity, capacity) /* Absent if the sender cannot know. */
     FIELD_POINTER(6, control_progress, progress) /* Absent in the first configuration. */
     /* The feature level that the sender requires. It counts even without `has_report`. */
-    FIELD_NUMBER(7, uint8_t, feature_level))
+    FIELD_NUMBER(7, uint8_t, feature_level)
+    /* 1 + the index of the member that the sender names to Sentinel clients; 0: none. */
+    FIELD_NUMBER(8, uint16_t, named_master))
 
 /* The answer to PING. It covers at most 16 of the sender's connections. */
 CONTROL(5, PONG, pong, on_pong, node, true,

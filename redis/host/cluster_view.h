@@ -52,6 +52,7 @@ struct view_member {
     bool stopping;          /* The member is shutting down gracefully. */
     bool has_configuration; /* The member has stored the latest configuration. */
     uint8_t feature_level;  /* The highest one that it supports; 0 unless it is connected. */
+    uint16_t named_master;  /* 1 + the member that it names to Sentinel clients; 0: none. */
     struct verdict verdict;
     enum disk_space disk_space; /* The level of free space on the member's disk. */
     uint32_t incoming;          /* Partitions that the member has yet to receive. */

@@ -157,7 +157,7 @@ static void put_field(struct clients *clients, const struct metric *metric,
     }
 }
 
-void info_put(const struct session *session, unsigned sections, const struct count_result *counts,
+void info_put(struct session *session, unsigned sections, const struct count_result *counts,
               const struct client_counts *others, struct buf *out)
 {
     struct clients *clients = session->clients;

@@ -36,7 +36,7 @@ enum info_section {
 unsigned info_sections(const struct bytes *names, uint32_t count);
 /* Append the selected sections with their headings. `counts` holds the cluster's key counts, or
  * is NULL if they are unknown. `others` is added to the numbers of this node's clients. */
-void info_put(const struct session *session, unsigned sections, const struct count_result *counts,
+void info_put(struct session *session, unsigned sections, const struct count_result *counts,
               const struct client_counts *others, struct buf *out);
 /* Append a description of the fields of Ringfort's own sections, as plain text or as Markdown.
  * The Markdown only names the counters that have no Prometheus metric. */

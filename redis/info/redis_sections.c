@@ -153,11 +153,11 @@ void redis_sections_put_clients(struct clients *clients, const struct client_cou
                clients->stats.clients_peak);
 }
 
-void redis_sections_put_replication(const struct session *session, struct buf *out)
+void redis_sections_put_replication(struct session *session, struct buf *out)
 {
     const struct cluster_view *view = clients_view(session->clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
-    const struct view_member *master = sentinel_master_for(session);
+    const struct view_member *master = sentinel_tell_role(session);
 
     if (master != NULL) {
         buf_printf(out,

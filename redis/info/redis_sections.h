@@ -24,7 +24,7 @@ void redis_sections_put_stats(struct clients *clients, enum listener_mode listen
                               struct buf *out);
 /* Append the fields of a Redis primary without replicas, or of a replica if the session expects
  * one (redis/session/sentinel.h). */
-void redis_sections_put_replication(const struct session *session, struct buf *out);
+void redis_sections_put_replication(struct session *session, struct buf *out);
 /* Append the CPU time of the process. */
 void redis_sections_put_cpu(struct clients *clients, struct buf *out);
 /* Append the counters of each command that was called. `usec` is the time from request to reply,

@@ -2,6 +2,8 @@
 
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "redis/host/master.h"
+#include "redis/session/lifecycle.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/session.h"
 
@@ -12,7 +14,11 @@ enum { CHECK_MS = 100, RECONNECT_MS = 1000, NAMES_MAX = 16, NAME_SIZE = 128 };
 
 enum { ASKERS_COUNT = 1024, ASKED_MS = 3000, ASKED_REPEAT_MS = 1000, ASKED_SIZE_MAX = 1024 };
 
-/* Carries "HOST MASTER-NAME". As a shard channel, it matches no pattern on an older node. */
+/* A client library takes this long to find that a node has returned. */
+enum { RETURNED_MS = 60000 };
+
+/* Carries "HOST MASTER-NAME", or "HOST/LIBRARY MASTER-NAME" for a node that has returned. As a
+ * shard channel, it matches no pattern on an older node. */
 #define ASKED_CHANNEL BYTES_LITERAL("__sentinel__:asked-for-replicas")
 
 static const char SEPARATORS[] = " ,\t\r\n";
@@ -28,10 +34,16 @@ struct master {
 struct asker {
     uint64_t hash;
     uint64_t until_ns;
+    bool was_sent_here; /* Another node has named this host to it as the master. */
 };
+
+/* The values of session.told_role. */
+enum role { ROLE_NONE, ROLE_MASTER, ROLE_REPLICA, ROLES_COUNT };
 
 struct sentinel {
     struct asker askers[ASKERS_COUNT]; /* By the hash of the host. */
+    uint32_t told_counts[ROLES_COUNT]; /* The sessions with each role but ROLE_NONE. */
+    uint64_t boots_sum;                /* Of the live members. It grows when one returns. */
     struct timer check;
     bool is_watching;
     struct master announced;
@@ -57,40 +69,6 @@ void sentinel_free(struct clients *clients)
 
 /* ---- The master ---- */
 
-static bool is_ready(const struct cluster_view *view, const struct view_member *member)
-{
-    bool serves = member->self ? view->ready : member->live && !member->rebuilding;
-    /* The region of a request is that of the node which the client uses. */
-    bool is_near = !view->is_regional || !member->is_off_map;
-
-    return serves && is_near && !member->stopping && member->status < MEMBER_REMOVED &&
-           member->client_port != 0;
-}
-
-const struct view_member *sentinel_master(const struct cluster_view *view)
-{
-    const struct view_member *best = NULL;
-    unsigned best_rank = 0;
-
-    if (view->place == NULL || 2 * view->unserved > view->place->partitions_count) {
-        return NULL;
-    }
-    for (unsigned i = 0; i < view->members_count; i++) {
-        const struct view_member *member = &view->members[i];
-        if (!is_ready(view, member)) {
-            continue;
-        }
-        /* A router usually belongs to one application, and a leaving member is about to stop. */
-        bool is_storing = member->weight > 0 && member->status == MEMBER_ACTIVE;
-        unsigned rank = 1U + 2U * is_storing + !member->is_off_map;
-        if (rank > best_rank) {
-            best = member;
-            best_rank = rank;
-        }
-    }
-    return best;
-}
-
 uint16_t sentinel_client_port(const struct cluster_view *view, const struct view_member *member)
 {
     int distance = 1 + host_member_index(member->name); /* See config/instances.h. */
@@ -110,37 +88,55 @@ uint16_t sentinel_client_port(const struct cluster_view *view, const struct view
 bool sentinel_is_replica(const struct cluster_view *view, const struct view_member *member,
                          const struct view_member *master)
 {
-    return master != NULL && is_ready(view, member) && member->weight > 0 &&
+    return master != NULL && master_is_eligible(view, member) && member->weight > 0 &&
            member->status == MEMBER_ACTIVE && member->is_off_map == master->is_off_map &&
            host_is_first(member->name) && !host_is_same(member->name, master->name);
 }
 
-/* Record a question from `host`. Return false if one has been recorded just before. */
-static bool record_asker(struct clients *clients, struct bytes host)
+/* Record a question from `host`, which may include a library. Return false if one has been recorded
+ * just before. */
+static bool record_asker(struct clients *clients, struct bytes host, bool was_sent_here)
 {
+    bool has_library = memchr(host.data, '/', host.size) != NULL;
+    uint64_t valid_ms = has_library ? RETURNED_MS : ASKED_MS;
+    uint64_t repeat_ms = has_library ? 1 : ASKED_REPEAT_MS; /* Members may return in turn. */
     uint64_t hash = hash_seeded(host, clients->seed),
-             until_ns = clients->now.ns + ASKED_MS * NS_PER_MS;
+             until_ns = clients->now.ns + valid_ms * NS_PER_MS;
     struct asker *asker = &clients->sentinel->askers[hash % ASKERS_COUNT];
 
-    if (asker->hash == hash && asker->until_ns + ASKED_REPEAT_MS * NS_PER_MS > until_ns) {
+    if (asker->hash == hash && asker->was_sent_here == was_sent_here &&
+        asker->until_ns + repeat_ms * NS_PER_MS > until_ns) {
         return false;
     }
-    *asker = (struct asker){hash, until_ns};
+    *asker = (struct asker){hash, until_ns, was_sent_here};
     return true;
 }
 
-void sentinel_on_replicas_named(struct session *session, const struct view_member *master)
+static struct bytes library_of(const struct session *session)
 {
-    const struct clients_io *io = &session->clients->io;
     struct bytes host = login_host_of(bytes_of(session->address));
 
-    if (record_asker(session->clients, host)) {
+    return bytes_of(arena_printf(&session->clients->arena, "%.*s/%s", (int)host.size,
+                                 (const char *)host.data, session->lib_name));
+}
+
+static void share_asker(struct session *session, struct bytes host,
+                        const struct view_member *master)
+{
+    const struct clients_io *io = &session->clients->io;
+
+    if (record_asker(session->clients, host, false /* was_sent_here */)) {
         const char *message = arena_printf(&session->clients->arena, "%.*s %s", (int)host.size,
                                            (const char *)host.data, master->name);
         (void)io->publish(io->context, &(struct publication){.kind = CHANNEL_SHARD,
                                                              .channel = ASKED_CHANNEL,
                                                              .message = bytes_of(message)});
     }
+}
+
+void sentinel_on_replicas_named(struct session *session, const struct view_member *master)
+{
+    share_asker(session, login_host_of(bytes_of(session->address)), master);
 }
 
 bool sentinel_on_published(struct clients *clients, const struct publication *message)
@@ -158,31 +154,127 @@ bool sentinel_on_published(struct clients *clients, const struct publication *me
     }
     struct bytes host = {(const uint8_t *)text, (size_t)(space - text)};
     /* The sender may not reach this node's master, and then names this node in its place. */
-    if (host_is_same(space + 1, view->members[view->self].name)) {
-        clients->sentinel->askers[hash_seeded(host, clients->seed) % ASKERS_COUNT].until_ns = 0;
-    } else {
-        (void)record_asker(clients, host);
-    }
+    (void)record_asker(clients, host, host_is_same(space + 1, view->members[view->self].name));
     return true;
 }
 
-const struct view_member *sentinel_master_for(const struct session *session)
+/* ---- Roles ---- */
+
+static void set_role(struct session *session, enum role role)
 {
-    const struct clients *clients = session->clients;
-    uint64_t hash = hash_seeded(login_host_of(bytes_of(session->address)), clients->seed);
+    struct clients *clients = session->clients;
+    struct sentinel *sentinel = clients->sentinel;
+
+    sentinel->told_counts[session->told_role] -= session->told_role != ROLE_NONE;
+    sentinel->told_counts[role] += role != ROLE_NONE;
+    session->told_role = (uint8_t)role;
+    if (role != ROLE_NONE && timer_at_ns(&sentinel->check) == UINT64_MAX) {
+        timer_set(clients->timers, &sentinel->check, clients->now.ns + CHECK_MS * NS_PER_MS);
+    }
+}
+
+static bool is_own_host(const struct cluster_view *view, const struct view_member *member)
+{
+    return host_is_same(member->name, view->members[view->self].name);
+}
+
+static const struct asker *find_asker(const struct clients *clients, struct bytes host)
+{
+    uint64_t hash = hash_seeded(host, clients->seed);
     const struct asker *asker = &clients->sentinel->askers[hash % ASKERS_COUNT];
 
-    if (session->listener_mode != LISTENER_STANDALONE || asker->hash != hash ||
-        clients->now.ns >= MIN(asker->until_ns, session->opened_ns + ASKED_MS * NS_PER_MS)) {
+    return asker->hash == hash && clients->now.ns < asker->until_ns ? asker : NULL;
+}
+
+/* Return the entry of a new session's machine or library, or NULL. */
+static const struct asker *asker_of(const struct session *session)
+{
+    const struct clients *clients = session->clients;
+
+    if (session->listener_mode != LISTENER_STANDALONE || session->nested != NULL ||
+        clients->now.ns >= session->opened_ns + ASKED_MS * NS_PER_MS) {
         return NULL;
     }
-    const struct cluster_view *view = clients_view(clients);
-    const struct view_member *master = sentinel_master(view);
-    if (master == NULL || host_is_same(master->name, view->members[view->self].name)) {
+    const struct asker *asker = find_asker(clients, login_host_of(bytes_of(session->address)));
+    return asker != NULL ? asker : find_asker(clients, library_of(session));
+}
+
+const struct view_member *sentinel_tell_role(struct session *session)
+{
+    const struct asker *asker = asker_of(session);
+
+    if (asker == NULL && session->told_role == ROLE_NONE) {
         return NULL;
     }
-    /* Another node may already name this one in place of a master that has become silent. */
-    return master->pong_ms_ago < clients->options->peer_alive_ms / 2 ? master : NULL;
+    const struct cluster_view *view = clients_view(session->clients);
+    const struct view_member *master = master_choose(view);
+    if (master == NULL) {
+        return NULL;
+    }
+    if (is_own_host(view, master)) {
+        /* A session that was told otherwise is about to be closed. */
+        set_role(session, session->told_role == ROLE_NONE ? ROLE_MASTER : session->told_role);
+        return NULL;
+    }
+    if (session->told_role == ROLE_NONE) {
+        /* Another node may already name this one in place of a master that has become silent. */
+        if (asker->was_sent_here ||
+            master->pong_ms_ago >= session->clients->options->peer_alive_ms / 2) {
+            return NULL;
+        }
+        set_role(session, ROLE_REPLICA);
+    }
+    return master;
+}
+
+void sentinel_detach(struct session *session)
+{
+    set_role(session, ROLE_NONE);
+}
+
+/* Close the connections whose role has become false. Their machines count as having asked again, so
+ * that the next connections get the new role. A stopping node closes all connections soon. */
+static void close_misled(struct clients *clients, const struct cluster_view *view,
+                         const struct view_member *master)
+{
+    enum role false_role = is_own_host(view, master) ? ROLE_REPLICA : ROLE_MASTER;
+
+    if (clients->sentinel->told_counts[false_role] == 0 || view->members[view->self].stopping) {
+        return;
+    }
+    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->told_role == false_role) {
+            (void)record_asker(clients, login_host_of(bytes_of(session->address)),
+                               false /* was_sent_here */);
+            set_role(session, ROLE_NONE);
+            lifecycle_close_after_replies(session);
+        }
+    }
+}
+
+/* A client reconnects to a member that returns without asking for replicas again, and must not find
+ * a second master there. The master therefore names its clients. As the entries last long, they
+ * cover only the same library on each machine. */
+static void share_clients(struct clients *clients, const struct cluster_view *view,
+                          const struct view_member *master)
+{
+    struct sentinel *sentinel = clients->sentinel;
+    uint64_t previous_sum = sentinel->boots_sum;
+
+    sentinel->boots_sum = 0;
+    for (unsigned i = 0; i < view->members_count; i++) {
+        sentinel->boots_sum += view->members[i].live ? view->members[i].boot : 0;
+    }
+    if (previous_sum == 0 || sentinel->boots_sum <= previous_sum) {
+        return;
+    }
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->told_role == ROLE_MASTER && session->lib_name[0] != '\0') {
+            share_asker(session, library_of(session), master);
+        }
+    }
 }
 
 /* ---- Names ---- */
@@ -246,7 +338,8 @@ static void announce(struct clients *clients, struct bytes name_bytes, const str
     const char *from = arena_printf(arena, "%s %u", old->host, old->port);
     const char *to = arena_printf(arena, "%s %u", new->host, new->port);
 
-    if (old->member >= view->members_count || !is_ready(view, &view->members[old->member])) {
+    if (old->member >= view->members_count ||
+        !master_is_eligible(view, &view->members[old->member])) {
         publish(clients, "+sdown", arena_printf(arena, "master %s %s", name, from));
     }
     publish(clients, "+switch-master", arena_printf(arena, "%s %s %s", name, from, to));
@@ -288,18 +381,10 @@ static bool must_delay(struct clients *clients)
     return clients->now.ns < sentinel->due_ns;
 }
 
-void sentinel_check(struct clients *clients)
+static void announce_change(struct clients *clients, const struct cluster_view *view,
+                            const struct view_member *member)
 {
     struct master *old = &clients->sentinel->announced;
-
-    if (!clients->sentinel->is_watching) {
-        return;
-    }
-    const struct cluster_view *view = clients_view(clients);
-    const struct view_member *member = sentinel_master(view);
-    if (member == NULL) {
-        return;
-    }
     struct master new = {.member = (unsigned)(member - view->members),
                          .port = sentinel_client_port(view, member)};
     snprintf(new.host, sizeof(new.host), "%s", member->client_host);
@@ -315,6 +400,29 @@ void sentinel_check(struct clients *clients)
     }
     clients->sentinel->due_ns = 0;
     *old = new;
+}
+
+static bool is_needed(const struct sentinel *sentinel)
+{
+    return sentinel->is_watching ||
+           sentinel->told_counts[ROLE_MASTER] + sentinel->told_counts[ROLE_REPLICA] > 0;
+}
+
+void sentinel_check(struct clients *clients)
+{
+    if (!is_needed(clients->sentinel)) {
+        return;
+    }
+    const struct cluster_view *view = clients_view(clients);
+    const struct view_member *master = master_choose(view);
+    if (master == NULL) {
+        return;
+    }
+    close_misled(clients, view, master);
+    share_clients(clients, view, master);
+    if (clients->sentinel->is_watching) {
+        announce_change(clients, view, master);
+    }
 }
 
 static bool may_have_subscribers(const struct clients *clients)
@@ -334,7 +442,7 @@ static void on_timer(void *context, struct timer *timer)
 
     clients->sentinel->is_watching = may_have_subscribers(clients);
     timer_set(clients->timers, timer,
-              clients->sentinel->is_watching ? clients->now.ns + CHECK_MS * NS_PER_MS : UINT64_MAX);
+              is_needed(clients->sentinel) ? clients->now.ns + CHECK_MS * NS_PER_MS : UINT64_MAX);
     sentinel_check(clients);
 }
 
@@ -347,7 +455,11 @@ void sentinel_on_subscribe(struct session *session, struct bytes name)
     if (!sentinel->is_watching && (may_match || session->listener_mode == LISTENER_SENTINEL)) {
         sentinel->is_watching = true;
         sentinel->announced.port = 0;
-        sentinel_check(clients); /* This only records the master. */
+        const struct cluster_view *view = clients_view(clients);
+        const struct view_member *master = master_choose(view);
+        if (master != NULL) {
+            announce_change(clients, view, master); /* This only records the master. */
+        }
         timer_set(clients->timers, &sentinel->check, clients->now.ns + CHECK_MS * NS_PER_MS);
     }
 }

@@ -1,8 +1,6 @@
 /* redis/session/sentinel.h - the node that Sentinel clients are sent to, and the messages about it.
  *
- * Every node serves every key, so the *master* is only a choice of address: that of the first
- * member that is ready. Each node chooses from its own view. The nodes therefore agree when they
- * reach the same members, and a disagreement does no harm.
+ * redis/host/master.h chooses the *master*.
  *
  * While a client may be subscribed to Sentinel's channels, the choice is checked ten times a
  * second. A change is announced to this node's subscribers, once for each master name:
@@ -17,7 +15,8 @@
  * itself a master, and clients without Sentinel refuse the opposite. A node other than the master
  * therefore reports the role of a replica only on the new connections of a machine that has just
  * asked some node for replicas. The nodes tell each other of such machines on a reserved channel.
- * The role changes nothing else. Pure. */
+ * Such a connection keeps its role, and is closed when the role becomes false, because clients read
+ * it only when they connect. The role changes nothing else. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -27,9 +26,6 @@ struct sentinel *sentinel_new(struct clients *clients);
 /* Free clients->sentinel. */
 void sentinel_free(struct clients *clients);
 
-/* Return the master, or NULL if no member is ready or this node is cut off from most partitions. A
- * client then asks another node. */
-const struct view_member *sentinel_master(const struct cluster_view *view);
 /* Return the port for the clients of a member: the shared one if its host has several members. */
 uint16_t sentinel_client_port(const struct cluster_view *view, const struct view_member *member);
 /* Return true if `member` is named as a replica of `master`, which may be NULL. */
@@ -42,12 +38,15 @@ bool sentinel_next_name(const char **names, struct bytes *out);
 void sentinel_remember_name(struct clients *clients, struct bytes name);
 /* Begin to watch the master if a new subscription of the session may concern it. */
 void sentinel_on_subscribe(struct session *session, struct bytes name);
-/* Announce a change of the master at once, if it is being watched. No reply may be half written. */
+/* Act on a change of the master at once, if it is being watched. No reply may be half written. */
 void sentinel_check(struct clients *clients);
 
 /* Record on all nodes that the session's machine has been given the replicas of `master`. */
 void sentinel_on_replicas_named(struct session *session, const struct view_member *master);
 /* Handle a message from another node. Return false if it is not one of this module. */
 bool sentinel_on_published(struct clients *clients, const struct publication *message);
-/* Return the master whose replica this node is to the session, or NULL if it is a master. */
-const struct view_member *sentinel_master_for(const struct session *session);
+/* Return the master whose replica this node is to the session, or NULL if it is a master. The
+ * caller must report that role, which is recorded. */
+const struct view_member *sentinel_tell_role(struct session *session);
+/* Forget the role of a session that is being closed. */
+void sentinel_detach(struct session *session);

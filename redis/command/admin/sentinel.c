@@ -1,5 +1,6 @@
 #include "redis/command/admin/sentinel.h"
 
+#include "redis/host/master.h"
 #include "redis/session/invocation.h"
 #include "redis/session/sentinel.h"
 
@@ -93,7 +94,7 @@ static unsigned count_other_sentinels(const struct cluster_view *view, bool only
  * node begins with itself, so that the nodes of a large cluster name different ones. */
 static unsigned list_replicas(const struct cluster_view *view, const struct view_member **out)
 {
-    const struct view_member *master = sentinel_master(view);
+    const struct view_member *master = master_choose(view);
     unsigned count = 0;
 
     for (unsigned i = 0; i < view->members_count && count < SENTINELS_MAX; i++) {
@@ -156,7 +157,7 @@ static void reply_instance(struct invocation *in, const struct instance *instanc
 /* Without a master, the result describes this node as one that is down. */
 static struct instance master_of(const struct cluster_view *view, struct bytes name)
 {
-    const struct view_member *master = sentinel_master(view);
+    const struct view_member *master = master_choose(view);
     const struct view_member *member = master != NULL ? master : &view->members[view->self];
 
     return (struct instance){.name = name,
@@ -201,7 +202,7 @@ static size_t count_names(const struct options *options)
 enum run run_sentinel_address(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
-    const struct view_member *master = sentinel_master(view);
+    const struct view_member *master = master_choose(view);
 
     sentinel_remember_name(in->clients, in->argv[2]);
     if (master == NULL) {
@@ -229,7 +230,7 @@ enum run run_sentinel_masters(struct invocation *in)
 enum run run_sentinel_master(struct invocation *in)
 {
     sentinel_remember_name(in->clients, in->argv[2]);
-    if (sentinel_master(clients_view(in->clients)) != NULL) {
+    if (master_choose(clients_view(in->clients)) != NULL) {
         reply_master(in, in->argv[2]);
     } else { /* node-redis asks the next Sentinel after an error, but not after the flag s_down. */
         reply_error(&in->reply, "LOADING this node reaches no node that is ready; ask another one");
@@ -247,7 +248,7 @@ enum run run_sentinel_replicas(struct invocation *in)
 
     sentinel_remember_name(in->clients, in->argv[2]);
     if (count > 0) {
-        sentinel_on_replicas_named(in->session, sentinel_master(view));
+        sentinel_on_replicas_named(in->session, master_choose(view));
     }
     reply_array(reply, count);
     for (unsigned i = 0; i < count; i++) {
@@ -308,7 +309,7 @@ enum run run_sentinel_ckquorum(struct invocation *in)
     const struct cluster_view *view = clients_view(in->clients);
     unsigned usable = 1 + count_other_sentinels(view, true /* only_live */);
 
-    if (sentinel_master(view) == NULL) {
+    if (master_choose(view) == NULL) {
         reply_error_printf(&in->reply, "NOQUORUM %u usable Sentinels. No node is ready", usable);
     } else {
         reply_simple(&in->reply, arena_printf(&in->clients->arena,
@@ -346,7 +347,7 @@ enum run sentinel_reply_info(struct invocation *in)
     for (unsigned i = 0; sentinel_next_name(&names, &master.name); i++) {
         buf_printf(&text, "master%u:name=%.*s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n",
                    i, (int)master.name.size, master.name.data,
-                   sentinel_master(view) != NULL ? "ok" : "sdown", master.host, master.port,
+                   master_choose(view) != NULL ? "ok" : "sdown", master.host, master.port,
                    list_replicas(view, NULL),
                    1 + count_other_sentinels(view, false /* only_live */));
     }

@@ -4,6 +4,7 @@ sentinel.py RINGFORT NPM_DIR.
 """
 
 import os
+import socket
 import sys
 
 import redis
@@ -35,33 +36,53 @@ def eventually(call, what):
     return wait_until(attempt, what)
 
 
-def wait_for_master(cluster, master):
-    """Wait until all running nodes name `master`."""
-    for node in (node for node in cluster if node.is_running()):
-        sentinel = Sentinel([("127.0.0.1", sentinel_port(node))], socket_timeout=2)
-        eventually(lambda sentinel=sentinel: sentinel.discover_master("mymaster")[1] == master.port,
-                   f"{node.name} names {master.name}")
+def agreed_master(cluster):
+    """Wait until all nodes are ready and name the same master, and return that."""
+    sentinels = [Sentinel([("127.0.0.1", sentinel_port(node))], socket_timeout=2) for node in cluster]
+
+    def agreed():
+        ports = {sentinel.discover_master("mymaster")[1] for sentinel in sentinels}
+        are_ready = all(len(sentinel.discover_slaves("mymaster")) == 2 for sentinel in sentinels)
+        return are_ready and len(ports) == 1 and next(node for node in cluster if node.port in ports)
+    return eventually(agreed, "all nodes name the same master")
+
+
+def connect_as_replica(sentinel, node):
+    """Return a socket to which `node` has reported the role slave, or None."""
+    sentinel.discover_slaves("mymaster")
+    connection = socket.create_connection(("127.0.0.1", node.port))
+    connection.sendall(f"AUTH {PASSWORD}\r\nROLE\r\nPING\r\n".encode())
+    replies = b""
+    while not replies.endswith(b"+PONG\r\n") and (more := connection.recv(4096)):
+        replies += more
+    return connection if b"slave" in replies else connection.close()
 
 
 def redis_py_fails_over_when_the_master_is_killed(cluster, _):
     on_client_ports = Sentinel([("127.0.0.1", node.port) for node in cluster], min_other_sentinels=2,
                                sentinel_kwargs={"password": PASSWORD})
     on_sentinel_ports = Sentinel([("127.0.0.1", sentinel_port(node)) for node in cluster])
+    master = agreed_master(cluster)
+    others = [node for node in cluster if node is not master]
     clients = [on_client_ports.master_for("mymaster", password=PASSWORD),
                on_sentinel_ports.master_for("mymaster", password=PASSWORD)]
-    replica_ports = {cluster[1].port, cluster[2].port}
+    replica_ports = {node.port for node in others}
     eventually(lambda: {port for _, port in on_sentinel_ports.discover_slaves("mymaster")} == replica_ports, "both replicas are named")
     reader = on_sentinel_ports.slave_for("mymaster", password=PASSWORD)
     check_equal(reader.info("server")["tcp_port"] in replica_ports, True, "slave_for uses a replica")
     for client in clients:
-        check_equal(client.info("server")["tcp_port"], cluster[0].port, "the first master")
+        check_equal(client.info("server")["tcp_port"], master.port, "the first master")
     eventually(lambda: clients[0].set("key", "kept"), "SET")
-    cluster[0].kill()
+    replica = eventually(lambda: connect_as_replica(on_sentinel_ports, others[0]), "a connection is told the role slave")
+    master.kill()
+    replica.settimeout(60)
+    check_equal(replica.recv(1), b"", "the new master closes that connection")
+    replica.close()
     for client in clients:
         check_equal(eventually(lambda client=client: client.get("key"), "GET"), b"kept", "the value")
-        check_equal(client.info("server")["tcp_port"], cluster[1].port, "the next master")
-    start(cluster[0])
-    wait_for_master(cluster, cluster[0])
+        check_equal(client.info("server")["tcp_port"], others[0].port, "the next master")
+    start(master)
+    check_equal(agreed_master(cluster).name, others[0].name, "the master after the first one has returned")
 
 
 def npm_clients_fail_over(cluster, directory):
@@ -73,7 +94,7 @@ def npm_clients_fail_over(cluster, directory):
         else:
             getattr(node, verb)()
         if verb in ("start", "resume"):
-            wait_for_master(cluster, node)
+            agreed_master(cluster)
 
     ports = [",".join(str(port(node)) for node in cluster) for port in (lambda node: node.port, sentinel_port)]
     converse(cluster, prepare(directory, "sentinel_client.mjs") + ports, directory, obey)
@@ -88,7 +109,6 @@ def body():
             node.terminate()
         for node in cluster:
             start(node)
-        wait_for_master(cluster, cluster[0])
         run_claims([redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over], cluster, given.directory)
 
 

@@ -18,24 +18,26 @@ async function namedMaster(sentinelPort) {
   }
 }
 
-// Every client must leave n1 when `fault` strikes it, and the Sentinels must name n1 again after `cure`. A client that asks
-// while they still disagree can stay where it is, because every node serves.
+// Every client must leave the master when `fault` strikes it, and the Sentinels must still name the next one after `cure`.
 async function follow(clients, fault, cure) {
   const allUse = (port) => Promise.all(clients.map((client) => until(30, async () => equal(await portOf(client), port, "the master"))));
   clients.forEach((client) => client.on("error", () => {})); // Connection errors are expected.
-  await allUse(plainPorts[0]);
+  const first = await namedMaster(sentinelPorts[0]);
+  const next = plainPorts.find((port) => port !== first);
+  const number = plainPorts.indexOf(first) + 1;
+  await allUse(first);
   await until(30, () => clients[0].set("key", fault));
-  await ask(`${fault} 1`);
-  await allUse(plainPorts[1]);
+  await ask(`${fault} ${number}`);
+  await allUse(next);
   for (const client of clients) {
     equal(await until(30, () => client.get("key")), fault, "GET from the new master");
   }
-  await ask(`${cure} 1`);
+  await ask(`${cure} ${number}`);
   for (const port of sentinelPorts) {
-    await until(30, async () => equal(await namedMaster(port), plainPorts[0], `the master according to ${port}`));
+    await until(30, async () => equal(await namedMaster(port), next, `the master according to ${port}`));
   }
   for (const client of clients) {
-    equal(await until(30, () => client.get("key")), fault, "GET after n1 has returned");
+    equal(await until(30, () => client.get("key")), fault, "GET after the first master has returned");
   }
 }
 
@@ -43,7 +45,8 @@ async function ioredis_and_node_redis_fail_over_when_the_master_is_killed() {
   const common = { name: "any-name", password: "secret", failoverDetector: true };
   const viaClientPort = new Redis({ ...common, sentinels: addresses(plainPorts), sentinelPassword: "secret" });
   const viaSentinelPort = new Redis({ ...common, sentinels: addresses(sentinelPorts) });
-  const nodeRedis = createSentinel({ name: "another-name", sentinelRootNodes: addresses(sentinelPorts.slice(2)),
+  const master = plainPorts.indexOf(await namedMaster(sentinelPorts[0]));
+  const nodeRedis = createSentinel({ name: "another-name", sentinelRootNodes: addresses([sentinelPorts[master === 2 ? 1 : 2]]),
                                      nodeClientOptions: { password: "secret" } });
   nodeRedis.on("error", () => {});
   await nodeRedis.connect();
@@ -55,7 +58,8 @@ async function ioredis_and_node_redis_fail_over_when_the_master_is_killed() {
 
 // A node that hangs closes no connection, so only +switch-master moves the client.
 async function ioredis_leaves_a_master_that_hangs() {
-  const client = new Redis({ name: "mymaster", password: "secret", sentinels: addresses(sentinelPorts.slice(2)),
+  const master = plainPorts.indexOf(await namedMaster(sentinelPorts[0]));
+  const client = new Redis({ name: "mymaster", password: "secret", sentinels: addresses([sentinelPorts[master === 2 ? 1 : 2]]),
                              failoverDetector: true, sentinelCommandTimeout: 1000, disconnectTimeout: 100 });
   await new Promise((resolve) => client.once("failoverSubscribed", resolve));
   await follow([client], "pause", "resume");
@@ -65,7 +69,7 @@ async function ioredis_leaves_a_master_that_hangs() {
 async function ioredis_connects_to_a_replica() {
   const client = new Redis({ name: "mymaster", role: "slave", password: "secret", sentinels: addresses(sentinelPorts) });
   client.on("error", () => {});
-  await until(30, async () => equal(plainPorts.slice(1).includes(await portOf(client)), true, "the node is a replica"));
+  await until(30, async () => equal(await portOf(client) !== await namedMaster(sentinelPorts[0]), true, "the node is a replica"));
   client.disconnect();
 }
 

@@ -1,6 +1,7 @@
 /* tests/unit/redis/command/admin/test_sentinel.c - the choice of the master, and what
  * sentinel-listen reveals. */
 #include "redis/session/pubsub.h"
+#include "ring/feature_level.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 #define ADDRESS(port) "*2\r\n$9\r\n127.0.0.1\r\n$4\r\n" #port "\r\n"
@@ -154,18 +155,20 @@ TEST(only_a_machine_that_has_just_asked_for_replicas_finds_one)
     fake->members[0].weight = 0; /* n2 is the master. */
     expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
     expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
-    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n");
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO replication"), "role:slave\r\n"));
     fake->members[1].pong_ms_ago = 750;
     expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
     fake->members[1].pong_ms_ago = 0;
+    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO replication"), "role:slave\r\n"));
+    fake_open(fake, 4, LISTENER_STANDALONE);
     clients_on_open(fake->clients, fake->now, 2, LISTENER_STANDALONE, "10.0.0.2:1");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "INFO replication"), "role:master\r\n"));
     fake->now.ns += 3000000000;
     fake_open(fake, 3, LISTENER_STANDALONE);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "ROLE"), "master"));
     expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
-    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster"); /* The connection is not new. */
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 4, "ROLE"), "master")); /* It is not new. */
+    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave"); /* It keeps the role that it was told. */
     fake_free(fake);
 }
 END_TEST
@@ -187,7 +190,10 @@ TEST(a_node_that_another_has_named_as_the_master_is_no_replica)
     hear_of_asker(fake, "127.0.0.1 n2");
     expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave");
     hear_of_asker(fake, "127.0.0.1 n1");
-    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "ROLE"), "master"));
+    pass_time(fake);
+    ck_assert(clients_is_open(fake->clients, 2));
     expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
     buf_put_u8(&fake->other_nodes, 0);
     ck_assert_ptr_nonnull(strstr((const char *)fake->other_nodes.data, "replicas=127.0.0.1 n2 "));
@@ -195,7 +201,86 @@ TEST(a_node_that_another_has_named_as_the_master_is_no_replica)
 }
 END_TEST
 
-UNIT_MAIN(a_node_that_another_has_named_as_the_master_is_no_replica,
+TEST(a_connection_is_closed_when_its_role_becomes_false)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->members[0].weight = 0;                       /* n2 is the master. */
+    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster"); /* This client knows no Sentinel. */
+    hear_of_asker(fake, "127.0.0.1 n2");
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "INFO replication"), "role:slave"));
+    fake->now.ns += 10000000000;
+    pass_time(fake);
+    ck_assert(clients_is_open(fake->clients, 2));
+    fake->members[0].weight = 1;
+    pass_time(fake);
+    ck_assert(!clients_is_open(fake->clients, 2));
+
+    fake_open(fake, 3, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "ROLE"), "master"));
+    fake->now.ns += 10000000000;
+    fake->members[0].weight = 0;
+    pass_time(fake);
+    ck_assert(!clients_is_open(fake->clients, 3));
+    fake_open(fake, 4, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 4, "ROLE"), "slave"));
+    ck_assert(clients_is_open(fake->clients, 1));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_node_that_returns_is_a_replica_to_the_libraries_that_use_the_master)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->members[0].boot = fake->members[1].boot = 1;
+    fake_ask(fake, 1, "CLIENT SETINFO LIB-NAME lib\r\nSENTINEL REPLICAS any\r\nROLE");
+    pass_time(fake);
+    buf_clear(&fake->other_nodes);
+    fake->members[1].boot++;
+    pass_time(fake);
+    buf_put_u8(&fake->other_nodes, 0);
+    ck_assert_ptr_nonnull(strstr((const char *)fake->other_nodes.data, "=127.0.0.1/lib n1 "));
+    fake_free(fake);
+
+    fake = fake_ready(LISTENER_STANDALONE);
+    fake->members[0].weight = 0; /* n2 is the master. */
+    hear_of_asker(fake, "127.0.0.1/lib n2");
+    fake->now.ns += 30000000000;
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "ROLE"), "master"));
+    ck_assert_ptr_nonnull(
+        strstr(fake_ask(fake, 2, "CLIENT SETINFO LIB-NAME lib\r\nROLE"), "slave"));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (unsigned i = 0; i < 3; i++) {
+        fake->members[i].feature_level = FEATURE_LEVEL_2_1;
+        fake->members[i].named_master = i == 0 ? 1 : 2;
+    }
+    expect(fake, ASK, ADDRESS(7002));
+    fake->members[2].feature_level = 0;
+    expect(fake, ASK, ADDRESS(7001));
+    fake->members[2].feature_level = FEATURE_LEVEL_2_1;
+    fake->members[1].live = fake->members[1].has_pong = false; /* It has not been reached yet. */
+    fake->members[0].named_master = 0;
+    expect(fake, ASK, "*-1\r\n");
+    fake->members[1].has_pong = true;
+    expect(fake, ASK, ADDRESS(7001));
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(a_node_that_returns_is_a_replica_to_the_libraries_that_use_the_master,
+          a_connection_is_closed_when_its_role_becomes_false,
+          the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0,
+          a_node_that_another_has_named_as_the_master_is_no_replica,
           the_other_hosts_that_are_ready_are_the_replicas,
           only_a_machine_that_has_just_asked_for_replicas_finds_one,
           the_master_is_the_first_member_that_is_ready_and_stays,
