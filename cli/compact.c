@@ -93,8 +93,9 @@ static const char *failure_of(const struct report *report)
     return "the compaction failed; see the node's log";
 }
 
-/* Have a member delete the flushed keys that it keeps, so that the compaction removes them too. */
-static void discard_flushed(struct redis_client *redis, const char *label)
+/* Have a member delete the flushed keys that it keeps, so that the compaction removes them too.
+ * Return false if it must be asked again once it serves. */
+static bool discard_flushed(struct redis_client *redis, const char *label)
 {
     for (bool is_first = true; !is_interrupted; is_first = false) {
         redisReply *reply = redis_client_command(redis, "RF.FLUSHED DISCARD");
@@ -103,15 +104,17 @@ static void discard_flushed(struct redis_client *redis, const char *label)
             fprintf(stderr, "ringfort compact: %s: warning: flushed keys may remain: %s\n", label,
                     reply->str);
         }
+        bool is_postponed = redis_client_is_retryable(reply);
         freeReplyObject(reply);
         if (!has_more) {
-            return;
+            return !is_postponed;
         }
         if (is_first) {
             fprintf(stderr, "%s: deleting the keys that were kept for undo-flush\n", label);
         }
         process_sleep_ms(POLL_MS);
     }
+    return true;
 }
 
 /* Compact one member. Return false after printing an error. */
@@ -127,7 +130,7 @@ static bool compact_member(const struct member_list *members, size_t index)
         return false;
     }
     snprintf(label, sizeof(label), "%s:%d", target->host, target->port);
-    discard_flushed(redis, label);
+    bool has_discarded = discard_flushed(redis, label);
     bool has_ended = follow(redis, label, &report);
     redis_client_free(redis);
     if (!has_ended) {
@@ -140,7 +143,8 @@ static bool compact_member(const struct member_list *members, size_t index)
     printf("%s: compacted in %.1f s, %.1f MB freed\n", label,
            (double)(process_now_ms() - began_ms) / 1000, (double)report.freed_bytes / MEGABYTE);
     fflush(stdout);
-    return true;
+    return has_discarded ||
+           flags_refuse("compact", "%s: repeat this command once the node serves", label);
 }
 
 /* Compact the members of `target`, or all, even if some fail. Return whether all were compacted. */

@@ -79,6 +79,11 @@ static const struct route ROUTES[] = {
     {"*", "GET, HEAD", false, serve_page},
 };
 
+const char *routes_path(unsigned index)
+{
+    return index < ARRAY_COUNT(ROUTES) ? ROUTES[index].path : NULL;
+}
+
 static bool path_matches(const char *pattern, struct bytes path)
 {
     size_t size = strcspn(pattern, "*");

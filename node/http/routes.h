@@ -6,6 +6,9 @@
 
 #include "node/http/exchange.h"
 
+/* Return the path of row `index` of the table, or NULL after the last. A final '*' matches any
+ * suffix. */
+const char *routes_path(unsigned index);
 /* Process the request line and the headers. Afterwards the exchange has a response, awaits
  * replies, or is ready for its body. */
 void routes_on_headers(struct exchange *exchange);

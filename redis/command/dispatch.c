@@ -6,7 +6,6 @@
 #include "redis/acl/acl.h"
 #include "redis/activity/activity.h"
 #include "redis/command/admin/acl.h"
-#include "redis/command/admin/config.h"
 #include "redis/command/admin/latency.h"
 #include "redis/command/admin/monitor.h"
 #include "redis/command/admin/sentinel.h"
@@ -201,48 +200,15 @@ static bool check_maxmemory(struct invocation *in)
     return true;
 }
 
-/* A starting node holds every command until it knows the users. After that, a node with unconfirmed
- * users runs only the commands that concern itself, so that an operator can examine it. */
-static bool check_node_without_data(struct invocation *in, const struct cluster_view *view)
-{
-    bool has_users = view->users == USERS_CURRENT;
-    bool needs_peers = in->command->traits.admission.needs_peers ||
-                       in->command->traits.admission.password ||
-                       (in->command->traits.admission.password_option && in->argc >= 5) ||
-                       (!view->serving && config_needs_peers(in));
-
-    in->must_hold = (needs_peers || !has_users) && !view->serving &&
-                    !hold_is_draining(in->clients) && hold_should_wait(in->session, in->call, view);
-    if (!in->must_hold && !has_users && in->command->traits.admission.needs_peers) {
-        reply_error_printf(&in->reply, "LOADING Ringfort is %s", view->waiting);
-        return false;
-    }
-    return true;
-}
-
 /* Check that the node can run the command, or set in->must_hold if it soon may. */
 static bool check_node(struct invocation *in)
 {
-    const struct cluster_view *view = clients_view(in->clients);
-    bool draining = hold_is_draining(in->clients);
-
-    if (!command_accesses_data(in->command)) {
-        return check_node_without_data(in, view);
-    }
-    if (routing_redirect(in)) {
+    if ((command_accesses_data(in->command) && routing_redirect(in)) || !hold_admits(in)) {
         return false;
     }
-    if (hold_may_serve(in->session, in->call, view)) {
-        return !command_adds_data(in->command) ||
-               (check_maxmemory(in) &&
-                (!in->command->traits.access.denyoom || check_disk_space(in, view)));
-    }
-    in->must_hold = hold_should_wait(in->session, in->call, view);
-    if (!in->must_hold) {
-        const char *reason = view->waiting == NULL ? "starting" : view->waiting;
-        reply_error_printf(&in->reply, "LOADING Ringfort is %s", draining ? "stopping" : reason);
-    }
-    return in->must_hold;
+    return in->must_hold || !command_adds_data(in->command) ||
+           (check_maxmemory(in) && (!in->command->traits.access.denyoom ||
+                                    check_disk_space(in, clients_view(in->clients))));
 }
 
 static bool check_feature_level(struct invocation *in)

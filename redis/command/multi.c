@@ -238,7 +238,7 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
 
 /* Decide whether EXEC needs a transaction. Return false with an error in in->reply if it needs one
  * that is not possible. */
-static bool plan(struct invocation *in, const struct survey *survey, bool *is_atomic)
+static bool plan(struct invocation *in, struct survey *survey, bool *is_atomic)
 {
     bool is_required = survey->data_count > 1 || in->session->watches.keys.size > 0 ||
                        in->consistency.token.size > 0;
@@ -249,8 +249,7 @@ static bool plan(struct invocation *in, const struct survey *survey, bool *is_at
         return true;
     }
     /* The checks of data commands cover the state of the node, but there may be none. */
-    if (survey->data_count == 0 && !hold_may_serve(in->session, NULL, clients_view(in->clients))) {
-        reply_error(&in->reply, "LOADING Ringfort is starting or stopping");
+    if (survey->data_count == 0 && !hold_admits_data(&survey->waiter)) {
         return false;
     }
     if (survey->misfit != NULL && !command_fits_transaction(survey->misfit)) {

@@ -179,12 +179,11 @@ void apply_dbsize(struct data_call *call)
 static bool check(struct invocation *in)
 {
     if (!command_accesses_data(in->command)) {
-        return !in->command->traits.form.expensive || invocation_check_expensive(in);
+        return hold_admits(in) &&
+               (!in->command->traits.form.expensive || invocation_check_expensive(in));
     }
-    if (!clients_view(in->clients)->serving && !hold_is_draining(in->clients)) {
-        reply_error(&in->reply, "LOADING Ringfort is starting");
-    } else if (consistency_resolve(in->session, &in->consistency, &in->call->consistency,
-                                   &in->reply)) {
+    if (hold_admits(in) &&
+        consistency_resolve(in->session, &in->consistency, &in->call->consistency, &in->reply)) {
         return true;
     }
     in->session->nested->has_failed = true;

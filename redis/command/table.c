@@ -105,6 +105,8 @@
 #define SUBSCRIBER .admission.subscriber = true
 #define NO_PAUSE .admission.no_pause = true
 #define NEEDS_PEERS .admission.needs_peers = true
+#define SERVING .admission.needs_service = true
+#define MEMBERS .admission.changes_members = true
 #define PASSWORD .admission.password = true
 #define PASSWORD_OPTION .admission.password_option = true
 #define SEES_VALUE .coalescing.sees_value = true

@@ -89,7 +89,8 @@
      "Turns on or off the invalidations for a client-side cache, for writes through any node.",
      "status<=on:ON|=off:OFF> [REDIRECT=client-id:integer] [PREFIX=prefix:string+++] "
      "[=bcast:BCAST] [=optin:OPTIN] [=optout:OPTOUT] [=noloop:NOLOOP]",
-     PATH_HANDLER, run_client_tracking, 0},
+     PATH_HANDLER, run_client_tracking, 0,
+     .uses_cluster = client_tracking_uses_cluster},
     {"client|trackinginfo", 2, {NONE}, "noscript loading stale", "slow connection", 0, 0, 0, NULL,
      "", "6.2.0", "connection",
      "Returns the tracking mode, the target and the prefixes of this connection.",

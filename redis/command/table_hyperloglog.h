@@ -19,7 +19,7 @@
      "", "2.8.9", "hyperloglog",
      "Adds the elements of other HyperLogLogs to one.",
      "destkey:key sourcekey:key1...", PATH_TRANSACTION, NULL, 0, apply_pfmerge, "RO access"},
-    {"pfselftest", 1, {NONE}, "admin", "hyperloglog admin slow dangerous", 0, 0, 0, NULL, "",
+    {"pfselftest", 1, {SERVING}, "admin", "hyperloglog admin slow dangerous", 0, 0, 0, NULL, "",
      "2.8.9", "hyperloglog",
      "Checks the encodings and the accuracy of HyperLogLogs.",
      "", PATH_TRANSACTION, NULL, 0, apply_pfselftest},

@@ -39,13 +39,15 @@ struct command_traits {
         bool single_winner; /* Refused: two concurrent calls must not both succeed. */
         bool field_ttls;    /* Refused: changes the TTLs of hash fields. */
     } convergent;
-    /* When the command may start. */
+    /* When the command may start. hold_admits applies those that concern the node's state. */
     struct {
         bool exclusive;       /* Runs while no other call of the session is in flight. */
         bool no_auth;         /* Allowed before AUTH. */
         bool subscriber;      /* Allowed on a RESP2 connection that has subscriptions. */
         bool no_pause;        /* Runs during CLIENT PAUSE ALL. */
         bool needs_peers;     /* Waits while a starting node connects to its peers. */
+        bool needs_service;   /* Refused like a read while the node is not serving. */
+        bool changes_members; /* The same, but it may be the remedy for unconfirmed users. */
         bool password;        /* Checks a password, so login throttling applies. */
         bool password_option; /* Can check a password if it has 5 or more arguments. */
     } admission;
@@ -152,6 +154,8 @@ struct command {
     bool (*is_plain)(const struct invocation *);
     /* The handler that replaces a transaction in a `quorum` database; NULL refuses the command. */
     enum run (*run_in_quorum_database)(struct invocation *);
+    /* If not NULL: return true if these arguments imply needs_peers and needs_service. */
+    bool (*uses_cluster)(const struct invocation *);
     uint8_t feature_level; /* The command is refused until the cluster has adopted this one. */
 };
 

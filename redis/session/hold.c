@@ -1,6 +1,7 @@
 #include "redis/session/hold.h"
 
 #include "redis/session/call.h"
+#include "redis/session/invocation.h"
 #include "redis/session/key_order.h"
 #include "redis/session/session.h"
 
@@ -126,25 +127,68 @@ static bool arrived_before_drain(const struct session *session, const struct cal
     return start < session->drain_end;
 }
 
-bool hold_may_serve(const struct session *session, const struct call *deferred,
-                    const struct cluster_view *view)
+/* A stopping node finishes the transactions that it executes, including their nested commands. */
+static bool may_access_data(const struct invocation *in, const struct cluster_view *view)
 {
-    const struct clients *clients = session->clients;
+    const struct clients *clients = in->clients;
 
     if (!clients->hold->draining) {
         return view->serving;
     }
-    return arrived_before_drain(session, deferred) &&
-           clients->now.ns < clients->hold->drain_started_ns + DRAIN_NS;
+    return in->session->nested != NULL ||
+           (arrived_before_drain(in->session, in->call) &&
+            clients->now.ns < clients->hold->drain_started_ns + DRAIN_NS);
 }
 
-bool hold_should_wait(const struct session *session, const struct call *deferred,
-                      const struct cluster_view *view)
+static bool refuse(struct invocation *in, const struct cluster_view *view)
 {
-    const struct clients *clients = session->clients;
+    const char *reason = view->waiting != NULL ? view->waiting : "starting";
 
-    return deferred == NULL && !arrived_before_drain(session, NULL) &&
-           (clients->hold->draining || hold_is_starting(clients, view));
+    reply_error_printf(&in->reply, "LOADING Ringfort is %s",
+                       in->clients->hold->draining ? "stopping" : reason);
+    return false;
+}
+
+bool hold_admits_data(struct invocation *in)
+{
+    const struct cluster_view *view = clients_view(in->clients);
+
+    if (may_access_data(in, view)) {
+        in->must_hold = false;
+        return true;
+    }
+    in->must_hold = in->call == NULL && !arrived_before_drain(in->session, NULL) &&
+                    (in->clients->hold->draining || hold_is_starting(in->clients, view));
+    return in->must_hold || refuse(in, view);
+}
+
+/* Decide on a command that accesses no data, at a node that is not serving. */
+static bool admits_without_service(struct invocation *in, const struct cluster_view *view)
+{
+    const struct command *command = in->command;
+    bool uses_cluster = command->uses_cluster != NULL && command->uses_cluster(in);
+    bool has_users = view->users == USERS_CURRENT;
+    bool waits = !has_users || uses_cluster || command->traits.admission.needs_peers ||
+                 command->traits.admission.password ||
+                 (command->traits.admission.password_option && in->argc >= 5);
+    bool lacks_only_users = view->users == USERS_UNCONFIRMED && !view->rebuilding &&
+                            !view->has_duplicate && !in->clients->hold->draining;
+
+    in->must_hold = waits && in->call == NULL && hold_is_starting(in->clients, view);
+    bool is_refused = uses_cluster || command->traits.admission.needs_service ||
+                      (command->traits.admission.changes_members && !lacks_only_users) ||
+                      (command->traits.admission.needs_peers && !has_users);
+    return in->must_hold || !is_refused || refuse(in, view);
+}
+
+bool hold_admits(struct invocation *in)
+{
+    if (command_accesses_data(in->command)) {
+        return hold_admits_data(in);
+    }
+    const struct cluster_view *view = clients_view(in->clients);
+    in->must_hold = false;
+    return view->serving || admits_without_service(in, view);
 }
 
 void hold_schedule_retry(struct clients *clients)

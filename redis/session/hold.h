@@ -1,4 +1,12 @@
-/* redis/session/hold.h - holds commands back during CLIENT PAUSE, startup and shutdown.
+/* redis/session/hold.h - decides which commands run during CLIENT PAUSE, and while the node is not
+ * serving.
+ *
+ * No handler checks whether the node serves. The traits in the command's row decide:
+ *
+ *     reads, writes, needs_service   -LOADING unless the node is serving
+ *     changes_members                the same, unless the node only lacks confirmed users
+ *     needs_peers                    -LOADING unless the users are confirmed
+ *     none of these                  runs in every state, so that an operator can examine the node
  *
  * A node listens before it serves, and usually serves within two seconds. Few clients retry after
  * -LOADING, so commands wait during the first five seconds instead of failing. A stopping node
@@ -7,6 +15,8 @@
 #pragma once
 
 #include "redis/session/env.h"
+
+struct invocation;
 
 /* Return a new clients->hold. */
 struct hold *hold_new(struct clients *clients);
@@ -31,13 +41,11 @@ void hold_drain(struct clients *clients, bool finish);
 /* Return true once hold_drain has been called. */
 bool hold_is_draining(const struct clients *clients);
 
-/* Return true if a request may access data now. `deferred` is the request's call if it has waited
- * for its key, and NULL for the session's current request. */
-bool hold_may_serve(const struct session *session, const struct call *deferred,
-                    const struct cluster_view *view);
-/* Return true if a request that cannot be served should wait instead of failing. A call that has
- * already been `deferred` never waits again. */
-bool hold_should_wait(const struct session *session, const struct call *deferred,
-                      const struct cluster_view *view);
+/* Decide whether the state of the node allows a request, as in the table above. Return false after
+ * replying with -LOADING. Otherwise set in->must_hold if the request must wait, which one that
+ * already has a call never does. */
+bool hold_admits(struct invocation *in);
+/* Decide like hold_admits on a request that accesses data, whatever its command is. */
+bool hold_admits_data(struct invocation *in);
 /* Schedule a retry of the sessions with BLOCK_START. A stopping node never retries them. */
 void hold_schedule_retry(struct clients *clients);

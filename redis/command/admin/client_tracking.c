@@ -28,11 +28,6 @@ static bool fail(struct invocation *in, const char *error)
     return false;
 }
 
-static bool is_serving(const struct clients *clients)
-{
-    return clients_view(clients)->serving && clients_quorum(clients) != NULL;
-}
-
 /* ---- Parsing: each function returns false after an error, or with `unknown_target` set ---- */
 
 static bool parse_target(struct invocation *in, struct bytes text, struct request *request)
@@ -54,7 +49,7 @@ static bool parse_target(struct invocation *in, struct bytes text, struct reques
     const struct cluster_view *view = clients_view(in->clients);
     uint64_t member = client_id_member((uint64_t)id);
     if (request->lookup == LOOKUP_MISSING || id == 0 || member == view->self ||
-        member >= view->members_count || !is_serving(in->clients)) {
+        member >= view->members_count || clients_quorum(in->clients) == NULL) {
         return fail(in, ERROR_NO_TARGET);
     }
     request->unknown_target = (uint64_t)id;
@@ -169,8 +164,8 @@ static enum run turn_on(struct invocation *in, struct request *request)
     if (!check_modes(in, request) || !check_prefixes(in, request)) {
         return RUN_REPLIED;
     }
-    if (!is_serving(in->clients)) {
-        reply_error(&in->reply, "LOADING Ringfort is starting or stopping");
+    if (clients_quorum(in->clients) == NULL) {
+        reply_error(&in->reply, "ERR tracking needs a quorum layer, which this process lacks");
         return RUN_REPLIED;
     }
     if (request->options.bcast && request->prefixes_count == 0) {
@@ -230,6 +225,11 @@ static void on_target(struct call *call, bool is_found)
         run_with(&in, is_found ? LOOKUP_FOUND : LOOKUP_MISSING) == RUN_REPLIED) {
         call_finish(call);
     }
+}
+
+bool client_tracking_uses_cluster(const struct invocation *in)
+{
+    return in->argc > 3 || !bytes_match_option(in->argv[2], "OFF");
 }
 
 enum run run_client_tracking(struct invocation *in)

@@ -4,9 +4,11 @@
 #include "redis/session/env.h"
 
 /* CLIENT TRACKING ON|OFF [option ...]: reply with OK once the other members report changes to this
- * node. The errors are those of Redis, one for too many prefixes, and -LOADING. A REDIRECT target
+ * node. The errors are those of Redis, and one for too many prefixes. A REDIRECT target
  * that has another user counts as missing. */
 enum run run_client_tracking(struct invocation *in);
+/* Return false for a plain CLIENT TRACKING OFF, which concerns only this node. */
+bool client_tracking_uses_cluster(const struct invocation *in);
 /* CLIENT TRACKINGINFO: reply with the connection's flags, its target and its prefixes. */
 enum run run_client_trackinginfo(struct invocation *in);
 /* CLIENT GETREDIR: reply with the id of the target, 0 without one, or -1 if tracking is off. */

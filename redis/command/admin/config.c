@@ -336,10 +336,9 @@ static const char *cluster_name_of(struct bytes name)
     return NULL;
 }
 
-bool config_needs_peers(const struct invocation *in)
+bool config_set_uses_cluster(const struct invocation *in)
 {
-    for (uint32_t i = 2;
-         in->command->run == run_config_set && i < MIN(in->argc, 2U + 2 * PAIRS_MAX); i += 2) {
+    for (uint32_t i = 2; i < MIN(in->argc, 2U + 2 * PAIRS_MAX); i += 2) {
         if (cluster_name_of(in->argv[i]) != NULL ||
             bytes_equal_nocase(in->argv[i], "requirepass") ||
             bytes_equal_nocase(in->argv[i], "client-output-buffer-limit")) {

@@ -22,8 +22,8 @@ enum run run_config_get(struct invocation *in);
  * or a new value for a read-only setting is an error, and changes nothing. A setting of the cluster
  * can also fail as ACL SETUSER does. Only after -UNCERTAIN may a part have been applied. */
 enum run run_config_set(struct invocation *in);
-/* Return true if the request is a CONFIG SET that concerns the whole cluster. */
-bool config_needs_peers(const struct invocation *in);
+/* Return true if a CONFIG SET concerns the whole cluster. */
+bool config_set_uses_cluster(const struct invocation *in);
 /* Apply the settings of a new catalog (config/cluster_settings.h), which are copied. A setting that
  * is no longer among them returns to the value of the configuration. An unknown setting or an
  * invalid value is skipped. */

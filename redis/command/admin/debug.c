@@ -473,7 +473,7 @@ static void debug_protocol(struct invocation *in, struct bytes type)
 /* ---- DEBUG OBJECT ---- */
 
 /* Prepare the call to read the keys in argv[2] onward. Return false after replying with an error if
- * a key is too long, the node is not serving, or the consistency options are invalid. */
+ * a key is too long or the consistency options are invalid. */
 static bool debug_may_read(struct invocation *in)
 {
     for (uint32_t i = 2; i < in->argc; i++) {
@@ -481,10 +481,6 @@ static bool debug_may_read(struct invocation *in)
             reply_error_printf(&in->reply, "ERR key is longer than %d bytes", KEY_USER_MAX);
             return false;
         }
-    }
-    if (!clients_view(in->clients)->serving) {
-        reply_error(&in->reply, "LOADING this node is not serving requests yet");
-        return false;
     }
     return consistency_resolve(in->session, &in->consistency, &in->call->consistency, &in->reply);
 }
@@ -628,6 +624,12 @@ static enum run debug_object(struct invocation *in)
 }
 
 /* ---- DEBUG ---- */
+
+bool debug_uses_cluster(const struct invocation *in)
+{
+    return bytes_match_option(in->argv[1], "OBJECT") || bytes_match_option(in->argv[1], "DIGEST") ||
+           bytes_match_option(in->argv[1], "DIGEST-VALUE");
+}
 
 enum run run_debug(struct invocation *in)
 {

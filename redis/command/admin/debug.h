@@ -12,3 +12,5 @@ extern const unsigned DEBUG_SUBCOMMANDS_COUNT;
 /* DEBUG subcommand [arg ...]: run one of DEBUG_SUBCOMMANDS. Reply with an error unless
  * enable-debug-command allows this connection. */
 enum run run_debug(struct invocation *in);
+/* Return true if the subcommand of a DEBUG reads keys. */
+bool debug_uses_cluster(const struct invocation *in);

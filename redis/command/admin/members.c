@@ -77,11 +77,6 @@ static bool change(struct invocation *in, struct change_request *request, unsign
         (void)invocation_syntax_error(in);
         return false;
     }
-    const struct cluster_view *view = clients_view(in->clients);
-    if (!view->serving && (view->users != USERS_UNCONFIRMED || view->rebuilding)) {
-        reply_error(&in->reply, "LOADING this node is not serving requests yet");
-        return false;
-    }
     if (!plan_only) {
         io->change(io->context, request, result);
         if (!result->proposed && result->problem == NULL) { /* The client polls the progress. */
@@ -225,7 +220,7 @@ static bool can_store_settings(const struct cluster_view *view)
             return false;
         }
     }
-    return view->lost == 0;
+    return view->serving && view->lost == 0;
 }
 
 /* Check the joiner's common options, and submit its request or store the settings that it needs. */
@@ -244,7 +239,7 @@ static enum run admit(struct invocation *in, struct change_request *request, uns
         reply_if_error(in, request, change_request_error(view->agreed, request))) {
         return RUN_REPLIED;
     }
-    if (options.size > 0 && view->users != USERS_LOADING &&
+    if (options.size > 0 &&
         reply_if_error(in, request, config_check_joiner(in->clients, options, &settings))) {
         return RUN_REPLIED;
     }
@@ -389,9 +384,7 @@ enum run run_rf_finalize(struct invocation *in)
 
     buf_init(&text, SIZE_MAX);
     bool is_held_back = status_put_upgrade(view, &text);
-    if (!view->serving) {
-        reply_error(&in->reply, "LOADING this node is not serving requests yet");
-    } else if (is_held_back && (in->argc == 1 || plan_only)) {
+    if (is_held_back && (in->argc == 1 || plan_only)) {
         reply_error_printf(&in->reply, "ERR %.*s", (int)text.size, (const char *)text.data);
     } else if (plan_only) {
         audit_omit(in->call);

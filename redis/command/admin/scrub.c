@@ -24,10 +24,6 @@ static bool slots_parse(struct invocation *in, uint32_t *first, uint32_t *last)
         reply_error(&in->reply, "ERR slots must be from 0 to 16383, with first <= last");
         return false;
     }
-    if (!clients_view(in->clients)->serving) {
-        reply_error(&in->reply, "LOADING this node is not serving requests yet");
-        return false;
-    }
     *first = (uint32_t)from;
     *last = (uint32_t)to;
     return true;

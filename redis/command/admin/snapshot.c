@@ -36,7 +36,7 @@ enum run run_rf_snapshot_complete(struct invocation *in)
     if (!bytes_to_i64(in->argv[2], &wall_ms) || wall_ms <= 0) {
         reply_error(&in->reply, "ERR the time of a backup must be a positive number of Unix ms");
     } else if (!io->record_backup(io->context, (uint64_t)wall_ms)) {
-        reply_error(&in->reply, "ERR the time is in the future, or the node is not serving");
+        reply_error(&in->reply, "ERR the time is in the future");
     } else {
         reply_ok(&in->reply);
     }

@@ -266,10 +266,6 @@ bool users_check_cluster(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
 
-    if (!view->serving) {
-        reply_error(&in->reply, "LOADING this node is not serving requests yet");
-        return false;
-    }
     if (view->cannot_change_users) {
         reply_error_bytes(&in->reply, failure_text(in->call, OUTCOME_NO_QUORUM));
     }

@@ -31,7 +31,7 @@ struct settings_change {
     bool is_partly_applied; /* The command has changed this node, so any failure is -UNCERTAIN. */
 };
 
-/* Return true if the catalog can be changed now. Otherwise reply with -LOADING or -TRYAGAIN. */
+/* Return true if the catalog can be changed now. Otherwise reply with -TRYAGAIN. */
 bool users_check_cluster(struct invocation *in);
 /* Carry out the part of CONFIG SET or RF.CONFIG RESET that concerns the cluster, and reply like ACL
  * SETUSER. `change` is borrowed for this call. */

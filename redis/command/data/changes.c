@@ -44,17 +44,6 @@ static uint32_t partitions_count(struct clients *clients)
 
 /* -- Arguments. Each function replies with an error if it returns false. */
 
-/* These commands do not count as reads, because their latency says nothing about the load. */
-static bool check_node(struct invocation *in)
-{
-    bool is_serving = clients_view(in->clients)->serving && !hold_is_draining(in->clients);
-
-    if (!is_serving) {
-        reply_error(&in->reply, "LOADING this node is not serving requests");
-    }
-    return is_serving;
-}
-
 static bool may_see_stream(const struct call *call)
 {
     return call->session != NULL &&
@@ -77,7 +66,7 @@ static bool check_user(const struct call *call, struct reply *reply)
 
 static bool parse_name(struct invocation *in, enum cursor_kind kind, struct bytes *name)
 {
-    if ((kind == CURSOR_OF_CONSUMER && !check_user(in->call, &in->reply)) || !check_node(in)) {
+    if (kind == CURSOR_OF_CONSUMER && !check_user(in->call, &in->reply)) {
         return false;
     }
     if (in->argv[2].size == 0 || in->argv[2].size > CURSOR_NAME_MAX) {
@@ -323,7 +312,7 @@ static void on_list(struct call *call, const void *answer)
 
 enum run run_rf_changes_list(struct invocation *in)
 {
-    return check_user(in->call, &in->reply) && check_node(in)
+    return check_user(in->call, &in->reply)
                ? start(in->call, &(struct changes_query){.action = CHANGES_LIST}, on_list)
                : RUN_REPLIED;
 }
@@ -568,8 +557,7 @@ enum run run_rf_snapshot_log(struct invocation *in)
     struct log_query query = {.dots = &dots};
     int64_t position;
 
-    if (!check_node(in) ||
-        !parse_number(in, in->argv[4], "the position", 0, INT64_MAX, &position) ||
+    if (!parse_number(in, in->argv[4], "the position", 0, INT64_MAX, &position) ||
         !parse_dots(in, 2, &query.partition, &dots)) {
         return RUN_REPLIED;
     }

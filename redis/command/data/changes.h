@@ -5,7 +5,7 @@
  *
  *     token    (partition u16 | varint length, cursor)... | XXH3-64 of that, seeded by the name
  *
- * Every handler can fail with -LOADING, -ERR for an invalid name, and the errors of an operation.
+ * Every handler can fail with -ERR for an invalid name, and the errors of an operation.
  */
 #pragma once
 

@@ -11,8 +11,8 @@ import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, DemoNode, Error, arguments, check, check_equal, count, exit_of, main, run,
-                     run_claims, served, wait_until)
+from cluster import (Cluster, Connection, DemoNode, Error, Node, arguments, check, check_equal, count, exit_of, main,
+                     reserve_ports, run, run_claims, served, wait_until)
 
 QUORUM_DATABASE = 1
 RESERVE_MAX = 1 << 40
@@ -209,6 +209,23 @@ def compaction_and_a_short_disk_end_the_undo(cluster):
     check(status == 1 and "no flushed keys are kept" in output, output)
 
 
+def a_node_that_waits_for_its_peers_is_named_and_survives(cluster):
+    port = reserve_ports()
+    node = Node("lone", os.path.join(cluster.root, "lone.log"))
+    node.launch([cluster.binary, "server", "--data-dir", os.path.join(cluster.root, "lone"), "--node-name", "a",
+                 "--client-listen", f"127.0.0.1:{port}", "--peer-listen", f"127.0.0.1:{port + 1}", "--memory-bytes", "512mb",
+                 "--initial-members", f"a@127.0.0.1:{port + 1},b@127.0.0.1:{port + 2}"])
+    try:
+        for command in (["undo-flush", "--list"], ["undo-flush", "--discard"], ["compact"]):
+            def is_refused(command=command):
+                check(node.is_running(), f"the node survives {command}")
+                status, output = exit_of([cluster.binary, *command, "-p", str(port)])
+                return status == 1 and "LOADING Ringfort is waiting for members b" in output
+            wait_until(is_refused, f"{command} gives the reason")
+    finally:
+        node.kill()
+
+
 def body():
     with Cluster(arguments().ringfort, 4, {"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
         run_claims([
@@ -221,6 +238,7 @@ def body():
             a_test_suite_keeps_little_and_spares_the_first_flush,
             a_flush_can_be_undone_after_a_join,
             compaction_and_a_short_disk_end_the_undo,
+            a_node_that_waits_for_its_peers_is_named_and_survives,
         ], cluster)
 
 

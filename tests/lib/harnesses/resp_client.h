@@ -27,7 +27,7 @@ struct resp_value {
     uint32_t items_count;
 };
 
-enum { RESP_DEPTH_MAX = 8, RESP_ITEMS_MAX = 1 << 20, RESP_BULK_MAX = 1 << 29 };
+enum { RESP_DEPTH_MAX = 16, RESP_ITEMS_MAX = 1 << 20, RESP_BULK_MAX = 1 << 29 };
 
 struct resp_client {
     struct buf in;

@@ -287,6 +287,7 @@ TEST(a_node_that_is_not_serving_starts_no_transaction)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->view.serving = fake->view.ready = false;
+    fake->now.ns += 5000000000; /* Until then, the command would wait. */
     expect_prefix(fake, "MULTI\r\nRF.WITH TOKEN t EXEC",
                   "+OK\r\n-EXECABORT Transaction discarded because of: LOADING");
     ck_assert_uint_eq(fake->started, 0);
