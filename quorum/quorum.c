@@ -365,6 +365,16 @@ bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database)
     return size_limits_refuse(&quorum->eviction.limits, database);
 }
 
+bool quorum_is_near_refusal(struct quorum *quorum, uint64_t bytes)
+{
+    return size_limits_are_near_refusal(&quorum->eviction.limits, bytes);
+}
+
+bool quorum_evicts_for_disk(const struct quorum *quorum, uint16_t member)
+{
+    return dataset_evicts_for_disk(&quorum->vnode.dataset, member);
+}
+
 bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database, uint64_t bytes,
                         uint64_t running_bytes)
 {
@@ -372,11 +382,10 @@ bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database,
     return size_limits_admit(&quorum->eviction.limits, database, bytes, running_bytes);
 }
 
-void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position,
-                  enum key_use use)
+void quorum_touch(struct quorum *quorum, struct now now, struct key_use use)
 {
     env_set_now(&quorum->env, now);
-    access_touch(&quorum->vnode.access, database, position, use);
+    access_touch(&quorum->vnode.access, use);
 }
 
 struct key_access quorum_access(struct quorum *quorum, struct now now, struct bytes key,

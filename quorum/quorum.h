@@ -92,13 +92,16 @@ void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_b
 bool quorum_expects_space(struct quorum *quorum);
 /* Return true if the commands that add data to `database` must be refused (gc/size_limit.h). */
 bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database);
+/* Return true if the size is within `bytes` of a limit that refuses writes, on either side. */
+bool quorum_is_near_refusal(struct quorum *quorum, uint64_t bytes);
+/* Return true if a member, which may be this node, has lately evicted for lack of disk space. */
+bool quorum_evicts_for_disk(const struct quorum *quorum, uint16_t member);
 /* Return true if a write that adds about `bytes` to `database` may start now, while this node has
  * such writes of `running_bytes` in flight. Otherwise the caller must ask again soon. */
 bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database, uint64_t bytes,
                         uint64_t running_bytes);
-/* Record that a client uses a key (vnode/access.h). `position` is the result of key_position. */
-void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position,
-                  enum key_use use);
+/* Record that a client has used a key (vnode/access.h). */
+void quorum_touch(struct quorum *quorum, struct now now, struct key_use use);
 /* Return what this node knows of the use of an encoded key that was last written at `written_ms`.
  */
 struct key_access quorum_access(struct quorum *quorum, struct now now, struct bytes key,

@@ -156,6 +156,14 @@ groups:
           summary: "{{ $labels.instance }} has less than disk-reserve free, and stores no new data."
           runbook: docs/operating/monitor.md#ringfortdiskfull
 
+      - alert: RingfortDiskEviction
+        expr: max by (job) (max_over_time(ringfort_alert{kind="disk_eviction"}[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} has evicted keys for lack of disk space."
+          runbook: docs/operating/monitor.md#ringfortdiskeviction
+
       - alert: RingfortCompactionBehind
         expr: avg_over_time(ringfort_storage_write_stalled[5m]) > 0.25
         for: 10m

@@ -264,6 +264,22 @@ tests:
               summary: "n1 has less than disk-reserve free, and stores no new data."
               runbook: docs/operating/monitor.md#ringfortdiskfull
 
+  - name: RingfortDiskEviction
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="disk_eviction"}'
+        values: 0x20 1 0x80
+    alert_rule_test:
+      - {alertname: RingfortDiskEviction, eval_time: 20m, exp_alerts: []}
+      - alertname: RingfortDiskEviction
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort}
+            exp_annotations:
+              summary: "A node of ringfort has evicted keys for lack of disk space."
+              runbook: docs/operating/monitor.md#ringfortdiskeviction
+      - {alertname: RingfortDiskEviction, eval_time: 40m, exp_alerts: []}
+
   - name: RingfortCompactionBehind
     interval: 1m
     input_series:

@@ -19,6 +19,16 @@ enum {
     TIMEOUT_MS = 2000,
     SAMPLE_MIN = 16,     /* A small sample costs little more than a tiny one. */
     DELETES_DIVISOR = 8, /* The deletes take at most this part of requests-max. */
+    /* The smallest window still shares a commit and a sample among several deletes. */
+    WINDOW_MIN = 16,
+    /* The window grows by a quarter in each round trip, so the delay that it causes does too. */
+    WINDOW_GROWTH_DIVISOR = 4,
+    /* A delete is slow if it loses this part of the time that the fastest one left of
+     * request-timeout-ms. A SET may wait for a delete's lock, and as long again in the queues. */
+    SLOW_DIVISOR = 3,
+    /* A longer pause ends an episode. This limits the log to two lines per minute and limit, and
+     * keeps the alert up for one scrape at Prometheus's default interval. */
+    EPISODE_GAP_MS = 60000,
 };
 
 /* A sampled key. */
@@ -66,11 +76,121 @@ static uint64_t next_share_ns(struct eviction *eviction, unsigned index)
                : reported_ns(eviction->env);
 }
 
+/* -- The log. */
+
+static const char *name_of_limit(struct env *env, unsigned index)
+{
+    return index == LIMIT_DISK      ? "disk-reserve"
+           : index == LIMIT_CLUSTER ? "maxmemory"
+                                    : arena_printf(&env->step, "db.%u.maxmemory", index);
+}
+
+static void log_beginning(struct eviction *eviction, const struct size_limit *limit)
+{
+    struct env *env = eviction->env;
+
+    if (eviction->turn == LIMIT_DISK) {
+        env_log(env, LOG_WARNING,
+                "eviction begins for lack of disk space: %llu MB are free and disk-reserve is %llu "
+                "MB; the keys are deleted on all nodes",
+                (unsigned long long)eviction->limits.free_bytes >> 20,
+                (unsigned long long)env->config->disk_reserve_bytes >> 20);
+    } else {
+        env_log(env, LOG_INFO, "eviction begins: the data has %llu bytes, and %s is %llu",
+                (unsigned long long)limit->used_bytes, name_of_limit(env, eviction->turn),
+                (unsigned long long)limit->max_bytes);
+    }
+}
+
+/* Begin or prolong the episode of the limit `turn`. A limit that an operator has changed is logged
+ * again, but that of the disk changes all the time. */
+static void note_episode(struct eviction *eviction)
+{
+    struct env *env = eviction->env;
+    struct eviction_episode *episode = &eviction->episodes[eviction->turn];
+    const struct size_limit limit = size_limit_of(&eviction->limits, eviction->turn);
+    bool is_disk = eviction->turn == LIMIT_DISK;
+
+    if (episode->end_ns == 0 || (!is_disk && episode->max_bytes != limit.max_bytes)) {
+        log_beginning(eviction, &limit);
+    }
+    if (episode->end_ns == 0 && is_disk) {
+        dataset_set_evicts_for_disk(&eviction->layer->dataset, true);
+    }
+    episode->max_bytes = limit.max_bytes;
+    episode->end_ns = env->now.ns + EPISODE_GAP_MS * NS_PER_MS;
+    timer_set_by(env->background, &eviction->episodes_timer, episode->end_ns);
+}
+
+static void on_episodes_timer(void *context, struct timer *timer)
+{
+    struct eviction *eviction = context;
+    struct env *env = eviction->env;
+
+    for (unsigned i = 0; i < LIMITS_COUNT; i++) {
+        struct eviction_episode *episode = &eviction->episodes[i];
+        if (episode->end_ns > env->now.ns) {
+            timer_set_by(env->background, timer, episode->end_ns);
+        } else if (episode->end_ns != 0) {
+            env_log(env, LOG_INFO, "eviction for %s has ended: this node has evicted %llu keys",
+                    name_of_limit(env, i), (unsigned long long)episode->keys_count);
+            *episode = (struct eviction_episode){0};
+            eviction->window = WINDOW_MIN; /* The next one may meet another load. */
+            if (i == LIMIT_DISK) {
+                dataset_set_evicts_for_disk(&eviction->layer->dataset, false);
+            }
+        }
+    }
+}
+
 /* -- Deletes. */
 
-static uint32_t deletes_max(const struct env *env)
+static uint32_t deletes_max(const struct eviction *eviction)
 {
-    return MIN(MAX(env->config->requests_max / DELETES_DIVISOR, 1U), (uint32_t)EVICTIONS_MAX);
+    return MIN(MAX(eviction->env->config->requests_max / DELETES_DIVISOR, 1U),
+               (uint32_t)eviction->window);
+}
+
+/* Return a number that grows with each plain operation in which this node takes part. */
+static uint64_t operations_count(const struct env *env)
+{
+    return env->stats.ops[OP_GET] + env->stats.ops[OP_SET] + env->stats.replica_reads +
+           env->stats.replica_writes_applied;
+}
+
+/* Return the time above which a delete is slow. Only plain operations end at request-timeout-ms. If
+ * none ran beside the delete, the writers that wait are better served by a large window, and the
+ * delete need only keep one round's growth of it away from its own timeout. */
+static uint64_t slow_ns_of(const struct eviction *eviction, const struct eviction_delete *delete)
+{
+    uint64_t timeout_ns = eviction->env->config->request_timeout_ms * NS_PER_MS;
+    uint64_t base_ns = MIN(eviction->fastest_ns, timeout_ns);
+
+    return delete->operations_count == operations_count(eviction->env)
+               ? TIMEOUT_MS * NS_PER_MS / (WINDOW_GROWTH_DIVISOR + 1) * WINDOW_GROWTH_DIVISOR
+               : base_ns + (timeout_ns - base_ns) / SLOW_DIVISOR;
+}
+
+/* The deletes that began before the last halving say nothing about the present window. */
+static void adjust_window(struct eviction *eviction, const struct eviction_delete *delete,
+                          bool has_evicted)
+{
+    const struct env *env = eviction->env;
+    uint64_t took_ns = env->now.ns - delete->started_ns;
+
+    if (has_evicted) {
+        eviction->fastest_ns = MIN(eviction->fastest_ns, took_ns);
+    }
+    if (delete->started_ns < eviction->halved_ns) {
+        return;
+    }
+    if (took_ns > slow_ns_of(eviction, delete)) {
+        eviction->window = MAX(eviction->window / 2, (double)WINDOW_MIN);
+        eviction->halved_ns = env->now.ns;
+    } else if (delete->fills_window) {
+        eviction->window =
+            MIN(eviction->window + 1.0 / WINDOW_GROWTH_DIVISOR, (double)EVICTIONS_MAX);
+    }
 }
 
 static void end_delete(struct eviction *eviction, struct eviction_delete *delete,
@@ -80,6 +200,7 @@ static void end_delete(struct eviction *eviction, struct eviction_delete *delete
     uint8_t database = key_database(buf_bytes(&delete->key));
 
     buf_clear_shrink(&delete->key, 1024);
+    adjust_window(eviction, delete, has_evicted);
     eviction->deletes_count--;
     share->running_bytes -= delete->bytes;
     if (share->running_bytes == 0) {
@@ -87,6 +208,7 @@ static void end_delete(struct eviction *eviction, struct eviction_delete *delete
     }
     if (has_evicted) {
         eviction->env->stats.keys_evicted++;
+        eviction->episodes[delete->limit].keys_count++;
         dataset_count_eviction(&eviction->layer->dataset, database);
     } else {
         eviction->env->stats.evictions_failed++;
@@ -198,7 +320,11 @@ static void start_delete(struct eviction *eviction, const struct candidate *vict
     buf_put_bytes(&eviction->deletes[index].key, victim->key);
     eviction->deletes[index].bytes = victim->bytes;
     eviction->deletes[index].limit = (uint8_t)eviction->turn;
+    eviction->deletes[index].started_ns = eviction->env->now.ns;
+    eviction->deletes[index].operations_count = operations_count(eviction->env);
+    eviction->deletes[index].fills_window = eviction->round.fills_window;
     eviction->deletes_count++;
+    note_episode(eviction);
     share->spent_bytes += victim->bytes;
     share->running_bytes += victim->bytes;
     share->settled_ns = reported_ns(eviction->env) + STRAGGLER_MS * NS_PER_MS;
@@ -397,7 +523,8 @@ static bool begin_round(struct eviction *eviction, const struct size_limit *limi
         return false;
     }
     round->victims_max =
-        (uint32_t)MIN(MAX(keys, 1.0), (double)(deletes_max(env) - eviction->deletes_count));
+        (uint32_t)MIN(MAX(keys, 1.0), (double)(deletes_max(eviction) - eviction->deletes_count));
+    round->fills_window = keys >= round->victims_max + 1;
     request.count = round->victims_max * samples_of(eviction);
     request.count =
         samples_of(eviction) > 1 ? MAX(request.count, (uint32_t)SAMPLE_MIN) : request.count;
@@ -413,8 +540,8 @@ static void on_timer(void *context, struct timer *timer)
     struct eviction *eviction = context;
     struct env *env = eviction->env;
 
-    if (sampler_is_busy(&eviction->sampler) || eviction->deletes_count > deletes_max(env) / 2 ||
-        env->drain_ns != UINT64_MAX) {
+    if (sampler_is_busy(&eviction->sampler) ||
+        eviction->deletes_count > deletes_max(eviction) / 2 || env->drain_ns != UINT64_MAX) {
         return;
     }
     for (unsigned i = 0; i < LIMITS_COUNT && env->now.ns >= eviction->resume_ns; i++) {
@@ -462,6 +589,11 @@ void eviction_init(struct eviction *eviction, struct vnode_layer *layer,
         .coordinator = coordinator,
         .scheduler = scheduler,
         .timer = {.fire = on_timer, .context = eviction, .rank = TIMER_RANK_SWEEP},
+        .episodes_timer = {.fire = on_episodes_timer,
+                           .context = eviction,
+                           .rank = TIMER_RANK_SWEEP},
+        .window = WINDOW_MIN,
+        .fastest_ns = UINT64_MAX,
         .round.partitions = mem_alloc_zero(layer->env->options.partitions_count, sizeof(bool)),
     };
     size_limits_init(&eviction->limits, &layer->dataset);

@@ -12,6 +12,11 @@
  * is a quorum write that ranks just above that version, so a later write wins even if the quorum
  * has missed it.
  *
+ * The deletes compete with the requests of clients. A window limits those in flight. It halves when
+ * a delete takes a good part of request-timeout-ms, and otherwise grows while it is in use.
+ *
+ * A node logs when it begins to evict for a limit, and when it has not done so for a minute.
+ *
  * Nothing is stored: a failed eviction is not repeated, and the excess leads to another. Pure. */
 #pragma once
 
@@ -45,11 +50,20 @@ struct eviction {
         uint64_t settled_ns;    /* When the excess will reflect the evictions of all nodes. */
     } shares[LIMITS_COUNT];
 
+    /* By limit, from its first eviction until a minute after its last. */
+    struct eviction_episode {
+        uint64_t end_ns;    /* 0: there is none. */
+        uint64_t max_bytes; /* The limit that was logged. */
+        uint64_t keys_count;
+    } episodes[LIMITS_COUNT];
+    struct timer episodes_timer;
+
     /* The current round, which serves the limit `turn`. */
     struct eviction_round {
         enum eviction_policy policy;
         uint64_t share_bytes;
         uint32_t victims_max;
+        bool fills_window;     /* The share would have allowed more. */
         bool *partitions;      /* By partition: it is sampled. */
         struct buf candidates; /* Each is a struct candidate. */
         struct arena arena;    /* The memory that they point to. */
@@ -58,9 +72,15 @@ struct eviction {
     struct eviction_delete {
         struct buf key; /* Empty if the slot is free. */
         uint64_t bytes;
+        uint64_t started_ns;
+        uint64_t operations_count; /* The plain operations of this node until then. */
         uint8_t limit;
+        bool fills_window; /* The window has limited its round. */
     } deletes[EVICTIONS_MAX];
     uint32_t deletes_count;
+    double window;       /* The deletes that may be in flight. */
+    uint64_t fastest_ns; /* The shortest time that an eviction has taken. */
+    uint64_t halved_ns;  /* When the window last shrank. */
 };
 
 /* Initialize the module. All arguments must outlive it. */

@@ -6,7 +6,11 @@
 #include "quorum/env/env.h"
 
 enum {
-    STALLED_MS = 250, /* While eviction makes no progress, one write passes at this interval. */
+    /* Eviction has stalled if no node has evicted a key for this long. That is longer than a delete
+     * may take, so eviction that is only slow does not count. */
+    STALLED_MS = 3000,
+    /* One write then passes at this interval: no client waits for ever, and little is added. */
+    TRICKLE_MS = 250,
     /* Compaction frees the space of deleted data within about this time. */
     DISK_PERIOD_MS = 15000,
     DISK_WAIT_MS = 2 * DISK_PERIOD_MS,
@@ -70,6 +74,7 @@ void size_limits_on_disk(struct size_limits *limits, uint64_t free_bytes)
         data_bytes = totals->local_bytes;
         begin_period(limits);
     }
+    limits->free_bytes = free_bytes;
     limits->wanted_bytes = margin_bytes > 0 ? (uint64_t)(depth * (double)data_bytes / 2) : 0;
     dataset_set_short(limits->dataset, is_short);
     check_disks(limits);
@@ -100,6 +105,21 @@ uint64_t size_limit_evictable(const struct env *env, uint8_t database,
                                         : size->keys;
 }
 
+/* Return the databases that have keys to evict for the limit with this index, as bits. */
+static uint16_t evictable_databases(struct size_limits *limits, unsigned index)
+{
+    const struct dataset_totals *totals = dataset_totals(limits->dataset);
+    uint16_t databases = 0;
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        if ((index == d || index >= LIMIT_CLUSTER) &&
+            size_limit_evictable(limits->env, d, &totals->databases[d]) > 0) {
+            databases |= (uint16_t)(1U << d);
+        }
+    }
+    return databases;
+}
+
 struct size_limit size_limit_of(struct size_limits *limits, unsigned index)
 {
     const struct options *config = limits->env->config;
@@ -120,12 +140,7 @@ struct size_limit size_limit_of(struct size_limits *limits, unsigned index)
         limit.used_bytes = is_cluster ? totals->bytes : totals->databases[index].bytes;
         limit.max_bytes = max_bytes == 0 ? UINT64_MAX : max_bytes;
     }
-    for (uint8_t d = 0; d < QUORUM_DATABASES && limit.used_bytes > limit.max_bytes; d++) {
-        if ((index == d || index >= LIMIT_CLUSTER) &&
-            size_limit_evictable(limits->env, d, &totals->databases[d]) > 0) {
-            limit.databases |= (uint16_t)(1U << d);
-        }
-    }
+    limit.databases = limit.used_bytes > limit.max_bytes ? evictable_databases(limits, index) : 0;
     return limit;
 }
 
@@ -141,23 +156,56 @@ bool size_limits_refuse(struct size_limits *limits, uint8_t database)
     return refuses(limits, database) || refuses(limits, LIMIT_CLUSTER);
 }
 
-/* Admit a write that costs `cost_bytes` of the fall in size. At most `saved_bytes` of that fall are
- * kept for later writes. */
-static bool descend(struct size_descent *descent, uint64_t now_ns, uint64_t used_bytes,
-                    uint64_t cost_bytes, uint64_t saved_bytes)
+bool size_limits_are_near_refusal(struct size_limits *limits, uint64_t bytes)
 {
-    if (descent->ceiling_bytes == 0 || used_bytes < descent->used_bytes) {
-        descent->fell_ns = now_ns;
+    for (unsigned index = 0; index <= LIMIT_CLUSTER; index++) {
+        const struct size_limit limit = size_limit_of(limits, index);
+        if (MAX(limit.used_bytes, limit.max_bytes) - MIN(limit.used_bytes, limit.max_bytes) <=
+                bytes &&
+            evictable_databases(limits, index) == 0) {
+            return true;
+        }
     }
-    descent->used_bytes = used_bytes;
+    return false;
+}
+
+/* The size cannot tell whether eviction has stalled, because the writes raise it meanwhile. */
+static void note_progress(struct size_limits *limits, struct size_descent *descent,
+                          uint16_t databases)
+{
+    const struct dataset_totals *totals = dataset_totals(limits->dataset);
+    uint64_t count = 0;
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        count += (databases >> d & 1) != 0 ? totals->evicted_counts[d] : 0;
+    }
+    if (descent->ceiling_bytes == 0 || count != descent->evicted_count) {
+        descent->evicted_count = count;
+        descent->stalled_ns = limits->env->now.ns + STALLED_MS * NS_PER_MS;
+    }
+}
+
+/* Admit a write that costs `cost_bytes` of the fall in size. At most the slack of that fall is kept
+ * for later writes. A short request can add much data, as SETRANGE does, so the ceiling never
+ * follows the size upward while the limit stays. */
+static bool descend(struct size_limits *limits, struct size_descent *descent,
+                    const struct size_limit *limit, uint64_t cost_bytes)
+{
+    uint64_t now_ns = limits->env->now.ns, needed_bytes = limit->used_bytes + cost_bytes;
+
+    note_progress(limits, descent, limit->databases);
+    if (descent->ceiling_bytes == 0 || descent->max_bytes != limit->max_bytes) {
+        descent->ceiling_bytes = MAX(descent->ceiling_bytes, limit->used_bytes);
+        descent->max_bytes = limit->max_bytes;
+    }
     descent->ceiling_bytes =
-        MIN(MAX(descent->ceiling_bytes, used_bytes), used_bytes + cost_bytes + saved_bytes);
-    if (descent->ceiling_bytes - used_bytes >= cost_bytes) {
+        MIN(descent->ceiling_bytes, needed_bytes + limit->max_bytes / LIMIT_SLACK_DIVISOR);
+    if (descent->ceiling_bytes >= needed_bytes) {
         descent->ceiling_bytes -= cost_bytes;
         return true;
     }
-    if (now_ns - descent->fell_ns >= STALLED_MS * NS_PER_MS) {
-        descent->fell_ns = now_ns;
+    if (now_ns >= descent->stalled_ns) {
+        descent->stalled_ns = now_ns + TRICKLE_MS * NS_PER_MS;
         return true;
     }
     return false;
@@ -195,8 +243,7 @@ bool size_limits_admit(struct size_limits *limits, uint8_t database, uint64_t by
         uint64_t top_bytes = limit.max_bytes + slack_bytes * (is_kept ? 2 : 1);
         if (limit.used_bytes <= top_bytes
                 ? running_bytes * members > top_bytes - limit.used_bytes
-                : limit.databases != 0 && !descend(descent, env->now.ns, limit.used_bytes,
-                                                   2 * bytes * members, slack_bytes)) {
+                : limit.databases != 0 && !descend(limits, descent, &limit, 2 * bytes * members)) {
             return false;
         }
     }

@@ -8,8 +8,10 @@
  *                 writes run    |   eviction runs too   |   writes are slowed
  *
  * Eviction follows the writes, so the data exceeds a limit a little. Beyond that slack, a node
- * admits writes at a part of the rate at which the size falls. If no key may be evicted, writes are
- * refused as soon as the limit of their database or of the cluster is exceeded.
+ * admits writes at a part of the rate at which the size falls, and none while it is higher than at
+ * the last of them. Only if nothing can be evicted for seconds does a write pass anyway. If no key
+ * may be evicted, writes are refused as soon as the limit of their database or of the cluster is
+ * exceeded.
  *
  *     free space   0 ------- reserve ------------------------ reserve + margin ------->
  *                    refused    |  writes wait   |   eviction runs   |
@@ -38,11 +40,13 @@ struct size_limits {
     /* By limit, while its slack is used up. */
     struct size_descent {
         uint64_t ceiling_bytes; /* Writes may use what the size has fallen below this; 0: unset. */
-        uint64_t used_bytes;    /* At the last write. */
-        uint64_t fell_ns;       /* When the size last fell. */
+        uint64_t max_bytes;     /* The limit to which the ceiling belongs. */
+        uint64_t evicted_count; /* Of the limit's databases, by all nodes. */
+        uint64_t stalled_ns;    /* Unless that count changes first, a write passes at this time. */
     } descents[LIMITS_COUNT];
 
     /* While the disk is near its reserve. */
+    uint64_t free_bytes;
     uint64_t wanted_bytes; /* To be deleted in the current period; 0: nothing. */
     uint64_t freed_before; /* dataset_totals.local_freed_bytes when that period began. */
     uint64_t period_end_ns;
@@ -64,6 +68,8 @@ uint64_t size_limit_evictable(const struct env *env, uint8_t database,
                               const struct database_size *size);
 /* Return true if commands that add data to `database` must be refused. */
 bool size_limits_refuse(struct size_limits *limits, uint8_t database);
+/* Return true if the size is within `bytes` of a limit that refuses writes, on either side. */
+bool size_limits_are_near_refusal(struct size_limits *limits, uint64_t bytes);
 /* Return true if a write that adds about `bytes` to `database` may start now, while this node has
  * such writes of `running_bytes` in flight. Otherwise the caller must ask again soon. */
 bool size_limits_admit(struct size_limits *limits, uint8_t database, uint64_t bytes,

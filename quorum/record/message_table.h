@@ -747,14 +747,18 @@ MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
     FIELD_LIST(1, message_size, sizes)
     /* By database: the keys that the sender has evicted since its start. Missing ones are 0. */
     FIELD_NUMBERS(2, uint64_t, evicted)
-    FIELD_NUMBER(3, bool, is_short) /* Its disk is about to reach the reserve. */)
+    FIELD_NUMBER(3, bool, is_short) /* Its disk is about to reach the reserve. */
+    FIELD_NUMBER(4, bool, evicts_for_disk) /* It has lately evicted for lack of disk space. */)
 
 /* Clients of the sender have used keys of which the receiver is a replica. */
 MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
         access_on_message, &quorum->vnode.access, true,
-    /* For each use: whether it replaces the value (1 bit), the slot (14 bits), the hash of the key
-     * (32 bits) and the database (4 bits). */
-    FIELD_NUMBERS(1, uint64_t, ids))
+    /* For each use: whether it restores the key, discards the earlier uses and replaces the value
+     * (1 bit each), the slot (14 bits), the hash of the key (32 bits) and the database (4 bits).
+     * Version 2.0 ignores the first two bits. */
+    FIELD_NUMBERS(1, uint64_t, ids)
+    /* For each use that restores: the idle time in seconds (32 bits) and the frequency (8 bits). */
+    FIELD_NUMBERS(2, uint64_t, restored))
 
 /* Change stream: asks which cursors lack writes of the receiver. */
 MESSAGE(61, POLL, poll, NO_KEY, EPOCH_ANY,

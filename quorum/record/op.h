@@ -81,8 +81,26 @@ struct op {
     struct rank rank;
 };
 
-/* How a client uses a key. A value that is replaced unread may not have existed. */
-enum key_use { KEY_USE_ACCESS, KEY_USE_REPLACE };
+/* The numbers are on the wire (redis/types/key_uses.h). */
+enum key_use_kind {
+    KEY_USE_NONE,
+    KEY_USE_ACCESS,  /* A command has found the key. */
+    KEY_USE_TOUCH,   /* The same, but it counts even with CLIENT NO-TOUCH. */
+    KEY_USE_REPLACE, /* A command has written the key, which may not have existed. */
+    KEY_USE_FORGET,  /* The earlier uses no longer matter, as after a delete. */
+    KEY_USE_RESTORE, /* `idle_s` and `frequency` take the place of the earlier uses. */
+};
+
+enum { KEY_FREQUENCY_NEW = 5 }; /* As in Redis, so that a new key is not the first to go. */
+
+/* A use of a key by a client. */
+struct key_use {
+    uint64_t position; /* The result of key_position. */
+    uint32_t idle_s;
+    uint8_t frequency;
+    uint8_t database;
+    uint8_t kind; /* enum key_use_kind. */
+};
 
 /* What a node knows of the use of a key: vnode/access.h. */
 struct key_access {

@@ -2,7 +2,8 @@
  *
  * A read writes nothing to disk, so the table is in memory only. It is set-associative, and a full
  * set drops the entry that the policy values least. For a key without an entry, the time of its
- * last write stands in.
+ * last write stands in. A write that is later than the entry counts too, unless RESTORE has set the
+ * idle time.
  *
  * The client's node records each use. If the database has an LRU or LFU policy, that node passes
  * the uses to all replicas of their keys, in batches of MESSAGE_TOUCH. A lost batch is not
@@ -24,8 +25,9 @@ struct access_table {
     struct access_set *sets;
     size_t sets_count; /* A power of two. */
 
-    struct buf touches; /* The ids, as uint64_t, that have yet to be sent. */
-    struct timer timer; /* Sends them. */
+    struct buf touches;  /* The ids, as uint64_t, that have yet to be sent. */
+    struct buf restored; /* The same for the field `restored` of MESSAGE_TOUCH. */
+    struct timer timer;  /* Sends them. */
     uint64_t sent_ns;
 };
 
@@ -33,9 +35,8 @@ struct access_table {
 void access_init(struct access_table *table, struct env *env);
 /* Free all memory. */
 void access_release(struct access_table *table);
-/* Record that a client of this node uses a key now. `position` is the result of key_position. */
-void access_touch(struct access_table *table, uint8_t database, uint64_t position,
-                  enum key_use use);
+/* Record that a client of this node uses a key now. The kind is not KEY_USE_NONE. */
+void access_touch(struct access_table *table, struct key_use use);
 /* Send the recorded uses at once, so that they arrive before the next message. */
 void access_flush(struct access_table *table);
 /* Handle a MESSAGE_TOUCH. */

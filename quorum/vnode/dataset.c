@@ -103,6 +103,7 @@ void dataset_on_message(struct dataset *dataset, uint16_t from, const struct mes
         set_evicted(dataset, from, d, d < report->evicted_count ? report->evicted[d] : 0);
     }
     dataset->peers[from].is_short = report->is_short;
+    dataset->peers[from].evicts_for_disk = report->evicts_for_disk;
     for (uint32_t i = 0; i < report->sizes_count; i++) {
         const struct message_size *size = &report->sizes[i];
         if (size->partition >= dataset->env->options.partitions_count ||
@@ -143,8 +144,9 @@ static uint64_t digest_of(const struct dataset *dataset, uint16_t member,
                           const struct message_dataset *report)
 {
     const struct env *env = dataset->env;
-    uint64_t digest = env->members[member].live_since_ns + 2 * dataset->evicted_count +
-                      report->is_short + env->now.ns / (REPEAT_MS * NS_PER_MS);
+    uint64_t digest = env->members[member].live_since_ns + 4 * dataset->evicted_count +
+                      2ULL * report->evicts_for_disk + report->is_short +
+                      env->now.ns / (REPEAT_MS * NS_PER_MS);
 
     for (uint32_t i = 0; i < report->sizes_count; i++) {
         const struct message_size *size = &report->sizes[i];
@@ -174,7 +176,9 @@ static void report_to(struct dataset *dataset, uint16_t member, const uint16_t *
                     .sizes_count = (uint32_t)(sizes.size / sizeof(struct message_size)),
                     .evicted = dataset->peers[dataset->env->options.self].evicted_counts,
                     .evicted_count = dataset->evicted_count > 0 ? QUORUM_DATABASES : 0,
-                    .is_short = dataset_is_short(dataset, dataset->env->options.self)}};
+                    .is_short = dataset_is_short(dataset, dataset->env->options.self),
+                    .evicts_for_disk =
+                        dataset_evicts_for_disk(dataset, dataset->env->options.self)}};
     uint64_t digest = digest_of(dataset, member, &message.dataset);
     if ((sizes.size > 0 || options_any_evicts(dataset->env->config) ||
          dataset->evicted_count > 0) &&
@@ -273,6 +277,17 @@ void dataset_set_short(struct dataset *dataset, bool is_short)
 bool dataset_is_short(const struct dataset *dataset, uint16_t member)
 {
     return dataset->peers[member].is_short;
+}
+
+void dataset_set_evicts_for_disk(struct dataset *dataset, bool evicts)
+{
+    dataset->peers[dataset->env->options.self].evicts_for_disk = evicts;
+    report_within(dataset, 0);
+}
+
+bool dataset_evicts_for_disk(const struct dataset *dataset, uint16_t member)
+{
+    return dataset->peers[member].evicts_for_disk;
 }
 
 void dataset_init(struct dataset *dataset, struct summary *summary, struct readiness *readiness)

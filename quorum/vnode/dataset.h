@@ -63,6 +63,7 @@ struct dataset {
     uint64_t evicted_count;   /* By this node. */
     struct dataset_peer {     /* By member, which may be this node. */
         bool is_short;        /* See dataset_set_short. */
+        bool evicts_for_disk; /* See dataset_set_evicts_for_disk. */
         uint64_t sent_digest; /* Of the last report to the member. */
         uint64_t evicted_counts[QUORUM_DATABASES]; /* In its last report. */
     } *peers;
@@ -84,6 +85,10 @@ void dataset_count_eviction(struct dataset *dataset, uint8_t database);
 void dataset_set_short(struct dataset *dataset, bool is_short);
 /* Return true if a member, which may be this node, has last reported that. */
 bool dataset_is_short(const struct dataset *dataset, uint16_t member);
+/* Record whether this node has lately evicted for lack of disk space, and tell the other nodes. */
+void dataset_set_evicts_for_disk(struct dataset *dataset, bool evicts);
+/* Return true if a member, which may be this node, has last reported that. */
+bool dataset_evicts_for_disk(const struct dataset *dataset, uint16_t member);
 /* Report soon, because a member has become live and may know no sizes. */
 void dataset_on_member_live(struct dataset *dataset);
 /* Handle a MESSAGE_DATASET. Entries for unknown partitions are ignored. */

@@ -11,7 +11,6 @@
 #include "redis/command/admin/sentinel.h"
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/blocked.h"
-#include "redis/command/data/access_time.h"
 #include "redis/command/nested.h"
 #include "redis/command/path.h"
 #include "redis/command/transact.h"
@@ -191,7 +190,7 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
 /* A script is refused only when it runs, but it must wait as any other command. */
 static bool check_maxmemory(struct invocation *in)
 {
-    in->must_hold = in->call == NULL && maxmemory_must_wait(in->session, in->command);
+    in->must_hold = in->call == NULL && maxmemory_must_wait(in->session);
     if (!in->must_hold && in->command->traits.access.denyoom &&
         maxmemory_refuses_request(in->session)) {
         reply_error(&in->reply, ERROR_OOM);
@@ -413,9 +412,6 @@ void dispatch_announce(struct invocation *in)
     activity_on_request(in);
     in->clients->stats.commands++;
     in->call->writes = in->command->traits.access.writes;
-    if (in->call->writes && !in->command->traits.access.denyoom) {
-        maxmemory_on_delete(in->session, in->command);
-    }
 }
 
 static enum run run_command(struct invocation *in)
@@ -453,32 +449,11 @@ static void run_handler(struct invocation *in)
     }
 }
 
-/* Return true if the use of the command's key must be recorded here. A transaction records its
- * own, and the time of a SET is in its record, but not its frequency. */
-static bool uses_key(const struct invocation *in)
-{
-    if (in->path == PATH_WRITE) {
-        return policy_is_lfu(options_policy(in->clients->options, in->session->database));
-    }
-    if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING) {
-        return false;
-    }
-    return in->command->traits.access.writes ||
-           (in->command->traits.reporting.resets_idle && !in->session->mode.no_touch);
-}
-
 static void start_call(struct invocation *in)
 {
-    struct session *session = in->session;
-
     in->call = call_of(in);
     if (in->keyed) {
-        uint64_t position = key_position(in->key);
-        key_order_hold(in->call, position);
-        if (uses_key(in)) {
-            access_time_record(in->clients, session->database, position,
-                               in->path == PATH_WRITE ? KEY_USE_REPLACE : KEY_USE_ACCESS);
-        }
+        key_order_hold(in->call, key_position(in->key));
     }
     key_order_enter(in->call, in->order);
     if (in->exclusive) {

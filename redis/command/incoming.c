@@ -107,7 +107,7 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
         return multi_begin_exec(&in);
     }
     /* Any other hold is left to EXEC. */
-    if (in.must_hold && maxmemory_must_wait(session, in.command)) {
+    if (in.must_hold && maxmemory_must_wait(session)) {
         return dispatch_wait_reason(&in);
     }
     multi_add(&in);

@@ -499,7 +499,6 @@ static void stream(struct invocation *in, const struct consistency_options *cons
     in->call->is_streamed = true;
     key_order_enter(in->call, ORDER_ANY_KEYS);
     dispatch_announce(in);
-    maxmemory_on_delete(session, in->command);
     struct transact *transact = build(in, consistency, adds_data);
     buf_put_bytes(&in->call->args, buf_bytes(&session->multi->commands));
     multi_queue_end(session);

@@ -5,9 +5,12 @@
 #include "redis/info/command_stats.h"
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
+#include "redis/session/maxmemory.h"
+#include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
+#include "redis/types/key_uses.h"
 
 /* ---- Publishing ---- */
 
@@ -137,6 +140,39 @@ void result_track(struct call *call, struct bytes results, const struct txn_resu
             if (effect.kind == EFFECT_TRACKED) {
                 track(call, &effect, outcome);
             }
+        }
+    }
+}
+
+/* ---- Eviction ---- */
+
+static void record_uses(struct call *call, const struct side_effect *effect,
+                        const struct bytes *keys)
+{
+    bool has_read = call->path == PATH_READ || call->path == PATH_COLLECTION_READ;
+    struct reader freed = reader_of(effect->second);
+    struct key_use use;
+
+    for (struct reader in = reader_of(effect->first); key_uses_next(&in, &use);) {
+        if (!has_read || use.position != key_position(keys[0])) {
+            operation_record_use(call, use);
+        }
+    }
+    if (effect->second.size > 0) {
+        maxmemory_on_freed(call, reader_varint(&freed));
+    }
+}
+
+void result_record_uses(struct call *call, struct bytes results, const struct bytes *keys)
+{
+    struct program_result last = {.effects = {NULL, 0}};
+    struct side_effect effect;
+
+    for (struct reader in = reader_of(results); program_next_result(&in, &last);) {
+    }
+    for (struct reader in = reader_of(last.effects); effects_next(&in, &effect);) {
+        if (effect.kind == EFFECT_HITS) {
+            record_uses(call, &effect, keys);
         }
     }
 }

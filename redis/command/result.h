@@ -19,3 +19,7 @@ void result_track(struct call *call, struct bytes results, const struct txn_resu
 /* Record one command's result in the statistics, MONITOR and ACL LOG, write its reply, and finish
  * `call`. `result` is borrowed. */
 void result_reply(struct call *call, const struct program_result *result);
+/* Record the keys that the program with these results has used, and the bytes that it has freed.
+ * `keys` are its declared keys, encoded. A call that began as a plain read has counted the first.
+ */
+void result_record_uses(struct call *call, struct bytes results, const struct bytes *keys);

@@ -124,6 +124,7 @@
 #define UNTUNABLE_WRITE .access.writes = true
 #define READ UNTUNABLE_READ, TUNABLE
 #define ACCESS READ, .reporting.resets_idle = true
+#define TOUCH READ, .reporting.touches = true
 #define WRITE UNTUNABLE_WRITE, TUNABLE
 #define GROW WRITE, DENYOOM
 #define GET ACCESS, SEES_VALUE, .coalescing.kind = COALESCE_GET

@@ -124,7 +124,7 @@
      "key:key [BY=pattern:pattern1] [LIMIT=offset_count(offset:integer count:integer)] "
      "[GET=pattern:pattern1+++] [order<=asc:ASC|=desc:DESC>] [=sorting:ALPHA]",
      PATH_TRANSACTION, NULL, 0, apply_sort, .keys = KEYS_SORT},
-    {"touch", -2, {ACCESS}, "readonly fast", "keyspace read fast", 1, -1, 1, "RO",
+    {"touch", -2, {TOUCH}, "readonly fast", "keyspace read fast", 1, -1, 1, "RO",
      "request_policy:multi_shard response_policy:agg_sum", "3.2.1", "generic",
      "Counts how many of the given keys exist, and resets their idle time.",
      "key:key...", PATH_READ, run_exists, 0, apply_exists},

@@ -123,7 +123,7 @@
      "Returns a batch of the records that one flush of a partition has deleted.",
      "partition:integer number:integer from:string to:string",
      PATH_HANDLER, run_rf_flushed, KEPT_SCAN},
-    {"rf.get", 2, {READ}, "readonly fast", "read string fast", 1, 1, 1, "RO access", "", "1.0.0",
+    {"rf.get", 2, {ACCESS}, "readonly fast", "read string fast", 1, 1, 1, "RO access", "", "1.0.0",
      "module",
      "Reads all siblings of a key, and a context for RF.SET or RF.DEL.",
      "key:key", PATH_HANDLER, run_rf_get, 0},

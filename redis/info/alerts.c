@@ -34,6 +34,7 @@ static const struct {
     [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
     [ALERT_HANDOFF_STUCK] = {"handoff_stuck", "stuck"},
     [ALERT_DISK_FULL] = {"disk_full", "disk"},
+    [ALERT_DISK_EVICTION] = {"disk_eviction", "eviction"},
     [ALERT_CORRUPTION] = {"corruption", "corruption"},
     [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
     [ALERT_CERTIFICATE_EXPIRY] = {"certificate_expiry", "certificate"},
@@ -487,6 +488,7 @@ static void check_member(struct collector *to, uint16_t index)
 {
     const struct cluster_view *view = to->view;
     const struct view_member *member = &view->members[index];
+    const struct quorum *quorum = clients_quorum(to->clients);
     bool awaited = (!member->live || member->disk_space != DISK_SPACE_OK) &&
                    index < view->agreed->members_count && change_awaits(view->agreed, index);
 
@@ -494,6 +496,13 @@ static void check_member(struct collector *to, uint16_t index)
         check_space(to, member, awaited);
     } else {
         check_down(to, index, awaited);
+    }
+    if (member->live && quorum != NULL && quorum_evicts_for_disk(quorum, index)) {
+        add(to, ALERT_DISK_EVICTION,
+            arena_printf(to->arena,
+                         "%s evicts keys for lack of disk space: free disk space on it, or set a "
+                         "lower maxmemory",
+                         member->name));
     }
     if (member->clock_skewed) {
         bool ahead = member->wall_ahead_ms > 0;

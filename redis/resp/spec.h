@@ -58,7 +58,8 @@ struct command_traits {
     } coalescing;
     /* Statistics and notifications. */
     struct {
-        bool resets_idle;   /* Resets OBJECT IDLETIME of its keys. */
+        bool resets_idle;   /* A read that uses the keys that it finds, as every write does. */
+        bool touches;       /* Uses them even with CLIENT NO-TOUCH. */
         bool lookup;        /* A write that counts as a keyspace hit or miss. */
         bool no_lookup;     /* A read that counts as neither a hit nor a miss. */
         bool restore;       /* The keyspace event is "restore" instead of "set". */

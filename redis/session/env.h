@@ -114,6 +114,10 @@ struct clients {
     struct maxmemory {           /* maxmemory.c */
         struct timer retry;
         uint64_t running_bytes[QUORUM_DATABASES];
+        uint64_t
+            freed_bytes[2]; /* By the transactions of the period `period`, and the one before. */
+        uint64_t period;
+        uint64_t room_ns; /* When they last may have brought the data below a limit; 0: never. */
     } maxmemory;
     struct prng sampler; /* call_trace.c */
 

@@ -17,7 +17,9 @@ struct inflight_entry {
     void (*on_result)(struct call *call, const void *result);
     /* The state of an operation on one key. The pointers are owned and may be NULL. */
     struct {
-        bool is_lookup; /* The result counts as a keyspace hit or miss. */
+        enum op_kind kind;
+        struct key_use use; /* If the operation succeeds. */
+        bool is_lookup;     /* The result counts as a keyspace hit or miss. */
         struct guarded_op *guarded;
         struct keyspace_event *event;
         struct tracked_op *tracked;

@@ -36,32 +36,68 @@ bool maxmemory_refuses_request(const struct session *session)
            quorum_is_out_of_memory(clients_quorum(clients), LIMIT_CLUSTER);
 }
 
-void maxmemory_on_delete(struct session *session, const struct command *command)
+/* Return the time within which every node's size reflects a delete. */
+static uint64_t settle_ns(const struct clients *clients)
 {
-    *(command->traits.transaction.script ? &session->scripted_ns : &session->wrote_ns) =
-        session->clients->now.ns;
+    return SETTLE_INTERVALS * NS_PER_MS *
+           MAX(clients_view(clients)->members_count, (unsigned)DATASET_LIMITED_MS);
 }
 
-bool maxmemory_must_wait(struct session *session, const struct command *command)
+static bool is_unsettled(const struct clients *clients, uint64_t deleted_ns)
 {
-    struct clients *clients = session->clients;
-    uint64_t deleted_ns = command->traits.transaction.script
-                              ? session->wrote_ns
-                              : MAX(session->wrote_ns, session->scripted_ns);
+    return deleted_ns != 0 && clients->now.ns < deleted_ns + settle_ns(clients);
+}
 
-    if (deleted_ns == 0 || !maxmemory_refuses(clients, session->database) ||
-        session->nested != NULL || multi_queue_is_running(session->multi)) {
+void maxmemory_on_delete(struct session *session, const struct command *command)
+{
+    if (!command->traits.transaction.script) {
+        session->deleted_ns = session->clients->now.ns;
+    }
+}
+
+/* This node's size may or may not reflect the recent deletes, so it can be on either side of a
+ * limit that they have crossed. */
+void maxmemory_on_freed(const struct call *call, uint64_t bytes)
+{
+    const uint64_t BYTES_MAX = 1ULL << 60; /* Keeps the sums from overflowing. */
+    struct clients *clients = call->clients;
+    struct maxmemory *state = &clients->maxmemory;
+
+    if (bytes == 0 || clients_quorum(clients) == NULL) {
+        return;
+    }
+    uint64_t period = clients->now.ns / settle_ns(clients);
+    if (period != state->period) {
+        state->freed_bytes[1] = period == state->period + 1 ? state->freed_bytes[0] : 0;
+        state->freed_bytes[0] = 0;
+        state->period = period;
+    }
+    state->freed_bytes[0] += MIN(bytes, BYTES_MAX - state->freed_bytes[0]);
+    if (quorum_is_near_refusal(clients_quorum(clients),
+                               state->freed_bytes[0] + state->freed_bytes[1])) {
+        state->room_ns = clients->now.ns;
+        if (call->session != NULL) {
+            call->session->deleted_ns = clients->now.ns;
+        }
+    }
+}
+
+bool maxmemory_has_new_room(const struct clients *clients)
+{
+    return is_unsettled(clients, clients->maxmemory.room_ns);
+}
+
+/* What other sessions delete after the request has arrived does not prolong its wait. */
+bool maxmemory_must_wait(const struct session *session)
+{
+    const struct clients *clients = session->clients;
+
+    if (!maxmemory_refuses(clients, session->database) || session->nested != NULL ||
+        multi_queue_is_running(session->multi)) {
         return false;
     }
-    uint64_t interval_ms = MAX(clients_view(clients)->members_count, (unsigned)DATASET_LIMITED_MS);
-
-    if (session->calls.count > 0 ||
-        clients->now.ns < deleted_ns + SETTLE_INTERVALS * interval_ms * NS_PER_MS) {
-        return true;
-    }
-    session->wrote_ns = 0;
-    session->scripted_ns = session->scripted_ns > deleted_ns ? session->scripted_ns : 0;
-    return false;
+    return session->calls.count > 0 || is_unsettled(clients, session->deleted_ns) ||
+           is_unsettled(clients, MIN(clients->maxmemory.room_ns, session->input.arrived_ns));
 }
 
 /* A session with a pipeline takes all the room that there is, so each turn begins with another. */

@@ -11,6 +11,7 @@
 #include "redis/session/outcome.h"
 #include "redis/session/session.h"
 #include "redis/types/cache_effects.h"
+#include "redis/types/key_uses.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,6 +34,7 @@ static void operation_send(const struct call *call, const struct op *op, uint64_
 
 static void operation_complete(struct clients *clients, uint64_t token,
                                const struct op_result *result);
+static void start(struct call *call, uint32_t part, const struct op *op, struct key_use use);
 
 /* ---- Session guarantees ----
  *
@@ -248,6 +250,62 @@ static void end_tracked_op(struct call *call, struct tracked_op *tracked,
     mem_free(tracked);
 }
 
+/* ---- Uses of keys ---- */
+
+static bool has_no_touch(const struct call *call)
+{
+    return call->session != NULL && call->session->mode.no_touch;
+}
+
+void operation_record_use(const struct call *call, struct key_use use)
+{
+    struct quorum *quorum = clients_quorum(call->clients);
+
+    if (quorum != NULL && use.kind != KEY_USE_NONE &&
+        !(use.kind == KEY_USE_ACCESS && has_no_touch(call))) {
+        quorum_touch(quorum, call->clients->now, use);
+    }
+}
+
+/* Return the use that `op` makes of its key if it succeeds. The time of a SET is in its record, so
+ * the key then needs no entry unless the policy counts its uses. */
+static struct key_use use_of(const struct call *call, const struct op *op)
+{
+    enum key_use_kind kind = key_uses_kind_of(call->command);
+
+    if (kind == KEY_USE_NONE || call->command->first == 0 || call->path == PATH_TRANSACTION ||
+        call->path == PATH_BLOCKING || op->kind == OP_BULK_WRITE) {
+        return (struct key_use){.kind = KEY_USE_NONE};
+    }
+    bool sets = op->kind == OP_SET || op->kind == OP_CAUSAL_SET;
+    if (op->kind == OP_DEL ||
+        (sets && !policy_is_lfu(options_policy(call->clients->options, call->database)))) {
+        kind = KEY_USE_FORGET;
+    } else if (sets || op->kind == OP_INCREMENT || op->kind == OP_EDIT) {
+        kind = has_no_touch(call) ? KEY_USE_NONE : KEY_USE_REPLACE;
+    }
+    return key_uses_make(op->key, kind);
+}
+
+/* A read, or a write that has changed nothing, uses its key only if it has found it. */
+static void end_use(const struct inflight_entry *entry, const struct op_result *result)
+{
+    enum op_kind kind = entry->op.kind;
+    bool may_skip = kind == OP_EXPIRE || kind == OP_EDIT || kind == OP_CAUSAL_DEL;
+    struct key_use use = entry->op.use;
+
+    if (use.kind == KEY_USE_NONE || result->outcome != OUTCOME_DONE) {
+        return;
+    }
+    if (may_skip ? result->removed == 0 : !op_is_write(kind)) {
+        use = (struct key_use){
+            .position = use.position,
+            .database = use.database,
+            .kind = result->found ? (uint8_t)key_uses_kind_of(entry->call->command) : KEY_USE_NONE};
+    }
+    operation_record_use(entry->call, use);
+}
+
 /* ---- Coalescing ---- */
 
 struct coalesce_member {
@@ -461,7 +519,10 @@ enum run operation_run(struct invocation *in, const struct op *op,
                        void (*on_op)(struct call *, uint32_t, const struct op_result *))
 {
     in->call->on_op = on_op;
-    operation_start(in->call, 0, op);
+    start(in->call, 0, op,
+          in->command->traits.reporting.restore && op->kind != OP_DEL
+              ? key_uses_of_restore(in->clients->options, op->key, in->argv, in->argc)
+              : use_of(in->call, op));
     return RUN_STARTED;
 }
 
@@ -501,7 +562,7 @@ static bool is_overdue(const struct call *call)
     return quorum != NULL && quorum_is_overdue(quorum, call->arrived_ns);
 }
 
-void operation_start(struct call *call, uint32_t part, const struct op *op)
+static void start(struct call *call, uint32_t part, const struct op *op, struct key_use use)
 {
     struct clients *clients = call->clients;
     struct op sent = *op;
@@ -526,6 +587,8 @@ void operation_start(struct call *call, uint32_t part, const struct op *op)
         return;
     }
     entry->op.is_lookup = is_lookup(call, op);
+    entry->op.kind = op->kind;
+    entry->op.use = use;
     entry->op.guarded = guard_op(call, &sent);
     entry->op.event = keyspace_events_begin(call, &sent);
     entry->op.tracked = begin_tracked_op(call, &sent);
@@ -534,6 +597,11 @@ void operation_start(struct call *call, uint32_t part, const struct op *op)
     } else {
         operation_send(call, &sent, token);
     }
+}
+
+void operation_start(struct call *call, uint32_t part, const struct op *op)
+{
+    start(call, part, op, use_of(call, op));
 }
 
 /* Check a result against the session's guarantees. If the result is too old, repeat the read with
@@ -577,6 +645,7 @@ static void operation_complete(struct clients *clients, uint64_t token,
         end_tracked_op(call, entry.op.tracked, result);
     }
     keyspace_events_end(entry.op.event, call, result);
+    end_use(&entry, result);
     if (entry.op.is_lookup && result->outcome == OUTCOME_DONE) {
         clients->stats.hits += result->found;
         clients->stats.misses += !result->found;

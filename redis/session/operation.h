@@ -30,6 +30,9 @@ enum run operation_read_key(struct invocation *in,
 /* Start an operation. call->on_op receives `part` and the result. `op` is borrowed for this call.
  */
 void operation_start(struct call *call, uint32_t part, const struct op *op);
+/* Record a use of a key by `call` (redis/types/key_uses.h), unless CLIENT NO-TOUCH excludes it. The
+ * operations of this module record their own. */
+void operation_record_use(const struct call *call, struct key_use use);
 /* Handle the result of the query or operation `token`, whose entry is `entry`. */
 void operation_on_result(struct clients *clients, struct inflight_entry *entry, uint64_t token,
                          const void *result);

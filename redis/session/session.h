@@ -164,8 +164,7 @@ struct session {
     uint8_t told_role;        /* sentinel.c: the role that a Sentinel client relies on. */
     uint64_t drain_end;       /* hold.c: the offset of the input when the shutdown began. */
     size_t published_size;    /* result.c: the bytes that the last script or EXEC has published. */
-    /* When a command, and a script, that may delete last began or ended; 0: long ago. */
-    uint64_t wrote_ns, scripted_ns;
+    uint64_t deleted_ns;   /* maxmemory.c: when its last command that may have made room ended. */
     uint32_t delays_count; /* wait_queue.c: its writes that blocked clients have yet to see. */
     uint64_t unblocked_ns, unblocked_clock_ns; /* blocked.c: the end of the last wait. */
     const struct command *last_command;        /* dispatch.c: NULL if the request named none. */

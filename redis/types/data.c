@@ -6,6 +6,7 @@
 #include "redis/acl/acl.h"
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
+#include "redis/types/key_uses.h"
 
 #include <setjmp.h>
 
@@ -258,6 +259,7 @@ void data_expect_output(struct data_call *call, size_t size)
 static uint64_t memory_of(const struct data_context *context)
 {
     return context->scratch->used + context->script_size +
+           (context->uses == NULL ? 0 : context->uses->size) +
            (context->effects == NULL ? 0 : context->effects->size);
 }
 
@@ -280,6 +282,7 @@ void data_execute(struct data_call *call)
         record_call(call, EFFECT_CALL_REJECTED, database);
     } else {
         arena_reset(context->scratch);
+        context->uses_start = context->uses == NULL ? 0 : context->uses->size;
         if (call->from_script && command_accesses_data(call->command)) {
             prefetch_keys(call);
         }
@@ -483,6 +486,7 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
     struct data_context *context = call->context;
     struct data_key key = {.name = name, .database = database};
     enum txn_get got = TXN_GET_ABSENT;
+    struct bytes encoded = {NULL, 0};
 
     if (context->view == NULL && bytes_equal(name, call->argv[call->command->first])) {
         key.found = context->fetched != NULL;
@@ -491,7 +495,7 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
         return key;
     }
     if (name.size <= KEY_USER_MAX) { /* SORT makes names of any size. */
-        struct bytes encoded = encoded_key(call, database, name);
+        encoded = encoded_key(call, database, name);
         while ((got = txn_view_get(data_view(context), encoded, &key.value)) ==
                    TXN_GET_NOT_LOADED ||
                got == TXN_GET_FAILED) {
@@ -502,6 +506,9 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
     if (key.value.type == VALUE_HASH && (access & DATA_ENDED) == 0 &&
         data_has_expired(call, &key, page_head_ttls(key.value.type, key.value.bytes).end_ms)) {
         key = (struct data_key){.name = name, .database = database, .has_ended = true};
+    }
+    if (key.found && call->command != NULL) {
+        key_uses_add(context, key_uses_make(encoded, key_uses_kind_of(call->command)));
     }
     if ((access & DATA_LOOKUP) != 0) {
         context->hits += key.found;
@@ -562,8 +569,10 @@ void data_put(struct data_call *call, const struct data_key *key)
     if (key->has_ended) {
         report_ended(call, key);
     }
-    data_put_record(call, encoded_key(call, key->database, key->name), &key->value);
+    struct bytes encoded = encoded_key(call, key->database, key->name);
+    data_put_record(call, encoded, &key->value);
     if (!key->found) {
+        key_uses_add(call->context, key_uses_make(encoded, KEY_USE_REPLACE));
         data_notify(call, NOTIFY_NEW, "new", key);
     }
 }
@@ -579,6 +588,9 @@ void data_delete(struct data_call *call, const struct data_key *key)
     }
     (void)(key->found || key->has_ended ? txn_view_delete(view, encoded)
                                         : txn_view_delete_absent(view, encoded, &was_expired));
+    if (key->found) {
+        key_uses_add(call->context, key_uses_make(encoded, KEY_USE_FORGET));
+    }
     if (was_expired) { /* Otherwise the replica that deletes the value announces this. */
         data_notify(call, NOTIFY_EXPIRED, "expired", key);
     }

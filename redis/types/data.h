@@ -115,6 +115,8 @@ struct data_context {
     uint64_t hits, misses;  /* Key lookups of the running command, for INFO. */
     bool publishes;         /* A command has added a message or a keyspace event to its effects. */
     struct buf *effects;    /* Side effects of the running command; NULL discards them. */
+    struct buf *uses;       /* Of the program, each a struct key_use; NULL discards them. */
+    size_t uses_start;      /* The offset of those of the running command. */
     size_t reply_start;     /* The offset of the running command's reply in its buffer. */
     struct bytes abort_error; /* Set by data_abort. */
     uint32_t skipped_count;   /* Scripts that were unknown, or were refused before any write. */

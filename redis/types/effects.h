@@ -12,8 +12,11 @@ enum side_effect_kind {
     EFFECT_EVENT,   /* tag: database; number: enum notify_class; first: event; second: key. */
     EFFECT_PUBLISH, /* tag: 1 for a shard channel; first: channel; second: message; number: 1 if the
                        reply is to be the number of receivers. */
-    EFFECT_HITS,    /* number: keyspace hits. */
-    EFFECT_MISSES,  /* number: keyspace misses. */
+    /* number: keyspace hits. The last result of a program adds, and version 2.0 ignores, first: the
+     * program's uses of keys (key_uses.h); second: if there is a limit of size, a varint with the
+     * bytes by which it has shrunk keys. */
+    EFFECT_HITS,
+    EFFECT_MISSES, /* number: keyspace misses. */
     /* A script has called a command. tag: enum effect_call; number: database; first: the command's
      * full name; second: for MONITOR, its arguments as command_args_pack writes them, or empty. */
     EFFECT_CALL,

@@ -3,9 +3,11 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/record/key.h"
+#include "quorum/record/object.h"
 #include "redis/types/blocking.h"
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
+#include "redis/types/key_uses.h"
 #include "redis/types/member.h"
 #include "redis/types/runner.h"
 
@@ -98,7 +100,7 @@ struct execution {
     struct runner *runner;
     struct data_call call; /* The running command. */
     struct reply reply;
-    struct buf effects;
+    struct buf effects, uses;
     size_t outcome_at; /* The offset of the outcome in the output. */
     uint64_t resumed_ns,
         used_ns; /* The start of this time slice, and the sum of the earlier ones. */
@@ -120,6 +122,7 @@ static void release_execution(void *state)
         runner_release(execution->runner);
     }
     buf_release(&execution->effects);
+    buf_release(&execution->uses);
 }
 
 /* Decode the header, and begin the output. */
@@ -227,6 +230,47 @@ static uint64_t read_clock(const struct execution *execution)
     return execution->context.host.clock_ns != NULL ? execution->context.host.clock_ns() : 0;
 }
 
+/* Return the logical bytes by which the program has shrunk keys. A key that it has deleted unread,
+ * as a flush does, counts as larger than any excess over a limit is likely to be. */
+static uint64_t freed_bytes_of(const struct txn_view *view)
+{
+    uint32_t count;
+    const uint32_t *used = txn_view_used(view, &count);
+    uint64_t freed_bytes = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const struct txn_view_entry *entry = txn_view_entry(view, used[i]);
+        const struct txn_record *base = &entry->base;
+        if (!entry->written || key_is_internal(base->key)) {
+            continue;
+        }
+        uint64_t after =
+            entry->live ? value_logical_size(base->key, entry->value.type, entry->value.bytes) : 0;
+        uint64_t before = !entry->loaded ? (entry->live ? 0 : UINT32_MAX)
+                          : base->live   ? value_logical_size(base->key, base->type, base->value)
+                                         : 0;
+        freed_bytes += before - MIN(after, before);
+    }
+    return freed_bytes;
+}
+
+static void report_hits(struct data_context *context, bool is_last)
+{
+    struct side_effect effect = {.kind = EFFECT_HITS, .number = context->hits};
+
+    if (is_last) {
+        effect.first = key_uses_encode(context);
+    }
+    if (is_last && options_any_maxmemory(context->host.options)) {
+        struct buf freed = arena_buf(context->scratch, 2 * sizeof(uint64_t));
+        buf_put_varint(&freed, freed_bytes_of(context->view));
+        effect.second = buf_bytes(&freed);
+    }
+    if (effect.number + effect.first.size + effect.second.size > 0) {
+        effects_add(context->effects, &effect);
+    }
+}
+
 static void end_command(struct execution *execution)
 {
     struct data_context *context = &execution->context;
@@ -234,10 +278,7 @@ static void end_command(struct execution *execution)
 
     be32_set(output->data + context->reply_start - sizeof(uint32_t),
              (uint32_t)(output->size - context->reply_start));
-    if (context->hits > 0) {
-        effects_add(context->effects,
-                    &(struct side_effect){.kind = EFFECT_HITS, .number = context->hits});
-    }
+    report_hits(context, reader_done(&execution->commands));
     if (context->misses > 0) {
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_MISSES, .number = context->misses});
@@ -304,7 +345,9 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
                                                    .view = view,
                                                    .arena = txn_view_arena(view),
                                                    .now_ms = txn_view_now_ms(view),
-                                                   .effects = &execution->effects};
+                                                   .effects = &execution->effects,
+                                                   .uses = &execution->uses};
+        buf_init(&execution->uses, SIZE_MAX / 2);
         buf_init(&execution->effects, SIZE_MAX / 2); /* data_charge bounds the size. */
         txn_view_set_continuation(view, (struct txn_continuation){execution, release_execution});
         begin_execution(execution, program, output);

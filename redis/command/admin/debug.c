@@ -619,6 +619,7 @@ static enum run debug_object(struct invocation *in)
     }
     struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
     struct op op = operation_for_key(in->call, OP_GET, key);
+    op.wants_access = true;
     invocation_keep_args(in);
     return operation_run(in, &op, on_object);
 }

@@ -2,16 +2,6 @@
 
 #include "redis/session/env.h"
 
-void access_time_record(struct clients *clients, uint8_t database, uint64_t position,
-                        enum key_use use)
-{
-    struct quorum *quorum = clients_quorum(clients);
-
-    if (quorum != NULL) {
-        quorum_touch(quorum, clients->now, database, position, use);
-    }
-}
-
 struct key_access access_time_of(const struct clients *clients, struct bytes key,
                                  int64_t written_ms)
 {
@@ -24,7 +14,8 @@ struct key_access access_time_of(const struct clients *clients, struct bytes key
 struct key_access access_time_of_result(const struct clients *clients, struct bytes key,
                                         const struct op_result *result)
 {
-    int64_t used_ms = MAX((int64_t)(result->timestamp >> 16), result->access.used_ms);
+    int64_t used_ms =
+        result->access.used_ms != 0 ? result->access.used_ms : (int64_t)(result->timestamp >> 16);
 
     return (struct key_access){access_time_of(clients, key, used_ms).used_ms,
                                result->access.frequency};

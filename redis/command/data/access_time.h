@@ -1,14 +1,11 @@
-/* redis/command/data/access_time.h - reports the uses of keys to the table of
- * quorum/vnode/access.h, and reads it for OBJECT IDLETIME and OBJECT FREQ. */
+/* redis/command/data/access_time.h - reads the table of quorum/vnode/access.h, for OBJECT IDLETIME
+ * and OBJECT FREQ. */
 #pragma once
 
 #include "quorum/record/op.h"
 
 struct clients;
 
-/* Record that a key is used now. `position` is the result of key_position. */
-void access_time_record(struct clients *clients, uint8_t database, uint64_t position,
-                        enum key_use use);
 /* Return what this node knows of the use of the encoded key, which was last written at
  * `written_ms` (Unix ms). */
 struct key_access access_time_of(const struct clients *clients, struct bytes key,

@@ -1,6 +1,5 @@
 #include "redis/command/data/fanout.h"
 
-#include "redis/command/data/access_time.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
 #include "redis/session/consistency.h"
@@ -40,9 +39,6 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
 
     part->key = key_encode(&fanout->arena, call->database, user);
     part->user = arena_copy_bytes(&fanout->arena, user);
-    if (call->command->traits.reporting.resets_idle && !call->session->mode.no_touch) {
-        access_time_record(call->clients, call->database, key_position(part->key), KEY_USE_ACCESS);
-    }
 }
 
 struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)

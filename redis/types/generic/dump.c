@@ -1,9 +1,11 @@
 /* redis/types/generic/dump.c - DUMP and RESTORE, with Redis's payloads. */
 #include "redis/types/generic/dump.h"
 
+#include "quorum/record/key.h"
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/generic/type_table.h"
+#include "redis/types/key_uses.h"
 
 #include <setjmp.h>
 
@@ -74,8 +76,7 @@ bool dump_restore_is_plain(const struct bytes *argv, uint32_t argc)
            (argv[3].size == 0 || !rdb_object_type(argv[3].data[0], &type) || type == VALUE_STRING);
 }
 
-/* Return the error in the options, or NULL. IDLETIME and FREQ are validated and ignored, because
- * records have no place for them. */
+/* Return the error in the options, or NULL. key_uses_of_restore reads IDLETIME and FREQ. */
 static const char *parse_options(const struct data_call *call, bool *absolute)
 {
     bool has_idle = false, has_frequency = false;
@@ -232,6 +233,9 @@ void apply_restore(struct data_call *call)
                     &key);
     }
     if (!has_expired) {
+        struct bytes encoded = key_encode(data_arena(call), key.database, key.name);
+        key_uses_add(call->context, key_uses_of_restore(call->context->host.options, encoded,
+                                                        call->argv, call->argc));
         data_notify(call, NOTIFY_GENERIC, "restore", &key);
     }
     reply_ok(call->reply);

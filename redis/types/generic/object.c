@@ -4,6 +4,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "redis/types/generic/type_table.h"
+#include "redis/types/key_uses.h"
 
 enum { SHARED_INTEGERS = 10000 }; /* As in Redis. */
 
@@ -43,9 +44,11 @@ static void reply_access(struct data_call *call, const struct data_key *key)
     const struct data_host *host = &call->context->host;
     struct bytes encoded = key_encode(data_arena(call), key->database, key->name);
     int64_t written_ms = txn_view_written_ms(data_view(call->context), encoded);
+    const struct key_access access =
+        key_uses_foresee(call, encoded, host->access(host->context, encoded, written_ms));
 
     object_reply_access(call->reply, call->command, options_policy(host->options, key->database),
-                        host->access(host->context, encoded, written_ms), call->context->now_ms);
+                        access, call->context->now_ms);
 }
 
 void apply_object(struct data_call *call)

@@ -131,11 +131,25 @@ def the_size_is_the_sum_of_the_keys(cluster):
         wait_until(lambda: is_exact(connection), "the sizes agree")
 
 
+def a_script_uses_the_keys_that_it_reads(cluster):
+    with cluster[3].connect(60) as connection:
+        connection.call("SELECT", 6)
+        connection.call("CONFIG", "SET", "db.6.maxmemory-policy", "allkeys-lru")
+        connection.call("SET", "read", "v")
+        payload = connection.call("DUMP", "read")
+        for key in ("read", "declared"):
+            check_equal(connection.call("RESTORE", key, 0, payload, "REPLACE", "IDLETIME", 5000), "OK", "RESTORE")
+        check_equal(connection.call("EVAL", "return redis.call('GET', 'read')", 1, "declared"), b"v", "the script")
+        check(connection.call("OBJECT", "IDLETIME", "read") < 5000, "the key that was read is idle")
+        check(connection.call("OBJECT", "IDLETIME", "declared") >= 5000, "the key that was only declared is in use")
+
+
 def body():
     with Cluster(arguments().ringfort, 4, OPTIONS) as cluster:
         cluster.wait_all_live()
         run_claims([writers_are_slowed_and_the_queue_is_kept, eviction_continues_without_a_node,
-                    rare_keys_are_found_with_few_reads, the_size_is_the_sum_of_the_keys], cluster)
+                    rare_keys_are_found_with_few_reads, the_size_is_the_sum_of_the_keys,
+                    a_script_uses_the_keys_that_it_reads], cluster)
 
 
 main(body)

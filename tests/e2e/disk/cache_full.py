@@ -20,14 +20,16 @@ WRITES = (48 << 20) // VALUE_BYTES  # Each disk has 44 MB free, with the reserve
 def the_disks_evict_before_they_refuse(cluster):
     with cluster[0].connect(60) as connection:
         check_equal(served(connection, "SET", "hot", "value"), "OK", "the first write")
-        longest = 0
+        longest, alerted = 0, False
         for number in range(WRITES):
             began = time.monotonic()
             reply, hot = connection.pipeline([("SET", f"key:{number}", random.randbytes(VALUE_BYTES)), ("GET", "hot")])
             check_equal(hot, b"value", "the key in use")
             check(reply == "OK", f"write {number}: {reply}; MB free: {[disk.free_mb() for disk in cluster.disks]}")
             longest = max(longest, time.monotonic() - began)
+            alerted = alerted or (number % 64 == 0 and b"evicts keys for lack of disk" in connection.call("RF.STATUS"))
         kept = connection.call("DBSIZE")
+    check(alerted, "no alert has reported the eviction")
     check(WRITES // 32 < kept < WRITES, f"{kept} keys are kept")
     count("keys_kept", kept)
     count("longest_wait_ms", int(1000 * longest))
