@@ -74,6 +74,7 @@ struct acl_sight {
      * commands of their type. Any other group stands for strings. */
     const char *value_group;
     const struct command *through; /* Unless NULL, the same selector must allow this command. */
+    bool is_notification;          /* The name is in a keyspace notification. */
 };
 
 /* Return the limit that a rule sets, or ACL_LIMITS_COUNT if the rule is of another kind. */
@@ -132,8 +133,8 @@ bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool i
  *
  * One selector must have a pattern for reading the key, and a command that reads: any of @read for
  * a name, and for a value the one that returns all of it, such as GET or HGETALL. The user must be
- * able to select the databases. A selector without such commands still shows the names that match
- * its %R~ patterns, in any database, if it may subscribe: it exists to hear keyspace notifications.
+ * able to select the databases. A selector that may subscribe needs no such command for the
+ * keyspace notifications of the keys that match its %R~ patterns, in any database.
  *
  * The result is false if matching the key against the user's patterns would take too long. */
 bool acl_may_see(const struct acl_user *user, struct acl_sight sight);

@@ -700,7 +700,8 @@ bool acl_selector_shows(const struct acl_selector *selector, const struct acl_si
 {
     struct acl_entry entry = {0};
 
-    if ((sight->value_group != NULL &&
+    if ((!selector->reads && !sight->is_notification) ||
+        (sight->value_group != NULL &&
          !acl_selector_allows(selector, reader_of_group(sight->value_group))) ||
         (sight->through != NULL &&
          !acl_selector_has_command(selector, acl_command_id(selector->table, sight->through)))) {

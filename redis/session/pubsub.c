@@ -324,7 +324,8 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
             checked = session;
             is_allowed = acl_may_see(
                 session->user,
-                (struct acl_sight){&key, .databases = databases & ~(1U << session->database)});
+                (struct acl_sight){&key, .databases = databases & ~(1U << session->database),
+                                   .is_notification = true});
         }
         if (!is_allowed) {
             continue;

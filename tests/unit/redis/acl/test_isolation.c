@@ -139,22 +139,25 @@ TEST(a_key_is_shown_only_through_a_selector_that_reads_it)
 {
     static const struct {
         const char *rules;
-        bool sees_name, sees_value;
+        bool sees_name, sees_value, only_listens;
     } USERS[] = {
-        {"\"(%R~* +get)\"", true, true},
-        {"\"(~* +exists)\"", true, false},
-        {"\"(%R~* +psubscribe)\"", true, false},
-        {"\"(~* +function|load)\"", false, false},
-        {"\"(%R~* +dbsize +set +ping)\"", false, false},
-        {"\"(%W~* +get)\"", false, false},
-        {"\"(~* +@all -@read)\"", false, false},
-        {"~* -@read", false, false},
+        {"\"(%R~* +get)\"", true, true, false},
+        {"\"(~* +exists)\"", true, false, false},
+        {"\"(%R~* +psubscribe)\"", false, false, true},
+        {"\"(%R~* +@all -@read)\"", false, false, true},
+        {"\"(~* +function|load)\"", false, false, false},
+        {"\"(%R~* +dbsize +set +ping)\"", false, false, false},
+        {"\"(%W~* +get)\"", false, false, false},
+        {"\"(~* +@all -@read)\"", false, false, false},
+        {"~* -@read", false, false, false},
     };
 
     for (size_t way = 0; way < ARRAY_COUNT(WAYS); way++) {
         for (size_t i = 0; i < ARRAY_COUNT(USERS); i++) {
+            bool sees_name = USERS[i].sees_name || (USERS[i].only_listens &&
+                                                    strstr(WAYS[way].before, "SUBSCRIBE") != NULL);
             ck_assert_msg(learns(USERS[i].rules, way, 0) ==
-                              (WAYS[way].has_value ? USERS[i].sees_value : USERS[i].sees_name),
+                              (WAYS[way].has_value ? USERS[i].sees_value : sees_name),
                           "%s: %s, %s", USERS[i].rules, WAYS[way].before, WAYS[way].after);
         }
     }
