@@ -105,7 +105,9 @@ static bool check_keys(struct invocation *in)
             return false;
         }
     }
-    in->keyed = count == 1 && !in->command->traits.access.publishes; /* A channel is no key. */
+    /* A shard channel has a slot, but it is no key. */
+    in->keyed = count == 1 && !in->command->traits.access.publishes &&
+                !in->command->traits.admission.subscriber;
     if (in->keyed) {
         in->key = key_encode(&in->clients->arena, in->session->database,
                              in->argv[command_key_index(&keys, 0)]);
@@ -502,6 +504,7 @@ void dispatch_resume(struct call *call)
     struct invocation in = dispatch_invocation(call->session, argv, argc);
 
     in.call = call;
+    buf_clear(&call->args); /* The handler finds the call as if it had not been deferred. */
     /* Without this check, each command on the key would wait for a full timeout in turn. */
     if (call->timed_out && clients->now.ns - call->arrived_ns >= timeout_ns) {
         reply_error(&in.reply, "TRYAGAIN no quorum: this command timed out behind an earlier "

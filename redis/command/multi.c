@@ -532,6 +532,8 @@ enum session_block multi_begin_exec(struct invocation *in)
     if (!is_valid) {
         return multi_abort(in);
     }
+    /* A queue without data needs no transaction, but as one it does not interrupt the stream. */
+    multi->is_atomic |= is_streamed && survey.data_count == 0 && key_order_delays_message(session);
     session->input.request_size = multi->commands.size + multi->requests.size; /* For admission. */
     survey.waiter.exclusive = !is_streamed || !multi->is_atomic;
     survey.waiter.order = ORDER_ANY_KEYS;

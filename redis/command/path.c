@@ -123,12 +123,15 @@ bool path_is_behind_calls(const struct invocation *in)
 }
 
 /* Writes outside the stream end in any order, so the keyspace event of one could overtake a
- * deferred PUBLISH. */
-static bool may_overtake_message(const struct session *session)
+ * deferred PUBLISH. A plain SET or RESTORE has events of only three classes. */
+static bool may_overtake_message(const struct invocation *in)
 {
-    const struct clients *clients = session->clients;
+    const struct clients *clients = in->clients;
+    uint32_t classes =
+        in->path == PATH_WRITE ? NOTIFY_STRING | NOTIFY_GENERIC | NOTIFY_NEW : UINT32_MAX;
 
-    return key_order_first_message(session) != NULL && keyspace_events_enabled(clients) != 0 &&
+    return key_order_first_message(in->session) != NULL &&
+           (keyspace_events_enabled(clients) & classes) != 0 &&
            (clients->pubsub->subscriptions.count > 0 ||
             clients->io.orders_messages(clients->io.context));
 }
@@ -146,7 +149,7 @@ bool path_must_wait(const struct invocation *in)
     case ORDER_PLAIN_READ:
         return counts[ORDER_ANY_KEYS] > 0;
     case ORDER_PLAIN_WRITE:
-        return counts[ORDER_ANY_KEYS] + counts[ORDER_ONE_KEY] > 0 || may_overtake_message(session);
+        return counts[ORDER_ANY_KEYS] + counts[ORDER_ONE_KEY] > 0 || may_overtake_message(in);
     case ORDER_ANY_KEYS:
         return counts[ORDER_PLAIN_WRITE] + counts[ORDER_PLAIN_READ] > 0;
     default:

@@ -75,7 +75,8 @@ def pipelines_mix_messages_with_other_commands(cluster):
         for i, channel in enumerate(channels[:MESSAGES]):
             name, *rest = writes[i % len(writes)]
             pipeline += [(name, channel, *rest), ("PUBLISH", channel, i)]
-        publisher.pipeline(pipeline)
+        await_subscriptions(cluster)
+        check_equal(set(publisher.pipeline(pipeline)[1::2]), {1}, "receivers")
         check_equal([int(listener.read()[2]) for _ in range(MESSAGES)], list(range(MESSAGES)), "messages")
         check_equal(publisher.call("DEL", *channels[:MESSAGES]), MESSAGES, "the written keys")
 

@@ -100,6 +100,29 @@ TEST(a_message_waits_for_all_earlier_writes_and_no_later_one)
     fake_free(fake);
 }
 
+TEST(events_that_a_write_does_not_cause_add_no_round)
+{
+    struct fake *fake = new_fake();
+
+    fake->options.notify_events = NOTIFY_KEYEVENT | NOTIFY_EXPIRED;
+    send_copies(fake, "SET k# v\r\nPUBLISH c #\r\n", 10);
+    ck_assert_uint_eq(count_rounds(fake), 1);
+    ck_assert_uint_eq(fake->published, 10);
+    fake_free(fake);
+}
+
+TEST(a_multi_block_without_data_adds_no_round)
+{
+    struct fake *fake = new_fake();
+
+    send_copies(fake, "INCR k#\r\nMULTI\r\nPUBLISH c #\r\nEXEC\r\nMULTI\r\nEXEC\r\n", 2);
+    ck_assert_uint_eq(count_rounds(fake), 1);
+    expect_sent(fake, "0:c=0 0:c=1 ");
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n+OK\r\n*0\r\n"
+                                         ":1\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n+OK\r\n*0\r\n");
+    fake_free(fake);
+}
+
 TEST(a_message_is_published_although_its_neighbours_fail)
 {
     struct fake *fake = new_fake();
@@ -207,6 +230,19 @@ TEST(no_message_or_reply_overtakes_a_confirmation)
     fake_free(fake);
 }
 
+TEST(subscriptions_to_one_shard_channel_are_confirmed_in_order)
+{
+    struct fake *fake = new_fake();
+
+    fake->remote_subscribers = 1;
+    fake_send(fake, 1, "SSUBSCRIBE s\r\nSUNSUBSCRIBE s\r\nSUBSCRIBE a\r\n");
+    ck_assert_uint_eq(count_rounds(fake), 1);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     "*3\r\n$10\r\nssubscribe\r\n$1\r\ns\r\n:1\r\n"
+                     "*3\r\n$12\r\nsunsubscribe\r\n$1\r\ns\r\n:0\r\n" CONFIRMED("a", "1"));
+    fake_free(fake);
+}
+
 TEST(a_subscriber_may_leave_before_its_barrier)
 {
     struct fake *fake = new_fake();
@@ -221,9 +257,11 @@ TEST(a_subscriber_may_leave_before_its_barrier)
 
 UNIT_MAIN(a_message_after_each_write_adds_no_round,
           a_message_waits_for_all_earlier_writes_and_no_later_one,
+          events_that_a_write_does_not_cause_add_no_round, a_multi_block_without_data_adds_no_round,
           a_message_is_published_although_its_neighbours_fail,
           a_deferred_message_waits_for_the_links_unless_a_script_would_overtake_it,
           the_event_of_a_plain_write_does_not_overtake_a_message,
           deferred_messages_are_limited_and_end_with_their_connection,
           pipelined_subscriptions_share_one_barrier, no_message_or_reply_overtakes_a_confirmation,
+          subscriptions_to_one_shard_channel_are_confirmed_in_order,
           a_subscriber_may_leave_before_its_barrier)
