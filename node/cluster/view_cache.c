@@ -384,9 +384,23 @@ static void fill_statistics(struct view_cache *cache)
     }
 }
 
+static bool first_member_is_up(const struct cluster_view *view)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].status < MEMBER_REMOVED) {
+            return view->members[i].self ? view->ready : view->members[i].live;
+        }
+    }
+    return false;
+}
+
+/* The members of a new cluster come up in any order. The first one has not failed if it is late, so
+ * no choice is kept against it. */
 static void name_master(struct view_cache *cache)
 {
-    const struct view_member *master = master_choose(&cache->view);
+    cache->keeps_master =
+        cache->keeps_master || cache->identity->boot > 1 || first_member_is_up(&cache->view);
+    const struct view_member *master = cache->keeps_master ? master_choose(&cache->view) : NULL;
     uint16_t named = master != NULL ? (uint16_t)(1 + (master - cache->entries)) : 0;
 
     cache->entries[cache->view.self].named_master = named;

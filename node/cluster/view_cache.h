@@ -40,6 +40,7 @@ struct view_cache {
     uint64_t shares_number;      /* The configuration that view.small_share describes. */
     bool had_quorum;             /* Some partition has had a live quorum since the start. */
     uint64_t had_quorum_ns;      /* When had_quorum was set. */
+    bool keeps_master;           /* The node reports its choice of the Sentinel master. */
     unsigned catching_up;        /* Local partitions that have a quorum and are behind. */
     unsigned served_count;       /* Local partitions in which some database has a quorum. */
     char *map;                   /* The memory of view.map. */
