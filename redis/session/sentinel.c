@@ -37,8 +37,9 @@ struct asker {
     bool was_sent_here; /* Another node has named this host to it as the master. */
 };
 
-/* The values of session.told_role. */
-enum role { ROLE_NONE, ROLE_MASTER, ROLE_REPLICA, ROLES_COUNT };
+/* The values of session.told_role. A session with ROLE_EARLY was told "master" before the master
+ * can have named its clients to this node. It has ROLE_MASTER if it turns out to be one of them. */
+enum role { ROLE_NONE, ROLE_EARLY, ROLE_MASTER, ROLE_REPLICA, ROLES_COUNT };
 
 struct sentinel {
     struct asker askers[ASKERS_COUNT]; /* By the hash of the host. */
@@ -46,6 +47,7 @@ struct sentinel {
     uint64_t boots_sum;                /* Of the live members. It grows when one returns. */
     struct timer check;
     bool is_watching;
+    bool has_new_libraries; /* The sessions with ROLE_EARLY must be looked up again. */
     struct master announced;
     struct master delayed; /* The master that queries name, until it is announced at `due_ns`. */
     uint64_t due_ns;       /* 0 if no change is delayed. */
@@ -155,6 +157,11 @@ bool sentinel_on_published(struct clients *clients, const struct publication *me
     struct bytes host = {(const uint8_t *)text, (size_t)(space - text)};
     /* The sender may not reach this node's master, and then names this node in its place. */
     (void)record_asker(clients, host, host_is_same(space + 1, view->members[view->self].name));
+    if (clients->sentinel->told_counts[ROLE_EARLY] > 0 && memchr(text, '/', host.size) != NULL) {
+        clients->sentinel->has_new_libraries = true;
+        timer_set_by(clients->timers, &clients->sentinel->check,
+                     clients->now.ns + CHECK_MS * NS_PER_MS);
+    }
     return true;
 }
 
@@ -168,7 +175,7 @@ static void set_role(struct session *session, enum role role)
     sentinel->told_counts[session->told_role] -= session->told_role != ROLE_NONE;
     sentinel->told_counts[role] += role != ROLE_NONE;
     session->told_role = (uint8_t)role;
-    if (role != ROLE_NONE && timer_at_ns(&sentinel->check) == UINT64_MAX) {
+    if (role >= ROLE_MASTER && timer_at_ns(&sentinel->check) == UINT64_MAX) {
         timer_set(clients->timers, &sentinel->check, clients->now.ns + CHECK_MS * NS_PER_MS);
     }
 }
@@ -186,37 +193,43 @@ static const struct asker *find_asker(const struct clients *clients, struct byte
     return asker->hash == hash && clients->now.ns < asker->until_ns ? asker : NULL;
 }
 
-/* Return the entry of a new session's machine or library, or NULL. */
+static bool is_new(const struct session *session)
+{
+    return session->listener_mode == LISTENER_STANDALONE && session->nested == NULL &&
+           session->clients->now.ns < session->opened_ns + ASKED_MS * NS_PER_MS;
+}
+
+/* Return the entry of a session's machine or library, or NULL. */
 static const struct asker *asker_of(const struct session *session)
 {
     const struct clients *clients = session->clients;
-
-    if (session->listener_mode != LISTENER_STANDALONE || session->nested != NULL ||
-        clients->now.ns >= session->opened_ns + ASKED_MS * NS_PER_MS) {
-        return NULL;
-    }
     const struct asker *asker = find_asker(clients, login_host_of(bytes_of(session->address)));
+
     return asker != NULL ? asker : find_asker(clients, library_of(session));
 }
 
 const struct view_member *sentinel_tell_role(struct session *session)
 {
-    const struct asker *asker = asker_of(session);
+    bool has_role = session->told_role >= ROLE_MASTER;
 
-    if (asker == NULL && session->told_role == ROLE_NONE) {
+    if (!has_role && !is_new(session)) {
         return NULL;
     }
+    const struct asker *asker = asker_of(session);
     const struct cluster_view *view = clients_view(session->clients);
     const struct view_member *master = master_choose(view);
-    if (master == NULL) {
+    if (!has_role && asker == NULL) {
+        if (master == NULL || (!is_own_host(view, master) && master->since_ms < ASKED_MS)) {
+            set_role(session, ROLE_EARLY);
+        }
         return NULL;
     }
-    if (is_own_host(view, master)) {
-        /* A session that was told otherwise is about to be closed. */
-        set_role(session, session->told_role == ROLE_NONE ? ROLE_MASTER : session->told_role);
+    if (master == NULL || is_own_host(view, master)) {
+        /* A session that was told otherwise keeps its role, so that it is closed. */
+        set_role(session, has_role ? session->told_role : ROLE_MASTER);
         return NULL;
     }
-    if (session->told_role == ROLE_NONE) {
+    if (!has_role) {
         /* Another node may already name this one in place of a master that has become silent. */
         if (asker->was_sent_here ||
             master->pong_ms_ago >= session->clients->options->peer_alive_ms / 2) {
@@ -230,6 +243,17 @@ const struct view_member *sentinel_tell_role(struct session *session)
 void sentinel_detach(struct session *session)
 {
     set_role(session, ROLE_NONE);
+}
+
+static void recognize_early_sessions(struct clients *clients)
+{
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->told_role == ROLE_EARLY && find_asker(clients, library_of(session)) != NULL) {
+            set_role(session, ROLE_MASTER);
+        }
+    }
+    clients->sentinel->has_new_libraries = false;
 }
 
 /* Close the connections whose role has become false. Their machines count as having asked again, so
@@ -440,6 +464,9 @@ static void on_timer(void *context, struct timer *timer)
 {
     struct clients *clients = context;
 
+    if (clients->sentinel->has_new_libraries) {
+        recognize_early_sessions(clients);
+    }
     clients->sentinel->is_watching = may_have_subscribers(clients);
     timer_set(clients->timers, timer,
               is_needed(clients->sentinel) ? clients->now.ns + CHECK_MS * NS_PER_MS : UINT64_MAX);

@@ -256,6 +256,29 @@ TEST(a_node_that_returns_is_a_replica_to_the_libraries_that_use_the_master)
 }
 END_TEST
 
+TEST(a_library_that_has_reached_a_starting_node_is_told_its_role_again)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    const char *handshake = "CLIENT SETINFO LIB-NAME lib\r\nROLE";
+
+    fake->members[0].weight = 0; /* n2 is the master. */
+    fake->members[1].since_ms = 60000;
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, handshake), "master"));
+    fake->members[1].since_ms = 0;
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, handshake), "master"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "ROLE"), "master"));
+    hear_of_asker(fake, "127.0.0.1/lib n2");
+    pass_time(fake);
+    ck_assert(!clients_is_open(fake->clients, 2));
+    ck_assert(clients_is_open(fake->clients, 1) && clients_is_open(fake->clients, 3));
+    fake_open(fake, 4, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 4, handshake), "slave"));
+    fake_free(fake);
+}
+END_TEST
+
 TEST(the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -278,6 +301,7 @@ TEST(the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0)
 END_TEST
 
 UNIT_MAIN(a_node_that_returns_is_a_replica_to_the_libraries_that_use_the_master,
+          a_library_that_has_reached_a_starting_node_is_told_its_role_again,
           a_connection_is_closed_when_its_role_becomes_false,
           the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0,
           a_node_that_another_has_named_as_the_master_is_no_replica,
