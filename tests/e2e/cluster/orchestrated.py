@@ -200,7 +200,7 @@ def the_nodes_of_a_list_leave_and_the_command_can_be_repeated(nodes):
 
 def a_node_that_has_left_returns_only_with_another_rejoin_id(nodes):
     nodes.start(3)
-    nodes.nodes[3].wait_end(status=1)
+    nodes.nodes[3].wait_end(status=2)
     nodes.start(3, "second")
     nodes.settle(4)
     check_equal([path.name for path in (nodes.directory / "n3").glob("store*")], ["store"], "the stores after a complete handoff")
