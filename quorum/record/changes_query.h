@@ -26,7 +26,7 @@ struct partition_cursor {
 struct changes_query {
     enum changes_action action;
     struct bytes name;      /* An enum cursor_kind, and at most CURSOR_NAME_MAX bytes. */
-    struct bytes user;      /* Who asks. */
+    struct bytes user;      /* The name of the requesting user. */
     bool is_confined;       /* The user may not use the consumers that others own. */
     bool sets_owner;        /* CREATE: the consumer belongs to the user. */
     bool skips_existing;    /* CREATE: the consumer wants only later changes. */

@@ -85,7 +85,7 @@ struct op {
 enum key_use_kind {
     KEY_USE_NONE,
     KEY_USE_ACCESS,  /* A command has found the key. */
-    KEY_USE_TOUCH,   /* The same, but it counts even with CLIENT NO-TOUCH. */
+    KEY_USE_TOUCH,   /* An access that counts even with CLIENT NO-TOUCH. */
     KEY_USE_REPLACE, /* A command has written the key, which may not have existed. */
     KEY_USE_FORGET,  /* The earlier uses no longer matter, as after a delete. */
     KEY_USE_RESTORE, /* `idle_s` and `frequency` take the place of the earlier uses. */

@@ -26,7 +26,7 @@ struct access_table {
     size_t sets_count; /* A power of two. */
 
     struct buf touches;  /* The ids, as uint64_t, that have yet to be sent. */
-    struct buf restored; /* The same for the field `restored` of MESSAGE_TOUCH. */
+    struct buf restored; /* The unsent items of the field `restored` of MESSAGE_TOUCH. */
     struct timer timer;  /* Sends them. */
     uint64_t sent_ns;
 };

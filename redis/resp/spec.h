@@ -47,7 +47,7 @@ struct command_traits {
         bool no_pause;        /* Runs during CLIENT PAUSE ALL. */
         bool needs_peers;     /* Waits while a starting node connects to its peers. */
         bool needs_service;   /* Refused like a read while the node is not serving. */
-        bool changes_members; /* The same, but it may be the remedy for unconfirmed users. */
+        bool changes_members; /* Needs service, but may be the remedy for unconfirmed users. */
         bool password;        /* Checks a password, so login throttling applies. */
         bool password_option; /* Can check a password if it has 5 or more arguments. */
     } admission;

@@ -54,7 +54,7 @@ enum profile {
     PROFILE_REGIONS,         /* Regions are split, stopped, added and removed. */
     PROFILE_OUTDATED,        /* A disk returns earlier states of records. */
     PROFILE_BYSTANDERS,      /* One node fails again and again. See check/messages.h. */
-    PROFILE_HUNG_DISK,       /* The same, with a disk that hangs while all nodes lack CPU. */
+    PROFILE_HUNG_DISK,       /* The disk of that node hangs, while all nodes lack CPU. */
     PROFILE_EVICTIONS,       /* Keys are evicted while they are written. See check/evictions.h. */
     PROFILE_RACKS,           /* Nodes restart with other racks, while others join and leave. */
     PROFILE_TRANSFERS,       /* Siblings are transferred slowly, by replicas that are behind too. */
