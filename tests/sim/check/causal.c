@@ -356,8 +356,10 @@ void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
 
     arena_reset(arena);
     struct bytes stored = key_encode(arena, (uint8_t)checked->database, bytes_of(checked->name));
-    if (quorum == NULL || knowledge_is_lost(sim, key) || sim->clone.made ||
-        workload_is_silently_lost(sim, stored)) {
+    /* Replicas that are corrupt at once give each other no dots. They drop the replaced siblings
+     * that a source holds, which the reads check, but cannot refuse the others (guarantee 7). */
+    if (quorum == NULL || sim->corrupt_together[partition] || knowledge_is_lost(sim, key) ||
+        sim->clone.made || workload_is_silently_lost(sim, stored)) {
         return;
     }
     buf_init(&record, SIZE_MAX);
