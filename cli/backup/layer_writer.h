@@ -21,7 +21,7 @@ struct layer_writer_options {
     struct location *location;
     struct layer_name name; /* Of the run's first layer. */
     /* The fields that the layers of the run share, and the cursors and the number of files of the
-     * base. All of it is copied, except `users`. */
+     * base. All of it is copied, except the bytes of `users` and `fields`. */
     const struct manifest *manifest;
     size_t file_size; /* The size in bytes at which a file is stored. */
 };

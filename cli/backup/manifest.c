@@ -37,6 +37,12 @@ static void encode(const struct layer_name *name, const struct manifest *manifes
         buf_put_be64(out, segment->checksum);
     }
     buf_put_u8(out, manifest->feature_level);
+    for (unsigned tag = 0; tag < MANIFEST_TAGS_COUNT; tag++) {
+        if (manifest->fields[tag].size > 0) {
+            buf_put_varint(out, tag);
+            frame_put_field(out, manifest->fields[tag]);
+        }
+    }
 }
 
 bool manifest_put(struct location *location, const struct layer_name *name,
@@ -78,6 +84,18 @@ static void decode_segments(struct reader *in, struct arena *arena, struct manif
     }
 }
 
+static void decode_fields(struct reader *in, struct manifest *manifest)
+{
+    memset(manifest->fields, 0, sizeof(manifest->fields));
+    while (!in->failed && reader_left(in) > 0) {
+        uint64_t tag = reader_varint(in);
+        const struct bytes field = frame_field(in);
+        if (tag < MANIFEST_TAGS_COUNT) {
+            manifest->fields[tag] = field;
+        }
+    }
+}
+
 static bool decode(struct bytes body, const struct layer_name *name, struct arena *arena,
                    struct manifest *manifest)
 {
@@ -106,6 +124,7 @@ static bool decode(struct bytes body, const struct layer_name *name, struct aren
     }
     decode_segments(&in, arena, manifest);
     manifest->feature_level = reader_u8(&in);
+    decode_fields(&in, manifest);
     return !in.failed;
 }
 

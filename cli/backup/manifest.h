@@ -2,12 +2,14 @@
  *
  *     manifest    "ringfort-backup 2\n" | Zstandard frame of the body | XXH3-64 of all that
  *     body        id u64 | base u64 | cluster id 16 | hold u64 | time | previous | files | users
- *                 | count | partitions | count | segments | feature level u8
+ *                 | count | partitions | count | segments | feature level u8 | fields
  *     partition   replaced | cursor
  *     segment     stream | file | offset | size | XXH3-64 of those bytes
+ *     field       tag | byte string
  *
- * Numbers without a width are varints, and byte strings have a varint length. A reader ignores what
- * follows the feature level, and refuses a level that it does not support. */
+ * Numbers without a width are varints, and byte strings have a varint length. A reader refuses a
+ * feature level that it does not support. Every field is optional: a reader ignores the tags that
+ * it does not know, and release 2.0 ignores all fields. */
 #pragma once
 
 #include "cli/backup/layers.h"
@@ -16,6 +18,11 @@ enum { MANIFEST_CLUSTER_ID_SIZE = 16 };
 
 /* The records of a partition form two streams, so that heads can be read before all pages. */
 enum manifest_stream { MANIFEST_KEYS, MANIFEST_PAGES, MANIFEST_STREAMS_COUNT };
+
+/* The tags of the optional fields. */
+enum manifest_tag {
+    MANIFEST_TAGS_COUNT = 20,
+};
 
 struct manifest_partition {
     /* The databases whose earlier records this layer replaces, as in snapshot_changes_visitor. */
@@ -41,7 +48,8 @@ struct manifest {
     uint32_t partitions_count;
     struct manifest_segment *segments;
     size_t segments_count;
-    uint8_t feature_level; /* Of the cluster. */
+    uint8_t feature_level;                    /* Of the cluster. */
+    struct bytes fields[MANIFEST_TAGS_COUNT]; /* By tag. An absent field is empty. */
 };
 
 /* Begin to store the manifest of the layer `name`, like location_put. */

@@ -244,6 +244,23 @@ TEST(a_layer_whose_base_has_expired_meanwhile_is_withdrawn)
     end();
 }
 
+TEST(a_manifest_keeps_its_optional_fields)
+{
+    struct manifest written = {.partitions = &(struct manifest_partition){0},
+                               .partitions_count = 1,
+                               .fields[MANIFEST_TAGS_COUNT - 1] = BYTES_LITERAL("last")};
+    struct manifest read = {.fields[1] = BYTES_LITERAL("stale")};
+
+    begin();
+    ck_assert(manifest_put(world.location, &(struct layer_name){.time_ms = 1}, &written));
+    ck_assert(layers_load(&world.layers));
+    ck_assert_int_eq(manifest_get(world.location, newest(), &world.arena, &read), LOCATION_OK);
+    for (unsigned tag = 0; tag < MANIFEST_TAGS_COUNT; tag++) {
+        ck_assert(bytes_equal(read.fields[tag], written.fields[tag]));
+    }
+    end();
+}
+
 TEST(scratch_space_has_the_same_bytes_in_memory_and_in_a_file)
 {
     for (size_t memory_max = 0; memory_max <= 9; memory_max++) {
@@ -262,4 +279,5 @@ UNIT_MAIN(each_snapshot_has_the_state_of_its_time,
           files_beyond_the_memory_of_a_pass_go_to_temporary_space,
           retention_keeps_the_chain_of_the_last_snapshot_before_its_start,
           a_layer_whose_base_has_expired_meanwhile_is_withdrawn,
+          a_manifest_keeps_its_optional_fields,
           scratch_space_has_the_same_bytes_in_memory_and_in_a_file)
