@@ -62,6 +62,13 @@ unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
     return disk_scan_largest(&quorum->disk_scan, database, out);
 }
 
+void quorum_visit_flushes(const struct quorum *quorum,
+                          void (*visit)(void *context, const struct kept_flush *flush),
+                          void *context)
+{
+    kept_flushes_visit(&quorum->vnode.kept, visit, context);
+}
+
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)
 {
     ASSERT(partition < quorum->env.options.partitions_count);

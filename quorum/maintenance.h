@@ -7,6 +7,8 @@
 #include "quorum/scrub/largest.h"
 #include "quorum/scrub/report.h"
 
+struct kept_flush;
+
 struct quorum;
 struct throttle_stream;
 
@@ -34,6 +36,10 @@ uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uin
 /* Return the largest keys of a database that this node has scrubbed, as largest_list does. */
 unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
                              struct large_key out[LARGEST_KEYS_MAX]);
+/* Visit what this node keeps of flushes, as kept_flushes_visit does. */
+void quorum_visit_flushes(const struct quorum *quorum,
+                          void (*visit)(void *context, const struct kept_flush *flush),
+                          void *context);
 /* Mark this node's copy of a partition for rebuild, even if it looks intact. See rebuild_request in
  * scrub/compare.h for the result. */
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);

@@ -283,19 +283,22 @@ static void on_read(struct exchange *exchange, redisReply *const *replies)
     buf_put_u8(out, '\n');
 }
 
-/* Return true for the commands that browsing needs. None of them changes anything. */
+/* Return true for the commands that the views need. None of them changes anything. */
 static bool is_browsing(const struct bytes *argv, unsigned argc)
 {
-    static const char *const NAMES[] = {"SCAN",    "TYPE",       "PTTL",
-                                        "RF.PEEK", "RF.LARGEST", "RF.SLOWLOG"};
+    static const struct {
+        const char *name, *subcommand;
+    } READS[] = {{"SCAN", NULL},       {"TYPE", NULL},         {"PTTL", NULL},
+                 {"MEMORY", "USAGE"},  {"RF.PEEK", NULL},      {"RF.LARGEST", NULL},
+                 {"RF.SLOWLOG", NULL}, {"RF.CHANGES", "LIST"}, {"RF.FLUSHED", "SUMMARY"}};
 
-    for (size_t i = 0; i < ARRAY_COUNT(NAMES); i++) {
-        if (bytes_equal_nocase(argv[0], NAMES[i])) {
-            return true;
+    for (size_t i = 0; i < ARRAY_COUNT(READS); i++) {
+        if (bytes_equal_nocase(argv[0], READS[i].name)) {
+            return READS[i].subcommand == NULL ||
+                   (argc > 1 && bytes_equal_nocase(argv[1], READS[i].subcommand));
         }
     }
-    return argc > 1 && bytes_equal_nocase(argv[0], "MEMORY") &&
-           bytes_equal_nocase(argv[1], "USAGE");
+    return false;
 }
 
 static void run_reads(struct exchange *exchange)
@@ -308,8 +311,8 @@ static void run_reads(struct exchange *exchange)
         if (argc == 0 || *count == EXCHANGE_COMMANDS_MAX || !is_browsing(argv, argc)) {
             exchange_fail(exchange, 400, "ERR",
                           "the body must have up to 150 lines, each with the arguments of SCAN, "
-                          "TYPE, PTTL, MEMORY USAGE, RF.PEEK, RF.LARGEST or RF.SLOWLOG in "
-                          "hexadecimal, between commas");
+                          "TYPE, PTTL, MEMORY USAGE, RF.PEEK, RF.LARGEST, RF.SLOWLOG, "
+                          "RF.CHANGES LIST or RF.FLUSHED SUMMARY in hexadecimal, between commas");
             return;
         }
         exchange_command(exchange, argc, argv);

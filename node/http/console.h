@@ -23,7 +23,7 @@ void console_pause(struct exchange *exchange);
 void console_resume(struct exchange *exchange);
 /* Run the commands in the lines of the body in the database of the parameter `db`, and respond with
  * a JSON array of their replies. A line has the arguments in hexadecimal, separated by commas. The
- * status is 400 unless all commands are among the few reads that browsing needs. */
+ * status is 400 unless all commands are among the few reads that the views need. */
 void console_read(struct exchange *exchange);
 /* Run the command in the body with RF.WITH TRACE JSON, in the database of the parameter `db`. The
  * body has the arguments in hexadecimal, separated by commas. Respond with the beginning of the

@@ -205,25 +205,18 @@ static int compare_by_flush(const void *first, const void *second)
     return a->flush != b->flush ? compare_u64(a->flush, b->flush) : compare_copies(a, b);
 }
 
-/* A command, and the index of the listed flush to which it belongs. */
-struct command {
-    uint64_t label;
-    uint8_t database;
-    uint32_t flush;
-};
-
-/* Return true if the command of `kept` is one more of those that make up the last listed flush. */
-static bool continues_last(const struct flush_reader *reader, const struct command *commands,
-                           uint32_t count, const struct kept_flush *kept)
+/* Return true if commands[count] is one more of those that make up the listed flush `last`. */
+static bool continues_last(const struct listed_flush *last, const struct flush_command *commands,
+                           uint32_t count)
 {
-    uint64_t member = kept->range.label & LABEL_MEMBER_MASK;
-    uint32_t last = reader->flushes_count - 1;
+    const struct flush_command *command = &commands[count];
+    uint64_t member = command->label & LABEL_MEMBER_MASK;
 
-    if (member == 0 || count == 0 || reader->flushes[last].database != kept->range.database ||
-        reader->flushes[last].wall_ms - kept->wall_ms > CLUSTER_FLUSH_MS) {
+    if (member == 0 || last->database != command->database ||
+        last->wall_ms - command->wall_ms > CLUSTER_FLUSH_MS) {
         return false;
     }
-    for (; count > 0 && commands[count - 1].flush == last; count--) {
+    for (; count > 0 && commands[count - 1].flush == command[-1].flush; count--) {
         uint64_t other = commands[count - 1].label & LABEL_MEMBER_MASK;
         if (other == 0 || other == member) {
             return false;
@@ -232,10 +225,28 @@ static bool continues_last(const struct flush_reader *reader, const struct comma
     return true;
 }
 
+uint32_t flush_reader_list_command(struct flush_command *commands, uint32_t index,
+                                   struct listed_flush *flushes)
+{
+    struct flush_command *command = &commands[index];
+    uint32_t count = index > 0 ? command[-1].flush + 1 : 0;
+
+    if (count == 0 || !continues_last(&flushes[count - 1], commands, index)) {
+        uint8_t name[9] = {[8] = command->database};
+        be64_set(name, command->label);
+        flushes[count++] =
+            (struct listed_flush){.id = (uint32_t)hash_xxh3((struct bytes){name, sizeof(name)}),
+                                  .database = command->database,
+                                  .wall_ms = command->wall_ms};
+    }
+    command->flush = count - 1;
+    return count;
+}
+
 /* Create the listed flushes, and tell each copy its own. The parts are in the order of time. */
 static void group_parts(struct flush_reader *reader, uint32_t parts_count)
 {
-    struct command *commands = mem_alloc_zero(parts_count + 1, sizeof(*commands));
+    struct flush_command *commands = mem_alloc_zero(parts_count + 1, sizeof(*commands));
     uint32_t count = 0;
 
     for (struct flush_part *part = reader->parts; part < reader->parts + parts_count; part++) {
@@ -246,16 +257,9 @@ static void group_parts(struct flush_reader *reader, uint32_t parts_count)
             at--;
         }
         if (at == 0) {
-            uint8_t name[9] = {[8] = kept->range.database};
-            be64_set(name, kept->range.label);
-            if (!continues_last(reader, commands, count, kept)) {
-                reader->flushes[reader->flushes_count++] = (struct listed_flush){
-                    .id = (uint32_t)hash_xxh3((struct bytes){name, sizeof(name)}),
-                    .database = kept->range.database,
-                    .wall_ms = kept->wall_ms};
-            }
-            commands[count] = (struct command){kept->range.label, kept->range.database,
-                                               reader->flushes_count - 1};
+            commands[count] = (struct flush_command){kept->range.label, kept->range.database,
+                                                     .wall_ms = kept->wall_ms};
+            reader->flushes_count = flush_reader_list_command(commands, count, reader->flushes);
             at = ++count;
         }
         for (unsigned i = 0; i < part->count; i++) {

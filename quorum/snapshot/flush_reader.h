@@ -38,6 +38,14 @@ struct listed_flush {
     bool may_lack_parts;
 };
 
+/* One FLUSHDB or FLUSHALL that a client has sent to one node. */
+struct flush_command {
+    uint64_t label; /* Of its range tombstones. */
+    uint8_t database;
+    int64_t wall_ms;
+    uint32_t flush; /* The index of the listed flush to which it belongs. */
+};
+
 struct flush_reader {
     struct flush_io io;
     unsigned sources_count;
@@ -62,6 +70,11 @@ struct flush_visitor {
     bool (*visit)(void *context, struct bytes key, const struct object *object);
     void *context;
 };
+
+/* Set the `flush` of commands[index], and append that flush to `flushes` if it is a new one. The
+ * caller passes each command once, from the newest on. Return the number of flushes so far. */
+uint32_t flush_reader_list_command(struct flush_command *commands, uint32_t index,
+                                   struct listed_flush *flushes);
 
 /* List the flushes of the members, which the caller numbers from 0. A member that fails is left
  * out. */

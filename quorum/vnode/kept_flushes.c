@@ -858,6 +858,18 @@ static void list(const struct kept_flushes *kept, uint32_t partition, struct buf
     buf_release(&descriptions);
 }
 
+void kept_flushes_visit(const struct kept_flushes *kept,
+                        void (*visit)(void *context, const struct kept_flush *flush), void *context)
+{
+    for (uint32_t p = 0; kept->count > 0 && p < kept->env->options.partitions_count; p++) {
+        LIST_FOR (link, &kept->partitions[p].flushes) {
+            if (entry_at(link)->flush.state != KEPT_IMPLIED) {
+                visit(context, &entry_at(link)->flush);
+            }
+        }
+    }
+}
+
 static struct kept_entry *find(const struct kept_flushes *kept, uint32_t partition, uint64_t number)
 {
     if (partition >= kept->env->options.partitions_count) {

@@ -95,6 +95,10 @@ bool kept_flushes_have_foreign_pages(const struct kept_flushes *kept, uint16_t p
 /* Return true for a while after a KEPT_SCAN. An undo is then running, which awaits the sweep, and
  * for which no flush becomes too old. */
 bool kept_flushes_are_read(const struct kept_flushes *kept);
+/* Visit the flushes that a KEPT_LIST describes. Each is borrowed for the call. */
+void kept_flushes_visit(const struct kept_flushes *kept,
+                        void (*visit)(void *context, const struct kept_flush *flush),
+                        void *context);
 /* Record the free space of the disk, and give up all flushes if it is short. */
 void kept_flushes_on_disk(struct kept_flushes *kept, uint64_t free_bytes);
 /* Execute a request, which is borrowed. `waiter` receives a struct encoded_reply, now or later. The

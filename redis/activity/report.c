@@ -55,6 +55,9 @@ static void put_figures(struct clients *clients, struct buf *out)
         [REPORT_MEMORY_BYTES] = figures->shell.resident_bytes,
     };
 
+    if (clients->io.count_snapshots != NULL) {
+        values[REPORT_SNAPSHOTS] = clients->io.count_snapshots(clients->io.context);
+    }
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
         values[REPORT_KEYS] += figures->replicas.keys[i];
     }

@@ -28,6 +28,7 @@ enum report_figure {
     REPORT_CATCH_UP_ETA_MS,
     REPORT_CPU_PERCENT,
     REPORT_MEMORY_BYTES,
+    REPORT_SNAPSHOTS, /* The open ones. A node of 2.0 reports none. */
     REPORT_FIGURES,
 };
 

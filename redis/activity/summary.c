@@ -50,6 +50,7 @@ static void put_node(const struct summary *summary, unsigned member, const struc
         [REPORT_CATCH_UP_ETA_MS] = "catch_up_eta_ms",
         [REPORT_CPU_PERCENT] = "cpu_percent",
         [REPORT_MEMORY_BYTES] = "memory_bytes",
+        [REPORT_SNAPSHOTS] = "snapshots",
     };
     const struct timeline_counts *last = &report->samples[summary->request->intervals_count - 1];
     uint64_t requests =

@@ -6,6 +6,7 @@
 #include "redis/activity/report.h"
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/config.h"
+#include "redis/command/admin/flush_summary.h"
 #include "redis/command/admin/latency.h"
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/admin/users.h"
@@ -388,6 +389,7 @@ bool clients_respond(struct clients *clients, struct now now, enum server_topic 
         [SERVER_TOPIC_ACCOUNTS] = accounts_on_report,
         [SERVER_TOPIC_SLOWLOG] = slowlog_respond,
         [SERVER_TOPIC_LARGEST] = largest_keys_respond,
+        [SERVER_TOPIC_FLUSHES] = flush_summary_respond,
     };
 
     ASSERT(topic < ARRAY_COUNT(RESPONDERS));

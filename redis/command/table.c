@@ -13,6 +13,7 @@
 #include "redis/command/admin/connection.h"
 #include "redis/command/admin/consistency.h"
 #include "redis/command/admin/debug.h"
+#include "redis/command/admin/flush_summary.h"
 #include "redis/command/admin/flushed.h"
 #include "redis/command/admin/help.h"
 #include "redis/command/admin/info.h"

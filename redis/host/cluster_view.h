@@ -229,6 +229,7 @@ enum server_topic {
     SERVER_TOPIC_ACCOUNTS,    /* redis/session/account.h */
     SERVER_TOPIC_SLOWLOG,     /* redis/command/admin/slowlog.h */
     SERVER_TOPIC_LARGEST,     /* redis/command/data/largest_keys.h */
+    SERVER_TOPIC_FLUSHES,     /* redis/command/admin/flush_summary.h */
     SERVER_TOPICS_COUNT,
 };
 
@@ -298,6 +299,8 @@ struct clients_io {
     /* Record a complete backup as of `wall_ms`, in Unix ms. Return false if that is in the future
      * or the node is not serving. */
     bool (*record_backup)(void *context, uint64_t wall_ms);
+    /* Return the number of snapshots of this node's store that are open. May be NULL. */
+    unsigned (*count_snapshots)(void *context);
     /* Request a membership change, or report its status. */
     void (*change)(void *context, const struct change_request *request, struct change_result *out);
     /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */

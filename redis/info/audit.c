@@ -81,7 +81,7 @@ static bool is_covered(const struct command *command)
         "cluster|count-failure-reports cluster|replicas cluster|slaves commandlog|get "
         "commandlog|len config|get lastsave latency|doctor latency|graph latency|histogram "
         "latency|history latency|latest module|list pfdebug pfselftest rf.config|list rf.hpurge "
-        "rf.flushed|list rf.flushed|scan "
+        "rf.flushed|list rf.flushed|scan rf.flushed|summary "
         "rf.slowlog rf.snapshot|get rf.snapshot|members rf.snapshot|resume rf.snapshot|scan "
         "rf.snapshot|hold rf.snapshot|log rf.verify role slowlog|get slowlog|len";
 

@@ -331,6 +331,76 @@ def a_user_sees_only_what_its_acl_allows(cluster, browser):
     browser.wait_for("#key-list", "Not permitted")
 
 
+# ---- Recovery ----
+
+HOSTILE_NAME = b"<img src=x onerror=alert(1)>\xff\xe2\x80\xae"
+
+
+def the_recovery_view_is_empty_at_first(cluster, browser):
+    browser.call("Page.navigate", url=origin(cluster) + "#recovery")
+    for selector, expected in (("#backup-facts", "None yet"), ("#holds", "No backup"), ("#flushes", "No flushed keys"), ("#consumers", "no consumer")):
+        browser.wait_for(selector, expected)
+    browser.screenshot(SHOTS / "recovery-empty.png")
+
+
+def the_recovery_view_shows_backups_consumers_and_flushes(cluster, browser):
+    with cluster[1].connect(60) as client:
+        client.pipeline([("RF.CHANGES", "CREATE", HOSTILE_NAME), *[("SET", f"user:{i}", "x" * 200) for i in range(1200)],
+                         ("RF.CHANGES", "CREATE", "search-index", "NOW"), ("SELECT", 2), ("MSET", "a", 1, "b", 2), ("FLUSHDB",)])
+        run([cluster.binary, "backup", "-p", str(cluster[1].port), os.path.join(cluster.root, "backup")], 120)
+        client.pipeline([("FLUSHALL",), ("RF.CHANGES", "CREATE", "audit", "NOW")])
+        wait_until(lambda: client.pipeline([("RF.SNAPSHOT", "CREATE"), ("RF.SNAPSHOT", "RESUME")]) and "on 1 node" in browser.text("#backup-facts"),
+                   "the snapshot of n2 is shown", 120)
+        browser.wait_for("#backup-facts", "s ago")
+        browser.wait_for("#holds", "backup-")
+        browser.wait_for("#consumers", r"<img src=x onerror=alert(1)>\xff\xe2\x80\xae")
+        browser.wait_for("#consumers", "audit\tup to date")
+        check(re.search(r"search-index\t\d+ writes", browser.text("#consumers")), browser.text("#consumers"))
+        wait_until(lambda: [row[1:3] for row in rows(browser, "#flushes")] == [["FLUSHALL", "1,200"], ["FLUSHDB 2", "2"]],
+                   lambda: f"the flushes: {rows(browser, '#flushes')}", 120)
+        check_equal(browser.evaluate("document.querySelectorAll('main img').length"), 0, "injected elements")
+        browser.screenshot(SHOTS / "recovery.png")
+        browser.screenshot(SHOTS / "recovery-narrow.png", width=390)
+        browser.screenshot(SHOTS / "recovery-dark.png", theme="dark")
+        run([cluster.binary, *rows(browser, "#flushes")[1][-1].split()[1:]], 120)
+        check_equal(client.call("MGET", "a", "b"), [b"1", b"2"], "the keys after the command that the page shows")
+
+
+def other_views_do_not_ask_for_flushes_and_consumers(cluster, browser):
+    def calls():
+        with cluster[0].connect(60) as client:
+            return re.findall(rb"rf\.(?:flushed|changes)\S*?calls=\d+", client.call("INFO", "commandstats"))
+
+    def wait_for_polls(count):
+        def polls():
+            return browser.evaluate("0") or sum("status.json" in url for url in browser.urls)
+        goal = polls() + count
+        wait_until(lambda: polls() >= goal, "the page polls", 120)
+    browser.click("[href='#overview']")
+    wait_for_polls(2)  # A request of the previous view may be in flight.
+    before = calls()
+    wait_for_polls(4)
+    check(before and calls() == before, f"the calls were {before}, and are {calls()}")
+
+
+def the_recovery_view_obeys_the_acl(cluster, browser):
+    with cluster[0].connect(60) as client:
+        client.pipeline(["ACL SETUSER viewer on >secret +rf.status +rf.activity +rf.ring".split(),
+                         "ACL SETUSER reader on >secret %R~* +rf.status +rf.activity +rf.ring +rf.changes +get +select".split(),
+                         "ACL SETUSER default >secret".split(), "AUTH reader secret".split(), "RF.CHANGES CREATE own NOW".split()])
+    browser.call("Page.navigate", url=origin(cluster) + "?again#recovery")
+    browser.wait_for("#login", "Log in")
+    browser.submit("#login", user="reader", password="secret")
+    browser.wait_for("#consumers", "own")
+    check_equal(len(rows(browser, "#consumers")), 1, "the consumers of a user that is no administrator")
+    browser.click("#logout")
+    browser.wait_for("#login", "Log in")
+    browser.submit("#login", user="viewer", password="secret")
+    for selector in "#holds", "#flushes", "#consumers":
+        browser.wait_for(selector, "NOPERM")
+    browser.screenshot(SHOTS / "recovery-denied.png")
+
+
 def regions_show_a_cut_and_their_lag(cluster, browser):
     def link(word):
         run([cluster.binary, "demo", word, "--port", str(cluster.base)])
@@ -376,6 +446,9 @@ def body():
     test(Cluster(binary, 3, {"partitions": 16, "db.1.consistency": "quorum", "scrub-bytes-per-second": "64mb"}),
          [keys_are_listed_in_pages_by_pattern_type_and_database, the_largest_keys_appear_after_a_scrub,
           a_value_of_any_type_is_shown_in_pages, a_user_sees_only_what_its_acl_allows])
+    test(Cluster(binary, 3, {"partitions": 16}),
+         [the_recovery_view_is_empty_at_first, the_recovery_view_shows_backups_consumers_and_flushes,
+          other_views_do_not_ask_for_flushes_and_consumers, the_recovery_view_obeys_the_acl])
     test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
     test(Cluster(binary, 6, {"regions": 2, "partitions": 256, "db.0.consistency": "quorum", "db.0.scope": "region"}),
          [regions_show_a_cut_and_their_lag])

@@ -6,6 +6,7 @@ import { byId } from "./dom.js";
 import * as format from "./format.js";
 import { clearKeys, showKeys } from "./keys.js";
 import { drawPanels, drawSlowlog, requestRate } from "./panels.js";
+import { clearRecovery, drawRecovery, fetchRecovery } from "./recovery.js";
 import { drawRing } from "./ring.js";
 import "./trace.js";
 import { addUsageSample, drawUsage } from "./usage.js";
@@ -20,6 +21,7 @@ let history = [];
 let hasOverview = true; // False for a user who may only browse keys.
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const chosenView = () => ({ "#keys": "keys", "#recovery": "recovery" })[location.hash] ?? "overview";
 
 function draw() {
   if (latest === null) {
@@ -31,6 +33,9 @@ function draw() {
     drawSlowlog(latest.slowlog);
     drawRing(latest.status, latest.ring);
     drawCharts(history, Number(byId("range").value));
+  }
+  if (!byId("recovery-view").hidden) {
+    drawRecovery(latest.status, latest.activity);
   }
 }
 
@@ -64,20 +69,26 @@ async function fetchState() {
   latest = { status, activity, ring, slowlog, time: Date.now() };
   mergeHistory(activity.history);
   addUsageSample(activity);
+  if (chosenView() === "recovery") {
+    await fetchRecovery();
+  }
 }
 
 // `state` is "login", "nothing" or "console".
 function show(state, problem = "") {
-  const view = state !== "console" ? state : location.hash === "#keys" || !hasOverview ? "keys" : "overview";
+  const view = state !== "console" ? state : hasOverview ? chosenView() : "keys";
 
   byId("login").hidden = view !== "login";
   byId("console").hidden = byId("range").hidden = view !== "overview";
   byId("data").hidden = view !== "keys";
+  byId("recovery-view").hidden = view !== "recovery";
   byId("views").hidden = state !== "console" || !hasOverview;
   for (const link of byId("views").children) {
     link.ariaCurrent = link.hash === `#${view}` ? "page" : null;
   }
-  byId("console").classList.toggle("stale", problem !== "");
+  for (const id of ["console", "recovery-view"]) {
+    byId(id).classList.toggle("stale", problem !== "");
+  }
   byId("logout").hidden = !api.hasCredentials();
   byId("problem").hidden = problem === "";
   byId("problem").textContent = problem;
@@ -99,6 +110,7 @@ function showFailure(error) {
     api.clearCredentials();
     latest = null;
     clearKeys();
+    clearRecovery();
     byId("timeline").replaceChildren();
     document.title = "Log in · Ringfort";
     show("login");

@@ -44,7 +44,7 @@ function verdict(status, activity, alerts) {
   return ["good", "Healthy", "Every partition has all of its replicas."];
 }
 
-function alertItem({ kind, text }) {
+export function alertItem({ kind, text }) {
   const parts = text.split("`").map((part, i) => (i % 2 === 1 ? element("code", part) : part));
   return element("li", badge("", kind.replaceAll("_", " ")), " ", ...parts);
 }

@@ -66,7 +66,10 @@ def data_needs_a_login_and_permission(cluster):
                          ("POST", "read"), ("POST", "pause"), ("POST", "resume"), ("POST", "trace")):
         check_equal(request(node, path, None, method).status, 401, f"{path} without a login")
     check_equal(request(node, "activity", "viewer:wrong").status, 401, "a wrong password")
-    check(read(node, [["RF.SLOWLOG"]], VIEWER)[0]["error"].startswith("NOPERM"), "the slow log without permission")
+    for command in ["RF.SLOWLOG"], ["RF.CHANGES", "LIST"], ["RF.FLUSHED", "SUMMARY"]:
+        check(read(node, [command], VIEWER)[0]["error"].startswith("NOPERM"), f"{command} without permission")
+    for command in ["RF.CHANGES", "DELETE", "a"], ["RF.FLUSHED", "DISCARD"], ["RF.FLUSHED"]:
+        check_equal(request(node, "read", ADMIN, "POST", None, hex_of(*command)).status, 400, f"{command} as a read")
     check_equal(request(node, "pause", VIEWER, "POST").status, 403, "pause without permission")
     check_equal(request(node, "pause", ADMIN, "POST", {"Sec-Fetch-Site": "cross-site"}).status, 403, "pause from another site")
     check_equal(request(node, f"key?hex={KEY.hex()}", VIEWER).status, 403, "a key without permission")

@@ -140,6 +140,11 @@ def the_flushes_of_a_cluster_client_are_undone_together(cluster):
         with Connection(node.cluster_port) as connection:
             check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL in cluster mode")
     check_contents(cluster[0], {})
+    with cluster[1].connect(60) as connection:
+        def summary():
+            return [(name.decode(), database, keys) for name, database, _, keys, *_ in connection.call("RF.FLUSHED", "SUMMARY")]
+        name = re.search(r"^(\w{8}) +\S+ +FLUSHALL", undo(cluster, "--list"), re.MULTILINE)[1]
+        wait_until(lambda: summary() == [(name, -1, 200)], lambda: f"the summary has the one flush {name}: {summary()}")
     undo(cluster)
     check_contents(cluster[0], expected)
 

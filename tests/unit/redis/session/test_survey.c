@@ -1,4 +1,4 @@
-/* tests/unit/redis/session/test_survey.c - the responses to RF.SLOWLOG and RF.LARGEST. */
+/* tests/unit/redis/session/test_survey.c - the responses to the commands that ask all nodes. */
 #include "redis/session/survey.h"
 
 #include "tests/lib/fakes/clients_fake.h"
@@ -27,6 +27,7 @@ TEST(a_malformed_item_is_left_out)
 
     expect(fake, "RF.SLOWLOG", "*0\r\n");
     expect(fake, "RF.LARGEST", "*0\r\n");
+    expect(fake, "RF.FLUSHED SUMMARY", "*0\r\n");
     fake_free(fake);
 }
 
