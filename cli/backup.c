@@ -130,7 +130,8 @@ int backup_main(int count, char **arguments)
                                  {"--key-file", .text = &request.key_path},
                                  {"--nodes", .text = &request.cluster.nodes},
                                  {0}};
-    const struct syntax syntax = {"backup", flags, 1, 1, .missing = "LOCATION is missing"};
+    const struct syntax syntax = {"backup",         flags, 1, 1, .missing = "LOCATION is missing",
+                                  .takes_url = true};
     uint64_t corrupt_keys = 0;
 
     if (!request_parse(&request, &syntax, count, arguments)) {
@@ -208,7 +209,8 @@ int restore_main(int count, char **arguments)
         {"--keep", .is_set = &keeps},
         {"--replace", .is_set = &replaces},
         {0}};
-    const struct syntax syntax = {"restore", flags, 1, 1, .missing = "LOCATION is missing"};
+    const struct syntax syntax = {"restore",        flags, 1, 1, .missing = "LOCATION is missing",
+                                  .takes_url = true};
 
     if (!request_parse(&request, &syntax, count, arguments)) {
         return EXIT_USAGE;

@@ -1,6 +1,7 @@
 /* cli/import.c - the subcommand `ringfort import`, which copies the data of another server. */
 #include "cli/import.h"
 
+#include "base/redact.h"
 #include "cli/bulk/loader.h"
 #include "cli/bulk/snapshot.h"
 #include "cli/common/target.h"
@@ -23,7 +24,8 @@ enum { EXIT_USAGE = 2, EXIT_KEYS_REPORTED = 3 };
 struct import {
     struct target target;
     struct source source;
-    const char *name; /* The file, or the server's host and port. */
+    const char *path; /* Of a file. */
+    const char *name; /* For messages: the file, or the server's host and port. */
     const char *temporary_directory;
     const char *consumer_name; /* NULL for the default. */
     bool is_server, follows;
@@ -62,7 +64,8 @@ static bool parse_source(struct import *import, char *text)
 {
     const struct redis_client_options *options = &import->source.options;
 
-    import->name = text;
+    import->path = text;
+    import->name = redact(text, text, arena_alloc(&import->arena, REDACT_SIZE));
     import->is_server = source_is_url(text);
     if (!import->is_server) {
         return !import->follows || refuse("--follow needs a redis:// or rediss:// URL");
@@ -99,7 +102,12 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
         {0},
     };
     const struct syntax syntax = {
-        "import", flags, 1, 1, .missing = "SOURCE is missing: give an RDB file or a redis:// URL"};
+        "import",
+        flags,
+        1,
+        1,
+        .missing = "SOURCE is missing: give an RDB file or a redis:// URL",
+        .takes_url = true};
 
     options->user = variable("RINGFORT_SOURCE_USER", NULL);
     options->password = variable("RINGFORT_SOURCE_PASSWORD", NULL);
@@ -298,7 +306,7 @@ static int follow_ringfort(struct import *import)
 
 static int run(struct import *import)
 {
-    struct snapshot *snapshot = import->is_server ? NULL : snapshot_open(import->name);
+    struct snapshot *snapshot = import->is_server ? NULL : snapshot_open(import->path);
 
     if (!import->is_server && snapshot == NULL) {
         fprintf(stderr, "ringfort import: cannot read %s: %s\n", import->name,

@@ -1,5 +1,7 @@
 #include "config/parse.h"
 
+#include "base/redact.h"
+
 #include "config/address.h"
 
 #include <ctype.h>
@@ -11,6 +13,9 @@ enum { SHOWN_MAX = 80, NEAREST_WORD_MAX = 63 };
 
 void parse_put_quoted(struct buf *error, const char *value)
 {
+    char shown[REDACT_SIZE];
+
+    value = redact(value, value, shown);
     buf_put_u8(error, '\'');
     for (size_t i = 0; value[i] != '\0'; i++) {
         if (i == SHOWN_MAX) {

@@ -3,6 +3,7 @@
 
 #include "cli/backup/scratch.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <signal.h>
 #include <spawn.h>
@@ -80,8 +81,12 @@ static void take_messages(struct child *child, int status)
     off_t end = lseek(child->messages, 0, SEEK_END), start = MAX(end - CHILD_ERROR_SIZE + 1, 0);
     ssize_t size = pread(child->messages, child->error, CHILD_ERROR_SIZE - 1, start);
 
+    /* A word that has been cut is dropped, because it could not be recognized as a secret. */
+    for (ssize_t i = 0; i < size && start > 0 && (uint8_t)child->error[i] > ' '; i++) {
+        child->error[i] = '.';
+    }
     for (ssize_t i = 0; i < size; i++) {
-        child->error[i] = (uint8_t)child->error[i] < ' ' ? ' ' : child->error[i];
+        child->error[i] = isprint((uint8_t)child->error[i]) ? child->error[i] : ' ';
     }
     while (size > 0 && child->error[size - 1] == ' ') {
         size--;

@@ -2,11 +2,13 @@
  */
 #include "cli/backup/location.h"
 
+#include "base/redact.h"
 #include "cli/backup/child.h"
 #include "cli/backup/scratch.h"
 #include "cli/bulk/progress.h"
 #include "node/io/process.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -37,8 +39,9 @@ struct transfer {
 
 struct location {
     struct location_options options;
-    char *remote;  /* In rclone's syntax; NULL for a directory. */
-    int directory; /* Open and locked while a directory is written, and otherwise -1. */
+    const char *path; /* The name with its credentials. */
+    char *remote;     /* In rclone's syntax; NULL for a directory. */
+    int directory;    /* Open and locked while a directory is written, and otherwise -1. */
     bool has_failed;
     struct transfer *transfers[TRANSFERS_MAX]; /* Oldest first; either all puts or all gets. */
     unsigned transfers_count;
@@ -69,6 +72,26 @@ static bool fail(const struct location *location, const char *verb, const char *
 {
     return location_report(location, "cannot %s %s%s%s: %s", verb, location->options.name,
                            name[0] != '\0' ? "/" : "", name, reason);
+}
+
+/* Return the reason for the failure of rclone, which repeats its arguments and its variables. */
+static const char *rclone_error(const struct location *location, const struct child *child,
+                                char out[REDACT_SIZE])
+{
+    (void)redact(child->error, location->path, out);
+    for (char **variable = environ; *variable != NULL; variable++) {
+        if (strncmp(*variable, "AWS_", strlen("AWS_")) == 0 ||
+            strncmp(*variable, "RCLONE_", strlen("RCLONE_")) == 0 ||
+            strcasestr(*variable, "_proxy=") != NULL) {
+            (void)redact(out, *variable, out);
+        }
+    }
+    return out;
+}
+
+const char *location_path(const struct location *location)
+{
+    return location->path;
 }
 
 const struct location_options *location_options(const struct location *location)
@@ -169,7 +192,9 @@ static bool transfer_finish(const struct location *location, struct transfer *tr
                 (out == NULL || child_output(&transfer->child, out));
         is_done = is_ok && (out == NULL || is_listing || out->size > 0);
     }
-    is_ok = is_ok || fail(location, transfer->verb, transfer->name, transfer->child.error);
+    char error[REDACT_SIZE];
+    is_ok = is_ok || fail(location, transfer->verb, transfer->name,
+                          rclone_error(location, &transfer->child, error));
     transfer_free(transfer);
     return is_ok;
 }
@@ -253,6 +278,7 @@ static bool prepare_rclone(const struct location *location, bool is_s3)
         {"RCLONE_S3_ENDPOINT", is_s3 ? endpoint : NULL},
         {"RCLONE_CA_CERT", is_s3 ? first_variable("AWS_CA_BUNDLE", "RCLONE_CA_CERT") : NULL},
         {"RCLONE_S3_REGION", is_s3 ? first_variable("AWS_REGION", "AWS_DEFAULT_REGION") : NULL}};
+    char error[REDACT_SIZE];
     struct child child;
 
     for (size_t i = 0; i < ARRAY_COUNT(settings); i++) {
@@ -263,20 +289,26 @@ static bool prepare_rclone(const struct location *location, bool is_s3)
     (void)unsetenv("AWS_CA_BUNDLE"); /* With this variable, rclone cannot use any S3 store. */
     child_init(&child, (struct bytes){0});
     child_start(&child, (const char *const[]){"rclone", "version", NULL});
-    bool is_ok =
-        child_wait(&child) == 0 || location_report(location, "%s needs the program rclone: %s",
-                                                   location->options.name, child.error);
+    bool is_ok = child_wait(&child) == 0 ||
+                 location_report(location, "%s needs the program rclone: %s",
+                                 location->options.name, rclone_error(location, &child, error));
     child_release(&child);
     return is_ok;
 }
 
 static bool parse_name(struct location *location)
 {
-    const char *name = location->options.name;
+    const char *name = location->path;
 
     if (strncmp(name, "s3://", strlen("s3://")) == 0 &&
         strchr("/", name[strlen("s3://")]) == NULL) {
-        location->remote = arena_printf(&location->arena, ":s3:%s", name + strlen("s3://"));
+        const char *bucket = name + strlen("s3://");
+        if (strcspn(bucket, ":@") < strcspn(bucket, "/")) {
+            return location_report(location,
+                                   "the location must have the form s3://BUCKET/PATH; give the "
+                                   "credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+        }
+        location->remote = arena_printf(&location->arena, ":s3:%s", bucket);
     } else if (strncmp(name, "rclone:", strlen("rclone:")) == 0 &&
                strlen(name) > strlen("rclone:")) {
         location->remote = arena_printf(&location->arena, "%s", name + strlen("rclone:"));
@@ -284,7 +316,7 @@ static bool parse_name(struct location *location)
         return location_report(location,
                                "the location must be a directory, s3://BUCKET/PATH or "
                                "rclone:REMOTE:PATH, not '%s'",
-                               name);
+                               location->options.name);
     }
     return location->remote == NULL || prepare_rclone(location, name[0] == 's');
 }
@@ -309,6 +341,9 @@ struct location *location_new(const struct location_options *options)
     location->options = *options;
     location->directory = -1;
     arena_init(&location->arena, 256);
+    location->path = options->name;
+    location->options.name =
+        redact(options->name, options->name, arena_alloc(&location->arena, REDACT_SIZE));
     if (!parse_name(location) || !check_key(location)) {
         location_free(location);
         return NULL;
@@ -329,7 +364,7 @@ void location_free(struct location *location)
 
 bool location_begin_writing(struct location *location)
 {
-    const char *name = location->options.name;
+    const char *name = location->path;
 
     if (location->remote != NULL) {
         return true;
@@ -343,7 +378,7 @@ bool location_begin_writing(struct location *location)
         return fail(location, "use", "", strerror(errno));
     }
     if (flock(location->directory, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        return location_report(location, "another backup is writing to %s", name);
+        return location_report(location, "another backup is writing to %s", location->options.name);
     }
     int parent = is_created ? openat(location->directory, "..", O_RDONLY | O_CLOEXEC) : -1;
     bool is_ok = parent < 0 /* It need not be readable. */ || fsync(parent) == 0 ||
@@ -369,7 +404,8 @@ static bool put_in_directory(struct location *location, const char *name, struct
     char temporary[NAME_MAX + 1];
 
     snprintf(temporary, sizeof(temporary), "%s.tmp", name);
-    int file = openat(directory, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    (void)unlinkat(directory, temporary, 0); /* It could be a link to any file, or a FIFO. */
+    int file = openat(directory, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     bool is_ok = file >= 0 && file_write_all(file, contents) && fsync(file) == 0 &&
                  renameat(directory, temporary, directory, name) == 0;
     if (!is_ok) {
@@ -461,14 +497,17 @@ bool location_delete(struct location *location, const char *const *names, size_t
 
 static void add_file(struct buf *files, struct arena *arena, const char *name, uint64_t size)
 {
-    const struct location_file file = {arena_printf(arena, "%s", name), size};
+    char *shown = arena_printf(arena, "%s", name);
 
-    buf_put(files, &file, sizeof(file));
+    for (char *at = shown; *at != '\0'; at++) {
+        *at = isprint((uint8_t)*at) ? *at : '?';
+    }
+    buf_put(files, &(struct location_file){shown, size}, sizeof(struct location_file));
 }
 
 static bool list_directory(struct location *location, struct arena *arena, struct buf *files)
 {
-    DIR *entries = opendir(location->options.name);
+    DIR *entries = opendir(location->path);
     const struct dirent *entry;
     struct stat status;
 
@@ -476,7 +515,8 @@ static bool list_directory(struct location *location, struct arena *arena, struc
         return errno == ENOENT || fail(location, "list", "", strerror(errno));
     }
     for (errno = 0; (entry = readdir(entries)) != NULL; errno = 0) {
-        if (fstatat(dirfd(entries), entry->d_name, &status, 0) == 0 && S_ISREG(status.st_mode)) {
+        if (fstatat(dirfd(entries), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
+            S_ISREG(status.st_mode)) {
             add_file(files, arena, entry->d_name, (uint64_t)status.st_size);
         }
     }
@@ -558,8 +598,9 @@ static bool get_from_directory(struct location *location, const char *name, stru
 {
     char path[PATH_MAX];
 
-    snprintf(path, sizeof(path), "%s/%s", location->options.name, name);
-    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* A FIFO must not block. */
+    snprintf(path, sizeof(path), "%s/%s", location->path, name);
+    int file =
+        open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK); /* A FIFO must not block. */
     bool is_ok =
         (file >= 0 && file_read_all(file, out)) || fail(location, "read", name, strerror(errno));
     if (file >= 0) {

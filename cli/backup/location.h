@@ -9,6 +9,7 @@
  * through age. Both programs read and write files in memory, so they never see a part of their
  * input, even if this process is killed.
  *
+ * Others may be able to write to a location. Only regular files count, and no link is followed.
  * A function that fails prints the reason. */
 #pragma once
 
@@ -43,8 +44,10 @@ enum location_result {
 struct location *location_new(const struct location_options *options);
 /* End the transfers in progress, and free the location. NULL is allowed. */
 void location_free(struct location *location);
-/* Return the options of location_new. */
+/* Return the options of location_new. The name is for messages, and lacks any credentials. */
 const struct location_options *location_options(const struct location *location);
+/* Return the name as it was given, which must not be printed. */
+const char *location_path(const struct location *location);
 /* Return true for a local directory. */
 bool location_is_local(const struct location *location);
 /* Call `on_wait` about once per second while a remote is slow. NULL ends that. */
@@ -70,7 +73,7 @@ MUST_CHECK bool location_sync(struct location *location);
 MUST_CHECK bool location_delete(struct location *location, const char *const *names, size_t count);
 
 /* List the files in the order of their names, with memory from `arena`. A location that does not
- * exist has none. */
+ * exist has none. A name has '?' for each byte that is not printable ASCII. */
 MUST_CHECK bool location_list(struct location *location, struct arena *arena,
                               struct location_file **files, size_t *count);
 /* Begin to fetch a file that location_get will be asked for. Return false, without a message, if

@@ -1,5 +1,6 @@
 #include "cli/common/flags.h"
 
+#include "base/redact.h"
 #include "config/parse.h"
 
 #include <stdarg.h>
@@ -55,7 +56,8 @@ static const struct flag *find(const struct tables *tables, const char *name)
     return flag;
 }
 
-static bool refuse_unknown(const char *subcommand, const struct tables *tables, const char *name)
+static bool refuse_unknown(const char *subcommand, const struct tables *tables, const char *name,
+                           const char *argument)
 {
     if (strncmp(name, "-a", 2) == 0 || strncmp(name, "--pass", 6) == 0 ||
         strncmp(name, "--requirepass", 13) == 0) {
@@ -63,27 +65,45 @@ static bool refuse_unknown(const char *subcommand, const struct tables *tables, 
                                         "environment variable REDISCLI_AUTH");
     }
     const char *nearest = parse_suggest(name, flag_name, tables);
+    char shown[REDACT_SIZE];
+    name = redact(name, argument, shown);
     return nearest != NULL
                ? flags_refuse(subcommand, "unknown option '%s'; did you mean %s?", name, nearest)
                : flags_refuse(subcommand, "unknown option '%s'; see ringfort help %s", name,
                               subcommand);
 }
 
+/* Return false after printing an error if an address, a name or a path has credentials, which later
+ * messages would repeat. */
+static bool check_no_credentials(const char *subcommand, const char *text)
+{
+    char shown[REDACT_SIZE];
+
+    return strncmp(redact(text, text, shown), text, REDACT_SIZE - 1) == 0 ||
+           flags_refuse(subcommand,
+                        "'%s' cannot have credentials; a node's password goes in --password-file "
+                        "FILE or in the environment variable REDISCLI_AUTH",
+                        shown);
+}
+
 static bool set_value(const char *subcommand, const struct flag *flag, const char *value)
 {
+    char shown[REDACT_SIZE];
+
     if (value == NULL || (value[0] == '\0' && !flag->allows_empty)) {
         return flags_refuse(subcommand, "%s needs a value", flag->name);
     }
     if (flag->text != NULL) {
         *flag->text = value;
-        return true;
+        return (strcmp(flag->name, "-h") != 0 && strcmp(flag->name, "--nodes") != 0) ||
+               check_no_credentials(subcommand, value);
     }
     char *end;
     double number = strtod(value, &end);
     if (end == value || *end != '\0' || number < flag->min || number > flag->max ||
         value[strspn(value, flag->integer != NULL ? "0123456789" : ".0123456789")] != '\0') {
         return flags_refuse(subcommand, "%s must be a number from %g to %.0f, not '%s'", flag->name,
-                            flag->min, flag->max, value);
+                            flag->min, flag->max, redact(value, value, shown));
     }
     if (flag->integer != NULL) {
         *flag->integer = (uint64_t)number;
@@ -120,13 +140,21 @@ static bool check_operands(const struct syntax *syntax, int count, char **argume
                                 syntax->subcommand);
         }
     }
-    if (syntax->takes_node_options || count <= syntax->operands_max) {
-        return true;
+    if (!syntax->takes_node_options && count > syntax->operands_max) {
+        const char *extra = arguments[syntax->operands_max];
+        char shown[REDACT_SIZE];
+        return flags_refuse(syntax->subcommand, "unexpected argument '%s'; see ringfort help %s",
+                            redact(extra, extra, shown), syntax->subcommand);
     }
-    const char *extra = arguments[syntax->operands_max];
-    const char *host = strrchr(extra, '@'); /* A URL can have a password before its host. */
-    return flags_refuse(syntax->subcommand, "unexpected argument '%s%s'; see ringfort help %s",
-                        host != NULL ? "..." : "", host != NULL ? host : extra, syntax->subcommand);
+    for (int i = 0; i < (syntax->takes_node_options ? syntax->operands_min : count); i++) {
+        /* The name of a consumer or a member is no URL, but may resemble a connection string. */
+        bool is_address = syntax->takes_node_options || strstr(arguments[i], ":/") != NULL;
+        if (is_address && !syntax->takes_url &&
+            !check_no_credentials(syntax->subcommand, arguments[i])) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool flags_parse(const struct syntax *syntax, const struct flag *shared, int *count,
@@ -148,7 +176,7 @@ bool flags_parse(const struct syntax *syntax, const struct flag *shared, int *co
             continue;
         }
         if (name[0] == '-' && !syntax->takes_node_options) {
-            return refuse_unknown(syntax->subcommand, &tables, name);
+            return refuse_unknown(syntax->subcommand, &tables, name, arguments[i]);
         }
         if (name[0] == '-' && strchr(arguments[i], '=') == NULL && i + 1 < *count) {
             arguments[kept++] = arguments[i++]; /* The value of an option may look like a flag. */

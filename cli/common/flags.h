@@ -27,6 +27,7 @@ struct syntax {
     /* The subcommand runs nodes. Unknown flags and their values are then left among the operands,
      * to be parsed as options, and only the first `operands_min` arguments are checked. */
     bool takes_node_options;
+    bool takes_url; /* The subcommand hides the credentials of its operand. Others refuse them. */
 };
 
 /* Store the values of the flags in `syntax` and in `shared`, which may be NULL, and leave only the

@@ -79,7 +79,7 @@ TEST(an_error_says_what_is_allowed_and_shows_no_password)
         {"a -p 10", "-p must be a number from 1 to 9, not '10'"},
         {"a -p 1.5", "-p must be a number from 1 to 9, not '1.5'"},
         {"--plan", "DIR is missing; see ringfort help x"},
-        {"a b redis://:secret@host", "unexpected argument '...@host'"},
+        {"a b redis://:secret@host", "unexpected argument 'redis://***@host'"},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
