@@ -20,6 +20,9 @@ struct request {
     const char *path; /* The operand. */
     const char *key_path, *at;
     int64_t at_ms;
+    bool allows_unauthenticated, salvages;
+    struct selection selection;
+    bool has_losses; /* A salvage has missed data. */
     struct location *location;
     struct layers layers;
 };
@@ -69,13 +72,50 @@ static bool request_parse(struct request *request, const struct syntax *syntax, 
 /* Set request->location. Return false after printing an error. request_close must follow. */
 static bool request_open(struct request *request, const char *name)
 {
-    request->location = location_new(
-        &(struct location_options){request->cluster.subcommand, name, request->key_path});
+    request->location = location_new(&(struct location_options){
+        request->cluster.subcommand, name, request->key_path, request->allows_unauthenticated});
     layers_init(&request->layers, request->location);
     if (request->location != NULL) {
         location_watch(request->location, &is_interrupted);
     }
     return request->location != NULL;
+}
+
+/* Open a location and list its snapshots, in order to read them. request_close must follow. */
+static bool request_load(struct request *request, const char *name)
+{
+    if (!request_open(request, name)) {
+        return false;
+    }
+    request->layers.uses_copies = true;
+    if (!layers_load(&request->layers)) {
+        return false;
+    }
+    layers_warn(&request->layers);
+    return true;
+}
+
+/* Tell a restore point, which may be NULL, what the request wants of it. Return it. */
+static struct restore_point *request_apply(struct request *request, struct restore_point *point)
+{
+    if (point != NULL) {
+        restore_point_select(point, &request->selection);
+        if (request->salvages) {
+            restore_point_salvage(point);
+        }
+    }
+    return point;
+}
+
+/* Return true if a salvage has missed data, and then print what. */
+static bool report_losses(const struct restore_point *point)
+{
+    bool has_losses = restore_point_print_losses(point);
+
+    if (has_losses) {
+        restore_point_advise(point);
+    }
+    return has_losses;
 }
 
 static void request_close(struct request *request)
@@ -88,7 +128,7 @@ static void request_close(struct request *request)
 static int report_corrupt_keys(const struct request *request, uint64_t count)
 {
     if (count == 0) {
-        return 0;
+        return request->has_losses ? EXIT_KEYS_REPORTED : 0;
     }
     (void)fflush(stdout);
     fprintf(stderr, "ringfort %s: %" PRIu64 " corrupt collections were left out, as listed above\n",
@@ -118,18 +158,20 @@ int backup_main(int count, char **arguments)
     struct backup_options options = {0};
     const char *every = NULL, *retain = NULL;
     bool verifies = false, lists = false, shows_users = false;
-    const struct flag flags[] = {{"--every", .text = &every},
-                                 {"--retain", .text = &retain},
-                                 {"--full", .is_set = &options.is_full},
-                                 {"--last", .is_set = &options.is_last},
-                                 {"--export", .text = &options.export_path},
-                                 {"--verify", .is_set = &verifies},
-                                 {"--list", .is_set = &lists},
-                                 {"--users", .is_set = &shows_users},
-                                 {"--at", .text = &request.at},
-                                 {"--key-file", .text = &request.key_path},
-                                 {"--nodes", .text = &request.cluster.nodes},
-                                 {0}};
+    const struct flag flags[] = {
+        {"--every", .text = &every},
+        {"--retain", .text = &retain},
+        {"--full", .is_set = &options.is_full},
+        {"--last", .is_set = &options.is_last},
+        {"--export", .text = &options.export_path},
+        {"--verify", .is_set = &verifies},
+        {"--list", .is_set = &lists},
+        {"--users", .is_set = &shows_users},
+        {"--at", .text = &request.at},
+        {"--key-file", .text = &request.key_path},
+        {"--allow-unauthenticated", .is_set = &request.allows_unauthenticated},
+        {"--nodes", .text = &request.cluster.nodes},
+        {0}};
     const struct syntax syntax = {"backup",         flags, 1, 1, .missing = "LOCATION is missing",
                                   .takes_url = true};
     uint64_t corrupt_keys = 0;
@@ -144,18 +186,19 @@ int backup_main(int count, char **arguments)
         verifies + lists + shows_users + writes > 1
             ? "--verify, --list and --users exclude each other and the options of a new snapshot"
         : request.at != NULL && !verifies && !shows_users ? "--at needs --verify or --users"
-        : every != NULL && options.is_last                ? "--every and --last exclude each other"
-                                                          : NULL;
+        : request.allows_unauthenticated && !reads
+            ? "--allow-unauthenticated needs --verify, --list or --users"
+        : every != NULL && options.is_last ? "--every and --last exclude each other"
+                                           : NULL;
     options.retain_ms = every != NULL ? (int64_t)(RETAIN_DAYS * MS_PER_DAY) : 0;
     if (!(problem == NULL || flags_refuse("backup", "%s", problem)) ||
         !parse_duration("--every", every, &options.every_ms) ||
         !parse_duration("--retain", retain, &options.retain_ms)) {
         return EXIT_USAGE;
     }
-    bool is_ok = request_open(&request, request.path);
+    bool is_ok = (reads ? request_load : request_open)(&request, request.path);
     if (is_ok && reads) {
-        is_ok = layers_load(&request.layers) &&
-                (lists         ? inspect_list(&request.layers)
+        is_ok = (lists         ? inspect_list(&request.layers)
                  : shows_users ? inspect_users(&request.layers, request.at_ms)
                                : inspect_verify(&request.layers, request.at_ms, &corrupt_keys));
     } else if (is_ok) {
@@ -171,8 +214,8 @@ int backup_main(int count, char **arguments)
 static int restore(struct request *request, const struct restore_options *options)
 {
     struct restore_point *point =
-        request_open(request, request->path) && layers_load(&request->layers)
-            ? restore_point_new(&request->layers, request->at_ms)
+        request_load(request, request->path)
+            ? request_apply(request, restore_point_new(&request->layers, request->at_ms))
             : NULL;
     struct restore_result result;
     char time[LAYER_TIME_SIZE];
@@ -189,9 +232,26 @@ static int restore(struct request *request, const struct restore_options *option
         printf("; %" PRIu64 " keys had expired. The snapshot is from %s.\n", result.counts.expired,
                layer_format_time(restore_point_time_ms(point), time));
     }
+    request->has_losses = is_ok && report_losses(point);
     restore_point_free(point);
     request_close(request);
     return is_ok ? report_corrupt_keys(request, result.corrupt_keys) : 1;
+}
+
+/* Narrow request->selection. The texts may be NULL. Return false after printing an error. */
+static bool select_keys(struct request *request, uint64_t database, const char *pattern,
+                        const char *slots)
+{
+    if (database != RESTORE_ANY_DATABASE) {
+        request->selection.skipped_databases = ~(1U << database);
+    }
+    if (pattern != NULL) {
+        selection_match(&request->selection, pattern);
+    }
+    return slots == NULL || selection_parse_slots(&request->selection, slots) ||
+           flags_refuse("restore",
+                        "--slots needs a list such as 0-255,300, with slots from 0 to %d",
+                        SLOTS_COUNT - 1);
 }
 
 int restore_main(int count, char **arguments)
@@ -199,20 +259,25 @@ int restore_main(int count, char **arguments)
     struct request request = {0};
     struct restore_options options = {.database = RESTORE_ANY_DATABASE,
                                       .into = RESTORE_ANY_DATABASE};
+    const char *pattern = NULL, *slots = NULL;
     bool keeps = false, replaces = false;
     const struct flag flags[] = {
         {"--at", .text = &request.at},
         {"--key-file", .text = &request.key_path},
         {"--db", .integer = &options.database, .max = OPTIONS_DATABASES_COUNT - 1},
         {"--into", .integer = &options.into, .max = OPTIONS_DATABASES_COUNT - 1},
-        {"--match", .text = &options.pattern},
+        {"--match", .text = &pattern},
+        {"--slots", .text = &slots},
+        {"--salvage", .is_set = &request.salvages},
+        {"--allow-unauthenticated", .is_set = &request.allows_unauthenticated},
         {"--keep", .is_set = &keeps},
         {"--replace", .is_set = &replaces},
         {0}};
     const struct syntax syntax = {"restore",        flags, 1, 1, .missing = "LOCATION is missing",
                                   .takes_url = true};
 
-    if (!request_parse(&request, &syntax, count, arguments)) {
+    if (!request_parse(&request, &syntax, count, arguments) ||
+        !select_keys(&request, options.database, pattern, slots)) {
         return EXIT_USAGE;
     }
     bool has_database = options.database != RESTORE_ANY_DATABASE;
@@ -225,18 +290,26 @@ int restore_main(int count, char **arguments)
     options.host = request.cluster.host;
     options.port = request.cluster.port;
     options.client = request.cluster.client;
-    options.existing = replaces                                           ? EXISTING_REPLACED
-                       : keeps || has_database || options.pattern != NULL ? EXISTING_KEPT
-                                                                          : EXISTING_UNUSED;
+    options.existing = replaces ? EXISTING_REPLACED
+                       : keeps || has_database || pattern != NULL || slots != NULL
+                           ? EXISTING_KEPT
+                           : EXISTING_UNUSED;
+    request.selection.skips_libraries = options.existing != EXISTING_UNUSED;
+    options.selection = &request.selection;
     return restore(&request, &options);
 }
 
 static bool export_backup(struct request *request, const char *name,
                           const struct dump_options *options, struct dump_result *result)
 {
-    bool is_ok = request_open(request, name) && layers_load(&request->layers) &&
-                 inspect_export(&request->layers, request->at_ms, options, result);
+    struct restore_point *point =
+        request_load(request, name)
+            ? request_apply(request, restore_point_new(&request->layers, request->at_ms))
+            : NULL;
+    bool is_ok = point != NULL && inspect_export(&request->layers, point, options, result);
 
+    request->has_losses = is_ok && report_losses(point);
+    restore_point_free(point);
     request_close(request);
     return is_ok;
 }
@@ -245,12 +318,15 @@ int export_main(int count, char **arguments)
 {
     struct request request = {0};
     const char *format = "redis", *from = NULL;
-    const struct flag flags[] = {{"--format", .text = &format},
-                                 {"--nodes", .text = &request.cluster.nodes},
-                                 {"--from", .text = &from},
-                                 {"--at", .text = &request.at},
-                                 {"--key-file", .text = &request.key_path},
-                                 {0}};
+    const struct flag flags[] = {
+        {"--format", .text = &format},
+        {"--nodes", .text = &request.cluster.nodes},
+        {"--from", .text = &from},
+        {"--at", .text = &request.at},
+        {"--key-file", .text = &request.key_path},
+        {"--salvage", .is_set = &request.salvages},
+        {"--allow-unauthenticated", .is_set = &request.allows_unauthenticated},
+        {0}};
     const struct syntax syntax = {"export", flags, 1, 1, .missing = "FILE is missing"};
     struct dump_result result;
 
@@ -262,8 +338,10 @@ int export_main(int count, char **arguments)
         fprintf(stderr, "ringfort export: --format must be redis or valkey\n");
         return EXIT_USAGE;
     }
-    if (from == NULL && (request.at != NULL || request.key_path != NULL)) {
-        fprintf(stderr, "ringfort export: --at and --key-file need --from\n");
+    if (from == NULL && (request.at != NULL || request.key_path != NULL || request.salvages ||
+                         request.allows_unauthenticated)) {
+        fprintf(stderr, "ringfort export: --at, --key-file, --salvage and --allow-unauthenticated "
+                        "need --from\n");
         return EXIT_USAGE;
     }
     catch_signals();

@@ -5,6 +5,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -136,7 +137,13 @@ int child_wait(struct child *child)
     return pid != 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-bool child_output(struct child *child, struct buf *out)
+bool child_output(struct child *child, uint64_t size_max, struct buf *out)
 {
-    return file_read_all(child->output, out) || fail(child, "read the output of a program");
+    if ((uint64_t)lseek(child->output, 0, SEEK_END) > size_max) {
+        snprintf(child->error, sizeof(child->error), "the result has more than %" PRIu64 " bytes",
+                 size_max);
+        return false;
+    }
+    return file_read(child->output, 0, size_max, out) ||
+           fail(child, "read the output of a program");
 }

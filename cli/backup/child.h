@@ -28,5 +28,6 @@ bool child_outlasts_second(const struct child *child);
 /* Wait for the end of the child, and return its exit status, or -1 if it has none. Unless the
  * result is 0, child->error has the reason, such as the child's last message. */
 int child_wait(struct child *child);
-/* Replace `out` by the output of a child that has ended. Return false with child->error set. */
-MUST_CHECK bool child_output(struct child *child, struct buf *out);
+/* Replace `out` by the output of a child that has ended. Return false with child->error set, also
+ * if the output has more than `size_max` bytes. */
+MUST_CHECK bool child_output(struct child *child, uint64_t size_max, struct buf *out);

@@ -131,6 +131,7 @@ static bool take_head(struct converter *converter, const struct key_parts *key,
     bool has_extents = converter->options.reader->takes_extents &&
                        head->type == VALUE_PAGED_STRING &&
                        record.decoded_size > RDB_FILE_DECODED_MAX;
+    converter->has_failed = false;
     scratch_release(&converter->value);
     if (!has_extents) {
         begin_file(converter, key, head);

@@ -3,7 +3,7 @@
 
 #include <zstd.h>
 
-enum { LEVEL = 1, CONTENTS_SIZE_MAX = 1 << 30 };
+enum { LEVEL = 1, WINDOW_BITS_MAX = 24 };
 
 void frame_codec_release(struct frame_codec *codec)
 {
@@ -24,21 +24,36 @@ void frame_put(struct frame_codec *codec, struct bytes contents, struct buf *out
     out->size = start + size;
 }
 
-bool frame_take(struct frame_codec *codec, struct bytes *frames, struct buf *out)
+bool frame_split(struct bytes *frames, struct bytes *frame, uint64_t *contents_size)
 {
     size_t size = ZSTD_findFrameCompressedSize(frames->data, frames->size);
-    unsigned long long contents_size = ZSTD_getFrameContentSize(frames->data, frames->size);
 
-    buf_clear(out);
-    if (ZSTD_isError(size) || contents_size == 0 || contents_size > CONTENTS_SIZE_MAX) {
+    *contents_size = ZSTD_getFrameContentSize(frames->data, frames->size);
+    if (ZSTD_isError(size) || *contents_size == 0 || *contents_size >= ZSTD_CONTENTSIZE_ERROR) {
         return false;
     }
+    *frame = (struct bytes){frames->data, size};
+    *frames = (struct bytes){frames->data + size, frames->size - size};
+    return true;
+}
+
+void frame_open(struct frame_codec *codec, struct bytes frame)
+{
     codec->decompressor = codec->decompressor != NULL ? codec->decompressor : ZSTD_createDCtx();
     ASSERT(codec->decompressor != NULL);
-    size_t result = ZSTD_decompressDCtx(codec->decompressor, buf_reserve(out, contents_size),
-                                        contents_size, frames->data, size);
-    *frames = (struct bytes){frames->data + size, frames->size - size};
-    return result == contents_size;
+    (void)ZSTD_DCtx_reset(codec->decompressor, ZSTD_reset_session_only);
+    (void)ZSTD_DCtx_setParameter(codec->decompressor, ZSTD_d_windowLogMax, WINDOW_BITS_MAX);
+    codec->input = frame;
+}
+
+bool frame_read(struct frame_codec *codec, uint8_t *out, size_t size)
+{
+    ZSTD_inBuffer input = {codec->input.data, codec->input.size, 0};
+    ZSTD_outBuffer output = {out, size, 0};
+    size_t result = ZSTD_decompressStream(codec->decompressor, &output, &input);
+
+    codec->input = (struct bytes){codec->input.data + input.pos, input.size - input.pos};
+    return !ZSTD_isError(result) && output.pos == size;
 }
 
 void frame_put_field(struct buf *out, struct bytes field)

@@ -18,5 +18,5 @@ MUST_CHECK bool inspect_users(const struct layers *layers, int64_t at_ms);
 MUST_CHECK bool inspect_verify(struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys);
 /* Write a snapshot to an RDB file, like dump_cluster. Of options->cluster, only `subcommand` and
  * `is_interrupted` are used. */
-MUST_CHECK bool inspect_export(const struct layers *layers, int64_t at_ms,
+MUST_CHECK bool inspect_export(const struct layers *layers, struct restore_point *point,
                                const struct dump_options *options, struct dump_result *result);

@@ -1,7 +1,6 @@
 /* cli/backup/layer_writer.c - stores the records of one snapshot as the layers of a run. */
 #include "cli/backup/layer_writer.h"
 
-#include "base/hash.h"
 #include "cli/backup/frame.h"
 #include "quorum/record/key.h"
 
@@ -138,8 +137,9 @@ static struct stream *stream_of(struct layer_writer *writer, uint32_t stream)
 static void add_segment(struct layer_writer *writer, uint32_t stream, uint64_t file, size_t offset)
 {
     const struct bytes frames = buf_bytes(&stream_of(writer, stream)->frames);
-    const struct manifest_segment segment = {stream, file, offset, frames.size, hash_xxh3(frames)};
+    struct manifest_segment segment = {stream, file, offset, .size = frames.size};
 
+    manifest_segment_seal(&segment, &writer->name, frames);
     buf_put(&writer->open[stream / MANIFEST_STREAMS_COUNT]->segments, &segment, sizeof(segment));
     writer->pending_size -= frames.size;
 }
@@ -272,8 +272,7 @@ bool layer_writer_commit(struct layer_writer *writer, bool is_complete)
     writer->name.is_complete = is_complete;
     manifest->segments = (void *)writer->segments.data;
     manifest->segments_count = writer->segments.size / sizeof(*manifest->segments);
-    if (!location_sync(writer->location) ||
-        !manifest_put(writer->location, &writer->name, manifest) ||
+    if (!manifest_put(writer->location, &writer->name, manifest) ||
         !location_sync(writer->location)) {
         return false;
     }

@@ -11,7 +11,11 @@
 
 #define LATEST "LATEST"
 
-enum { RUN_NAME_SIZE = sizeof("20260131T120000.000Z-0123456789ab-") - 1, LATEST_SIZE = 96 };
+enum {
+    RUN_NAME_SIZE = sizeof("20260131T120000.000Z-0123456789ab-") - 1,
+    STEM_SIZE = RUN_NAME_SIZE + sizeof("0000-0123456789abcdef") - 1,
+    LATEST_SIZE = 96
+};
 
 /* ---- Names ---- */
 
@@ -48,6 +52,32 @@ const char *layer_manifest_name(const struct layer_name *name, char out[LAYER_NA
     return out;
 }
 
+static const char *format_copy(const struct layer_name *name, uint64_t mac,
+                               char out[LAYER_NAME_SIZE])
+{
+    const char *suffix = name->is_complete ? "copy" : "partial-copy";
+
+    (void)layer_manifest_name(name, out);
+    if (name->is_encrypted) {
+        snprintf(out + STEM_SIZE, LAYER_NAME_SIZE - STEM_SIZE,
+                 "-%016" PRIx64 ".%s" LOCATION_ENCRYPTED, mac, suffix);
+    } else {
+        snprintf(out + STEM_SIZE, LAYER_NAME_SIZE - STEM_SIZE, ".%s", suffix);
+    }
+    return out;
+}
+
+const char *layer_copy_name(const struct location *location, const struct layer_name *name,
+                            char out[LAYER_NAME_SIZE])
+{
+    uint8_t mac[LOCATION_MAC_SIZE] = {0};
+
+    if (name->is_encrypted) {
+        location_authenticate(location, bytes_of(layer_manifest_name(name, out)), mac);
+    }
+    return format_copy(name, be64_at(mac), out);
+}
+
 const char *layer_data_name(const struct layer_name *name, uint64_t number,
                             char out[LAYER_NAME_SIZE])
 {
@@ -77,18 +107,34 @@ static bool parse_run(const char *file, struct layer_name *name)
     return strncmp(layer_data_name(name, 0, again), file, RUN_NAME_SIZE) == 0;
 }
 
-static bool parse_manifest(const char *file, struct layer_name *name)
+/* Return true if a file begins with TIME-RUN-STEP-BASE. */
+static bool parse_stem(const char *file, struct layer_name *name)
 {
-    char again[LAYER_NAME_SIZE];
     unsigned step;
 
-    if (!parse_run(file, name) ||
+    if (!parse_run(file, name) || strlen(file) <= STEM_SIZE ||
         sscanf(file + RUN_NAME_SIZE, "%4x-%16" SCNx64, &step, &name->base_id) != 2) {
         return false;
     }
     name->id |= step;
-    name->is_complete = strstr(file, ".snapshot") != NULL;
-    return strcmp(layer_manifest_name(name, again), file) == 0;
+    name->is_complete = strstr(file, ".partial") == NULL;
+    return true;
+}
+
+/* Return true if a file is the copy of a manifest, with a valid MAC if it is encrypted. */
+static bool parse_copy(const struct location *location, const char *file, struct layer_name *name)
+{
+    char again[LAYER_NAME_SIZE];
+    uint8_t mac[sizeof(uint64_t)];
+
+    if (!parse_stem(file, name)) {
+        return false;
+    }
+    be64_set(mac, strtoull(file + STEM_SIZE + 1, NULL, 16));
+    return strcmp(format_copy(name, be64_at(mac), again), file) == 0 &&
+           (!name->is_encrypted ||
+            location_is_authentic(location, bytes_of(layer_manifest_name(name, again)),
+                                  (struct bytes){mac, sizeof(mac)}));
 }
 
 static bool is_data(const char *file)
@@ -168,7 +214,7 @@ static void add_sums(const struct layers *layers, size_t index, struct layer *la
     uint64_t size = 0, count = 0;
     size_t at = index;
 
-    while (at > 0 && is_same_run(layers, at - 1, index)) {
+    while ((uint16_t)layer->name.id == 0 && at > 0 && is_same_run(layers, at - 1, index)) {
         at--;
     }
     for (; (uint16_t)layer->name.id == 0 && at < layers->files_count &&
@@ -193,7 +239,7 @@ static void find_needed_runs(const struct layers *layers, struct map *runs)
 
     map_init(runs);
     for (size_t i = layers->files_count; i-- > 0;) {
-        if (parse_manifest(layers->files[i].name, &name) &&
+        if (parse_stem(layers->files[i].name, &name) &&
             (name.time_ms >= layers->expired_ms || map_get(runs, run_of(name.id)) != NULL)) {
             (void)map_set(runs, run_of(name.base_id), runs);
         }
@@ -206,27 +252,121 @@ static bool has_expired(const struct layers *layers, const struct map *needed_ru
     return name->time_ms < layers->expired_ms && map_get(needed_runs, run_of(name->id)) == NULL;
 }
 
-static void find_layers(struct layers *layers)
+/* A layer of which at least one file exists. */
+struct candidate {
+    struct layer layer;
+    size_t index; /* Of that file. */
+    bool counts;
+};
+
+static uint64_t hash_name(const struct layer_name *name)
 {
-    struct map needed_runs, by_id;
+    char file[LAYER_NAME_SIZE];
+
+    return hash_xxh3(bytes_of(layer_manifest_name(name, file)));
+}
+
+/* Append the candidates that have not expired to an array, oldest first. */
+static void find_candidates(struct layers *layers, struct buf *candidates)
+{
+    int64_t authenticated_ms = INT64_MAX;
+    struct map needed_runs, copies;
+    char file[LAYER_NAME_SIZE];
     struct layer_name name;
 
     find_needed_runs(layers, &needed_runs);
-    map_init(&by_id);
-    layers->items = ARENA_ARRAY(&layers->arena, struct layer, layers->files_count);
-    layers->count = 0;
+    map_init(&copies);
     for (size_t i = 0; i < layers->files_count; i++) {
-        if (parse_manifest(layers->files[i].name, &name) &&
-            !has_expired(layers, &needed_runs, &name)) {
+        if (parse_copy(layers->location, layers->files[i].name, &name)) {
+            (void)map_set(&copies, hash_name(&name), &layers->files[i]);
+            authenticated_ms =
+                name.is_encrypted ? MIN(authenticated_ms, name.time_ms) : authenticated_ms;
+        }
+    }
+    for (size_t i = 0; i < layers->files_count; i++) {
+        if (!parse_stem(layers->files[i].name, &name) || has_expired(layers, &needed_runs, &name)) {
+            continue;
+        }
+        const struct location_file *own =
+            layers_find_file(layers, layer_manifest_name(&name, file));
+        const struct location_file *copy = map_get(&copies, hash_name(&name));
+        if (&layers->files[i] == (own != NULL ? own : copy)) {
+            const struct layer layer = {
+                .name = name,
+                .file = own != NULL ? own->name : arena_printf(&layers->arena, "%s", file),
+                .copy = copy != NULL ? copy->name : NULL,
+                .lacks_file = own == NULL,
+                .needs_mac = name.time_ms >= authenticated_ms};
+            buf_put(candidates, &(struct candidate){layer, .index = i}, sizeof(struct candidate));
+        }
+    }
+    map_release(&copies);
+    map_release(&needed_runs);
+}
+
+/* Decide which candidates count. One that lacks a file never displaces one that has both. */
+static void judge_candidates(const struct layers *layers, struct candidate *candidates,
+                             size_t count)
+{
+    const struct location_options *options = location_options(layers->location);
+    bool is_strict = options->key_path != NULL && !options->allows_unauthenticated;
+    bool has_last = false;
+    struct map found_ids, wanted_ids;
+
+    map_init(&found_ids);
+    map_init(&wanted_ids);
+    for (size_t i = 0; i < count; i++) {
+        const struct layer *layer = &candidates[i].layer;
+        candidates[i].counts =
+            !layer->lacks_file && (!is_strict || (layer->name.is_encrypted &&
+                                                  (layer->copy != NULL || !layer->needs_mac)));
+        if (candidates[i].counts) {
+            (void)map_set(&found_ids, layer->name.id, &found_ids);
+            has_last |= layer->name.is_complete && layer->name.time_ms == layers->last_ms;
+        }
+    }
+    for (size_t i = count; layers->uses_copies && i-- > 0;) {
+        const struct layer_name *name = &candidates[i].layer.name;
+        bool is_wanted = map_get(&wanted_ids, name->id) != NULL ||
+                         (!has_last && name->is_complete && name->time_ms == layers->last_ms);
+        candidates[i].counts |= is_wanted && map_get(&found_ids, name->id) == NULL &&
+                                (name->is_encrypted || !is_strict);
+        if (candidates[i].counts) {
+            (void)map_set(&wanted_ids, name->base_id, &wanted_ids);
+        }
+    }
+    map_release(&wanted_ids);
+    map_release(&found_ids);
+}
+
+static void find_layers(struct layers *layers)
+{
+    struct buf found;
+    struct map by_id;
+
+    buf_init(&found, SIZE_MAX);
+    find_candidates(layers, &found);
+    struct candidate *candidates = (void *)found.data;
+    size_t count = found.size / sizeof(*candidates);
+    judge_candidates(layers, candidates, count);
+    map_init(&by_id);
+    layers->items = ARENA_ARRAY(&layers->arena, struct layer, count);
+    layers->count = layers->ignored_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (candidates[i].counts) {
             struct layer *layer = &layers->items[layers->count++];
-            *layer = (struct layer){
-                .name = name, .file = layers->files[i].name, .base = map_get(&by_id, name.base_id)};
-            add_sums(layers, i, layer);
-            (void)map_set(&by_id, name.id, layer);
+            *layer = candidates[i].layer;
+            layer->copy = layers->uses_copies ? layer->copy : NULL;
+            layer->base = layer->name.base_id != 0 ? map_get(&by_id, layer->name.base_id) : NULL;
+            add_sums(layers, candidates[i].index, layer);
+            (void)map_set(&by_id, layer->name.id, layer);
+        } else if (!candidates[i].layer.lacks_file) {
+            layers->ignored_count++;
+            layers->last_ignored = candidates[i].layer.name;
         }
     }
     map_release(&by_id);
-    map_release(&needed_runs);
+    buf_release(&found);
 }
 
 static bool list_files(struct layers *layers)
@@ -247,7 +387,30 @@ bool layers_load(struct layers *layers)
     }
     find_layers(layers);
     /* A writer may have added the layer since the files were listed. */
-    return !layers_lack_last(layers) || list_files(layers);
+    if (layers_lack_last(layers) && !list_files(layers)) {
+        return false;
+    }
+    /* EXPIRED is the time of a snapshot that is kept, so LATEST cannot hide them all. */
+    if (layers->expired_ms > 0 && layers_at(layers, INT64_MAX) == NULL) {
+        layers->expired_ms = 0;
+        find_layers(layers);
+    }
+    return true;
+}
+
+void layers_warn(const struct layers *layers)
+{
+    char file[LAYER_NAME_SIZE];
+
+    if (layers->ignored_count > 0) {
+        (void)location_report(
+            layers->location,
+            "warning: ignoring %zu manifests in %s that are not encrypted or not authenticated "
+            "by this key, the last of which is %s; if you know who wrote them, "
+            "`--allow-unauthenticated` reads them",
+            layers->ignored_count, location_options(layers->location)->name,
+            layer_manifest_name(&layers->last_ignored, file));
+    }
 }
 
 static int compare_name(const void *name, const void *file)
@@ -255,10 +418,16 @@ static int compare_name(const void *name, const void *file)
     return strcmp(name, ((const struct location_file *)file)->name);
 }
 
+const struct location_file *layers_find_file(const struct layers *layers, const char *name)
+{
+    return layers->files_count == 0 ? NULL
+                                    : bsearch(name, layers->files, layers->files_count,
+                                              sizeof(*layers->files), compare_name);
+}
+
 bool layers_have_file(const struct layers *layers, const char *name)
 {
-    return layers->files_count > 0 && bsearch(name, layers->files, layers->files_count,
-                                              sizeof(*layers->files), compare_name) != NULL;
+    return layers_find_file(layers, name) != NULL;
 }
 
 const char *layers_foreign_file(const struct layers *layers)

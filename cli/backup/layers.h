@@ -8,6 +8,7 @@
  *     TIME-RUN-NUMBER.data         records (layer_writer.h)
  *     TIME-RUN-STEP-BASE.partial   the manifest of a layer (manifest.h), written after its data
  *     TIME-RUN-STEP-BASE.snapshot  the manifest of a complete layer
+ *     TIME-RUN-STEP-BASE.copy      a copy of it, written before it; also .partial-copy
  *     LATEST                       "ringfort-backup 2 LAST EXPIRED CHECKSUM"
  *
  * TIME is that of the snapshot, and is later than that of the base's run. RUN is random. RUN and
@@ -17,6 +18,11 @@
  * EXPIRED no longer counts, unless a later layer builds on it, so its files can be deleted in any
  * order. A writer that raises EXPIRED lists the files afterwards, and a writer that adds a layer
  * reads EXPIRED afterwards. Hence the first spares the layer's base, or the second fails.
+ *
+ * The name of an encrypted copy has -MAC before its suffix, which covers the name of the manifest.
+ * The list therefore shows which layers were written with the key. With a key, a layer does not
+ * count if it is not encrypted, or if it lacks such a copy and is not older than the first that has
+ * one.
  *
  * A function that fails prints the reason. */
 #pragma once
@@ -35,6 +41,9 @@ struct layer_name {
 struct layer {
     struct layer_name name;
     const char *file;
+    const char *copy; /* NULL if there is none, or unless layers->uses_copies. */
+    bool lacks_file;  /* Only the copy exists. */
+    bool needs_mac;   /* It is not older than the first authenticated layer. */
     const struct layer *base;
     bool is_broken;    /* A layer of its chain is missing. */
     bool is_increment; /* An earlier layer of its chain is complete. */
@@ -45,6 +54,11 @@ struct layer {
 
 struct layers {
     struct location *location;
+    /* A reader sets this before loading. A layer that lacks one of its two files then counts, if a
+     * later layer or LATEST refers to it. A writer builds only on layers that have both. */
+    bool uses_copies;
+    size_t ignored_count; /* The layers that the key does not authenticate. */
+    struct layer_name last_ignored;
     struct layer *items; /* Oldest first, without those that have expired. */
     size_t count;
     struct location_file *files;
@@ -60,6 +74,8 @@ void layers_init(struct layers *layers, struct location *location);
 void layers_release(struct layers *layers);
 /* Read the list again. All pointers into the previous one become invalid. */
 MUST_CHECK bool layers_load(struct layers *layers);
+/* Return the file of this name, or NULL. */
+const struct location_file *layers_find_file(const struct layers *layers, const char *name);
 /* Return true if the location has a file of this name. */
 bool layers_have_file(const struct layers *layers, const char *name);
 /* Return the name of a file that belongs to no backup of this format, or NULL. */
@@ -71,6 +87,9 @@ const struct layer *layers_at(const struct layers *layers, int64_t at_ms);
 bool layers_lack(const struct layers *layers, int64_t time_ms);
 /* Return true if the latest complete layer that was written is missing. */
 bool layers_lack_last(const struct layers *layers);
+
+/* Print a warning if layers are ignored. */
+void layers_warn(const struct layers *layers);
 
 /* Make an empty location a backup. */
 MUST_CHECK bool layers_create(struct layers *layers);
@@ -84,6 +103,10 @@ MUST_CHECK bool layers_expire(struct layers *layers, int64_t from_ms);
 
 /* Write the name of a layer's manifest to `out`, and return it. */
 const char *layer_manifest_name(const struct layer_name *name, char out[LAYER_NAME_SIZE]);
+/* Write the name of the copy of a layer's manifest to `out`, and return it. The location must have
+ * a key if the layer is encrypted. */
+const char *layer_copy_name(const struct location *location, const struct layer_name *name,
+                            char out[LAYER_NAME_SIZE]);
 /* Write the name of a data file of a layer's run to `out`, and return it. */
 const char *layer_data_name(const struct layer_name *name, uint64_t number,
                             char out[LAYER_NAME_SIZE]);

@@ -2,6 +2,7 @@
  */
 #include "cli/backup/location.h"
 
+#include "base/hash.h"
 #include "base/redact.h"
 #include "cli/backup/child.h"
 #include "cli/backup/scratch.h"
@@ -12,6 +13,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -27,12 +29,17 @@ enum {
     RETRIES_END_MS = 45000, /* rclone has then made attempts of its own. */
     SLOW_MS = 10000,
     RCLONE_NO_DIRECTORY = 3,
+    PREFETCH_SIZE_MAX = LOCATION_WHOLE_SIZE_MAX + 1,
+    LISTING_SIZE_MAX = 256 << 20, /* The names of more than 20 TB of data files. */
+    KEY_FILE_SIZE_MAX = 1 << 20,
 };
 
 /* One run of rclone on a file or on the whole remote. */
 struct transfer {
     const char *verb; /* For messages. */
-    char name[NAME_MAX + 1], path[PATH_MAX], size[32];
+    char name[NAME_MAX + 1], path[PATH_MAX], offset[32], size[32];
+    struct location_part part; /* What a read asks for. Its name is not set. */
+    uint64_t size_min;         /* A read that returns less is repeated. */
     const char *argv[10];
     struct child child;
 };
@@ -43,6 +50,7 @@ struct location {
     char *remote;     /* In rclone's syntax; NULL for a directory. */
     int directory;    /* Open and locked while a directory is written, and otherwise -1. */
     bool has_failed;
+    struct buf mac_keys; /* LOCATION_MAC_SIZE bytes for each identity in the key file. */
     struct transfer *transfers[TRANSFERS_MAX]; /* Oldest first; either all puts or all gets. */
     unsigned transfers_count;
     void (*on_wait)(void *context);
@@ -64,6 +72,11 @@ bool location_report(const struct location *location, const char *format, ...)
     va_end(arguments);
     fputc('\n', stderr);
     return false;
+}
+
+bool location_report_file(const struct location *location, const char *name, const char *problem)
+{
+    return location_report(location, "%s/%s %s", location->options.name, name, problem);
 }
 
 /* `name` is empty for the location itself. */
@@ -117,11 +130,13 @@ void location_watch(struct location *location, const volatile sig_atomic_t *is_i
 
 /* ---- rclone ---- */
 
-/* Start `rclone WORDS... PATH`. `words` ends with NULL, and "--size" gets the size of `input`. */
+/* Start `rclone WORDS... PATH`. `words` ends with NULL. The words "--size" and "--count" get the
+ * size of `part`, and "--offset" gets its offset. */
 static struct transfer *transfer_start(const struct location *location, const char *verb,
-                                       const char *const *words, const char *name,
+                                       const char *const *words, struct location_part part,
                                        struct bytes input)
 {
+    const char *name = part.name;
     struct transfer *transfer = mem_alloc_zero(1, sizeof(*transfer));
     bool has_separator = name[0] == '\0' || strchr(":/", strchr(location->remote, '\0')[-1]);
     size_t count = 0;
@@ -130,10 +145,17 @@ static struct transfer *transfer_start(const struct location *location, const ch
     snprintf(transfer->name, sizeof(transfer->name), "%s", name);
     snprintf(transfer->path, sizeof(transfer->path), "%s%s%s", location->remote,
              has_separator ? "" : "/", name);
-    snprintf(transfer->size, sizeof(transfer->size), "--size=%zu", input.size);
+    snprintf(transfer->size, sizeof(transfer->size), "%" PRIu64, part.size);
+    snprintf(transfer->offset, sizeof(transfer->offset), "%" PRIu64, part.offset);
+    transfer->part = (struct location_part){NULL, part.offset, part.size};
     transfer->argv[count++] = "rclone";
     for (; *words != NULL; words++) {
-        transfer->argv[count++] = strcmp(*words, "--size") == 0 ? transfer->size : *words;
+        transfer->argv[count++] = *words;
+        if (strcmp(*words, "--size") == 0 || strcmp(*words, "--count") == 0) {
+            transfer->argv[count++] = transfer->size;
+        } else if (strcmp(*words, "--offset") == 0) {
+            transfer->argv[count++] = transfer->offset;
+        }
     }
     transfer->argv[count++] = "--";
     transfer->argv[count++] = transfer->path;
@@ -169,7 +191,7 @@ static bool transfer_wait(const struct location *location, const struct transfer
  * NULL. A remote that does not exist has an empty listing.
  *
  * If the store fails to describe a file, rclone takes it for an empty directory and reports
- * success. A backup has no empty file, so such a read is repeated too. */
+ * success. A read that is too short is therefore repeated too, and the caller checks the size. */
 static bool transfer_finish(const struct location *location, struct transfer *transfer,
                             struct buf *out)
 {
@@ -189,8 +211,8 @@ static bool transfer_finish(const struct location *location, struct transfer *tr
         }
         int status = child_wait(&transfer->child);
         is_ok = (status == 0 || (status == RCLONE_NO_DIRECTORY && is_listing)) &&
-                (out == NULL || child_output(&transfer->child, out));
-        is_done = is_ok && (out == NULL || is_listing || out->size > 0);
+                (out == NULL || child_output(&transfer->child, transfer->part.size, out));
+        is_done = is_ok && (out == NULL || out->size >= transfer->size_min);
     }
     char error[REDACT_SIZE];
     is_ok = is_ok || fail(location, transfer->verb, transfer->name,
@@ -217,7 +239,7 @@ void location_cancel(struct location *location)
     location->has_failed = false;
 }
 
-/* ---- age ---- */
+/* ---- Encryption and authentication ---- */
 
 static bool is_encrypted(const char *name)
 {
@@ -240,7 +262,7 @@ static enum location_result run_age(const struct location *location, const char 
     child_init(&child, input);
     child_start(&child, argv);
     int status = child_wait(&child);
-    bool is_ok = status == 0 && child_output(&child, out);
+    bool is_ok = status == 0 && child_output(&child, UINT64_MAX, out);
     if (!is_ok) {
         char *advice = strstr(child.error, " age: report"); /* It asks for a bug report. */
         *(advice != NULL ? advice : strchr(child.error, '\0')) = '\0';
@@ -248,6 +270,67 @@ static enum location_result run_age(const struct location *location, const char 
     }
     child_release(&child);
     return is_ok ? LOCATION_OK : status > 0 ? LOCATION_DAMAGED : LOCATION_FAILED;
+}
+
+static void add_mac_key(struct location *location, struct bytes identity)
+{
+    hash_hmac_sha256(identity, BYTES_LITERAL("ringfort backup authentication"),
+                     buf_reserve(&location->mac_keys, LOCATION_MAC_SIZE));
+}
+
+/* Derive a key from each identity, so that comments and line ends do not matter. A file without
+ * identities of age has one key of SSH. */
+static bool derive_mac_keys(struct location *location)
+{
+    int file = open(location->options.key_path, O_RDONLY | O_CLOEXEC);
+    struct buf text, others;
+
+    buf_init(&text, SIZE_MAX);
+    buf_init(&others, SIZE_MAX);
+    bool is_ok = file >= 0 && file_read(file, 0, KEY_FILE_SIZE_MAX, &text);
+    if (!is_ok) {
+        (void)location_report(location, "cannot read %s: %s", location->options.key_path,
+                              strerror(errno));
+    }
+    buf_put_u8(&text, '\0');
+    for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\r\n")) != NULL;) {
+        if (strncmp(line, "AGE-", strlen("AGE-")) == 0) {
+            add_mac_key(location, bytes_of(line));
+        } else {
+            buf_put_bytes(&others, bytes_of(line));
+        }
+    }
+    if (is_ok && location->mac_keys.size == 0) {
+        is_ok = others.size > 0 || location_report(location, "--key-file needs a regular file");
+        add_mac_key(location, is_ok ? buf_bytes(&others) : BYTES_LITERAL("none"));
+    }
+    buf_release(&others);
+    buf_release(&text);
+    if (file >= 0) {
+        (void)close(file);
+    }
+    return is_ok;
+}
+
+void location_authenticate(const struct location *location, struct bytes message,
+                           uint8_t out[LOCATION_MAC_SIZE])
+{
+    ASSERT(location->mac_keys.size > 0);
+    hash_hmac_sha256((struct bytes){location->mac_keys.data, LOCATION_MAC_SIZE}, message, out);
+}
+
+bool location_is_authentic(const struct location *location, struct bytes message, struct bytes mac)
+{
+    uint8_t expected[LOCATION_MAC_SIZE];
+
+    for (size_t at = 0; at < location->mac_keys.size; at += LOCATION_MAC_SIZE) {
+        hash_hmac_sha256((struct bytes){location->mac_keys.data + at, LOCATION_MAC_SIZE}, message,
+                         expected);
+        if (mac.size <= sizeof(expected) && hash_equal(expected, mac.data, mac.size)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---- Life cycle ---- */
@@ -341,10 +424,12 @@ struct location *location_new(const struct location_options *options)
     location->options = *options;
     location->directory = -1;
     arena_init(&location->arena, 256);
+    buf_init(&location->mac_keys, SIZE_MAX);
     location->path = options->name;
     location->options.name =
         redact(options->name, options->name, arena_alloc(&location->arena, REDACT_SIZE));
-    if (!parse_name(location) || !check_key(location)) {
+    if (!parse_name(location) || !check_key(location) ||
+        (options->key_path != NULL && !derive_mac_keys(location))) {
         location_free(location);
         return NULL;
     }
@@ -355,6 +440,7 @@ void location_free(struct location *location)
 {
     if (location != NULL) {
         location_end_writing(location);
+        buf_release(&location->mac_keys);
         arena_release(&location->arena);
         mem_free(location);
     }
@@ -431,8 +517,8 @@ static bool put_in_remote(struct location *location, const char *name, struct by
 {
     static const char *const WORDS[] = {"rcat", "--size", NULL};
 
-    location->transfers[location->transfers_count++] =
-        transfer_start(location, "write", WORDS, name, contents);
+    location->transfers[location->transfers_count++] = transfer_start(
+        location, "write", WORDS, (struct location_part){name, .size = contents.size}, contents);
     return true;
 }
 
@@ -464,8 +550,8 @@ void location_create_bucket(struct location *location)
     static const char *const WORDS[] = {"mkdir", "--s3-no-check-bucket=false", NULL};
 
     if (location->remote != NULL) {
-        struct transfer *transfer =
-            transfer_start(location, "create", WORDS, "", (struct bytes){0});
+        struct transfer *transfer = transfer_start(
+            location, "create", WORDS, (struct location_part){.name = ""}, (struct bytes){0});
         (void)transfer_wait(location, transfer, progress_now_ms());
         transfer_free(transfer);
     }
@@ -486,8 +572,11 @@ bool location_delete(struct location *location, const char *const *names, size_t
         }
     }
     if (list.size > 0) {
-        is_ok = transfer_finish(
-            location, transfer_start(location, "delete from", WORDS, "", buf_bytes(&list)), NULL);
+        is_ok =
+            transfer_finish(location,
+                            transfer_start(location, "delete from", WORDS,
+                                           (struct location_part){.name = ""}, buf_bytes(&list)),
+                            NULL);
     }
     buf_release(&list);
     return is_ok;
@@ -515,6 +604,10 @@ static bool list_directory(struct location *location, struct arena *arena, struc
         return errno == ENOENT || fail(location, "list", "", strerror(errno));
     }
     for (errno = 0; (entry = readdir(entries)) != NULL; errno = 0) {
+        if (arena->used + files->size > LISTING_SIZE_MAX) {
+            errno = EOVERFLOW;
+            break;
+        }
         if (fstatat(dirfd(entries), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
             S_ISREG(status.st_mode)) {
             add_file(files, arena, entry->d_name, (uint64_t)status.st_size);
@@ -525,14 +618,22 @@ static bool list_directory(struct location *location, struct arena *arena, struc
     return is_ok;
 }
 
-static bool list_remote(struct location *location, struct arena *arena, struct buf *files)
+/* Replace `out` by a line "SIZE;NAME" for the file `name`, or for all files if that is empty. */
+static bool describe_remote(struct location *location, const char *name, struct buf *out)
 {
     static const char *const WORDS[] = {"lsf", "--files-only", "--format=sp", NULL};
+    const struct location_part part = {name, .size = LISTING_SIZE_MAX};
+
+    return transfer_finish(location,
+                           transfer_start(location, "list", WORDS, part, (struct bytes){0}), out);
+}
+
+static bool list_remote(struct location *location, struct arena *arena, struct buf *files)
+{
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    bool is_ok = transfer_finish(
-        location, transfer_start(location, "list", WORDS, "", (struct bytes){0}), &text);
+    bool is_ok = describe_remote(location, "", &text);
     buf_put_u8(&text, '\0');
     for (char *line = (char *)text.data, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
         *end = '\0';
@@ -562,68 +663,130 @@ bool location_list(struct location *location, struct arena *arena, struct locati
     return is_ok;
 }
 
-static struct transfer *start_get(struct location *location, const char *name)
+/* A whole file is read as a part that is one byte longer than the file may be. */
+static struct location_part whole_file(const char *name)
 {
-    static const char *const WORDS[] = {"cat", "--no-traverse", NULL};
-
-    return transfer_start(location, "read", WORDS, name, (struct bytes){0});
+    return (struct location_part){name, .size = LOCATION_WHOLE_SIZE_MAX + 1};
 }
 
-/* Return the index of the transfer of a file, or their number. */
-static unsigned find_transfer(const struct location *location, const char *name)
+static struct transfer *start_get(struct location *location, struct location_part part)
+{
+    static const char *const WORDS[] = {"cat", "--no-traverse", "--offset", "--count", NULL};
+
+    return transfer_start(location, "read", WORDS, part, (struct bytes){0});
+}
+
+/* Return the index of the transfer of a part, or their number. */
+static unsigned find_transfer(const struct location *location, struct location_part part)
 {
     unsigned index = 0;
 
-    while (index < location->transfers_count &&
-           strcmp(location->transfers[index]->name, name) != 0) {
-        index++;
+    for (; index < location->transfers_count; index++) {
+        const struct transfer *transfer = location->transfers[index];
+        if (strcmp(transfer->name, part.name) == 0 && transfer->part.offset == part.offset &&
+            transfer->part.size == part.size) {
+            break;
+        }
     }
     return index;
 }
 
-bool location_prefetch(struct location *location, const char *name)
+bool location_prefetch_part(struct location *location, struct location_part part)
 {
-    unsigned index = find_transfer(location, name);
+    unsigned index = find_transfer(location, part);
 
-    if (location->remote == NULL || index == TRANSFERS_MAX) {
+    if (location->remote == NULL || index == TRANSFERS_MAX || part.size > PREFETCH_SIZE_MAX) {
         return false;
     }
     if (index == location->transfers_count) {
-        location->transfers[location->transfers_count++] = start_get(location, name);
+        location->transfers[location->transfers_count++] = start_get(location, part);
     }
     return true;
 }
 
-static bool get_from_directory(struct location *location, const char *name, struct buf *out)
+bool location_prefetch(struct location *location, const char *name)
+{
+    return location_prefetch_part(location, whole_file(name));
+}
+
+static bool get_from_directory(struct location *location, struct location_part part,
+                               struct buf *out)
 {
     char path[PATH_MAX];
 
-    snprintf(path, sizeof(path), "%s/%s", location->path, name);
+    snprintf(path, sizeof(path), "%s/%s", location->path, part.name);
     int file =
         open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK); /* A FIFO must not block. */
-    bool is_ok =
-        (file >= 0 && file_read_all(file, out)) || fail(location, "read", name, strerror(errno));
+    bool is_ok = (file >= 0 && file_read(file, part.offset, part.size, out)) ||
+                 fail(location, "read", part.name, strerror(errno));
     if (file >= 0) {
         (void)close(file);
     }
     return is_ok;
 }
 
-static bool get_from_remote(struct location *location, const char *name, struct buf *out)
+/* Replace `out` by the bytes of a part that exist. A remote is asked again for less than
+ * `size_min`. */
+static bool fetch(struct location *location, struct location_part part, uint64_t size_min,
+                  struct buf *out)
 {
-    unsigned index = find_transfer(location, name);
+    if (location->remote == NULL) {
+        return get_from_directory(location, part, out);
+    }
+    unsigned index = find_transfer(location, part);
+    struct transfer *transfer = index < location->transfers_count ? take_transfer(location, index)
+                                                                  : start_get(location, part);
+    transfer->size_min = size_min;
+    return transfer_finish(location, transfer, out);
+}
 
-    return transfer_finish(location,
-                           index < location->transfers_count ? take_transfer(location, index)
-                                                             : start_get(location, name),
-                           out);
+static enum location_result decrypt(struct location *location, const char *name,
+                                    struct buf *contents)
+{
+    enum location_result result =
+        is_encrypted(name) ? run_age(location, "--decrypt", name, buf_bytes(contents), contents)
+                           : LOCATION_OK;
+
+    /* If age fails without this file too, the file is not the cause. */
+    return result == LOCATION_DAMAGED && !check_key(location) ? LOCATION_FAILED : result;
+}
+
+/* Return true if a remote confirms that a file is empty. Otherwise print an error. */
+static bool check_empty(struct location *location, const char *name)
+{
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    bool is_empty = describe_remote(location, name, &text) &&
+                    ((text.size > 0 && text.data[0] == '0') ||
+                     fail(location, "read", name, "the store has returned nothing"));
+    buf_release(&text);
+    return is_empty;
 }
 
 enum location_result location_get(struct location *location, const char *name, struct buf *out)
 {
-    if (!(location->remote != NULL ? get_from_remote : get_from_directory)(location, name, out)) {
+    if (!fetch(location, whole_file(name), 1 /* size_min */, out) ||
+        (out->size == 0 && location->remote != NULL && !check_empty(location, name))) {
         return LOCATION_FAILED;
     }
-    return is_encrypted(name) ? run_age(location, "--decrypt", name, buf_bytes(out), out)
-                              : LOCATION_OK;
+    if (out->size > LOCATION_WHOLE_SIZE_MAX) {
+        buf_release(out);
+        (void)location_report_file(location, name, "is damaged: it is too large");
+        return LOCATION_DAMAGED;
+    }
+    return decrypt(location, name, out);
+}
+
+enum location_result location_get_part(struct location *location, struct location_part part,
+                                       struct buf *out)
+{
+    if (!fetch(location, part, part.size, out)) {
+        return LOCATION_FAILED;
+    }
+    if (out->size < part.size) {
+        (void)fail(location, "read", part.name, "fewer bytes have arrived than were listed");
+        return LOCATION_FAILED;
+    }
+    return decrypt(location, part.name, out);
 }

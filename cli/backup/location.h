@@ -19,18 +19,31 @@
 
 #define LOCATION_ENCRYPTED ".age"
 
+enum {
+    LOCATION_WHOLE_SIZE_MAX = 64 << 20, /* Of a file that location_get reads. */
+    LOCATION_MAC_SIZE = 32,
+};
+
 struct location;
 
 /* The strings are borrowed. */
 struct location_options {
     const char *subcommand; /* Its name, for messages. */
     const char *name;
-    const char *key_path; /* An identity file of age, or NULL. */
+    const char *key_path;        /* An identity file of age, or NULL. */
+    bool allows_unauthenticated; /* Snapshots are read although the key does not authenticate them.
+                                  */
 };
 
 struct location_file {
     const char *name;
     uint64_t size;
+};
+
+/* Bytes that a file has according to location_list. An encrypted file is one part. */
+struct location_part {
+    const char *name;
+    uint64_t offset, size;
 };
 
 enum location_result {
@@ -56,6 +69,16 @@ void location_on_wait(struct location *location, void (*on_wait)(void *context),
 void location_watch(struct location *location, const volatile sig_atomic_t *is_interrupted);
 /* Print "ringfort SUBCOMMAND: " and a line to standard error. Return false. */
 bool location_report(const struct location *location, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Print a line about a file, such as "LOCATION/FILE is missing". Return false. */
+bool location_report_file(const struct location *location, const char *name, const char *problem);
+
+/* Compute the MAC of a message. The location must have a key. Unlike encryption, this needs the
+ * secret half of the key. */
+void location_authenticate(const struct location *location, struct bytes message,
+                           uint8_t out[LOCATION_MAC_SIZE]);
+/* Return true if the MAC of a message, under any identity in the key file, begins with `mac`. The
+ * caller checks that `mac` is long enough. */
+bool location_is_authentic(const struct location *location, struct bytes message, struct bytes mac);
 
 /* Prepare for writing. A directory is created if necessary, and locked against other writers. */
 MUST_CHECK bool location_begin_writing(struct location *location);
@@ -82,6 +105,12 @@ bool location_prefetch(struct location *location, const char *name);
 /* End the transfers in progress, such as those of files that will not be asked for after all, and
  * forget that a file could not be stored. */
 void location_cancel(struct location *location);
-/* Replace `out` by the contents of a file that location_list has found. */
+/* Replace `out` by the contents of a file that location_list has found. A file of more than
+ * LOCATION_WHOLE_SIZE_MAX bytes is damaged. */
 MUST_CHECK enum location_result location_get(struct location *location, const char *name,
                                              struct buf *out);
+/* Like location_prefetch, for a part that location_get_part will be asked for. */
+bool location_prefetch_part(struct location *location, struct location_part part);
+/* Replace `out` by a part of a file. A part that arrives with fewer bytes has failed. */
+MUST_CHECK enum location_result location_get_part(struct location *location,
+                                                  struct location_part part, struct buf *out);

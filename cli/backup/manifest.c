@@ -8,9 +8,93 @@
 
 #define HEADER "ringfort-backup 2\n"
 
-enum { HEADER_SIZE = sizeof(HEADER) - 1, SEGMENT_SIZE_MIN = 12 };
+enum {
+    HEADER_SIZE = sizeof(HEADER) - 1,
+    SEGMENT_SIZE_MIN = 12,
+    /* Only users and cursors compress well, so the size of a file bounds that of its body. */
+    BODY_SIZE_FREE = 32 << 20,
+    BODY_RATIO_MAX = 16,
+    BODY_SIZE_MAX = 256 << 20,
+    SHA256_SIZE = 32,
+};
 
 static const char NEWER[] = "was written by a newer version of Ringfort: use that version";
+
+/* ---- Authentication ---- */
+
+void manifest_segment_seal(struct manifest_segment *segment, const struct layer_name *name,
+                           struct bytes frames)
+{
+    uint8_t digest[SHA256_SIZE] = {0};
+
+    if (name->is_encrypted) {
+        hash_sha256(frames, digest);
+    }
+    segment->checksum = hash_xxh3(frames);
+    memcpy(segment->digest, digest, sizeof(segment->digest));
+}
+
+bool manifest_segment_matches(const struct manifest_segment *segment, struct bytes frames)
+{
+    uint8_t digest[SHA256_SIZE] = {0};
+
+    if (memcmp(segment->digest, digest, sizeof(segment->digest)) != 0) {
+        hash_sha256(frames, digest);
+    }
+    return segment->checksum == hash_xxh3(frames) &&
+           memcmp(segment->digest, digest, sizeof(segment->digest)) == 0;
+}
+
+/* Write the message that the MAC of a manifest covers to `out`, and return it. */
+static struct bytes mac_message(const struct layer_name *name, struct bytes body,
+                                uint8_t out[LAYER_NAME_SIZE + SHA256_SIZE])
+{
+    memset(out, 0, LAYER_NAME_SIZE);
+    (void)layer_manifest_name(name, (char *)out);
+    hash_sha256(body, out + LAYER_NAME_SIZE);
+    return (struct bytes){out, LAYER_NAME_SIZE + SHA256_SIZE};
+}
+
+static void authenticate(const struct location *location, const struct layer_name *name,
+                         const struct manifest *manifest, struct buf *body)
+{
+    uint8_t message[LAYER_NAME_SIZE + SHA256_SIZE], mac[LOCATION_MAC_SIZE];
+
+    buf_put_varint(body, MANIFEST_TAG_DIGESTS);
+    buf_put_varint(body, manifest->segments_count * MANIFEST_DIGEST_SIZE);
+    for (size_t i = 0; i < manifest->segments_count; i++) {
+        buf_put(body, manifest->segments[i].digest, MANIFEST_DIGEST_SIZE);
+    }
+    buf_put_varint(body, MANIFEST_TAG_MAC);
+    buf_put_varint(body, sizeof(mac));
+    location_authenticate(location, mac_message(name, buf_bytes(body), message), mac);
+    buf_put(body, mac, sizeof(mac));
+}
+
+/* Set manifest->is_authenticated and the digests. Return false if the manifest must be refused. */
+static bool check_mac(const struct location *location, const struct layer *layer, struct bytes body,
+                      struct manifest *manifest)
+{
+    const struct bytes mac = manifest->fields[MANIFEST_TAG_MAC],
+                       digests = manifest->fields[MANIFEST_TAG_DIGESTS];
+    uint8_t message[LAYER_NAME_SIZE + SHA256_SIZE];
+
+    manifest->is_authenticated =
+        mac.size == LOCATION_MAC_SIZE &&
+        digests.size == manifest->segments_count * MANIFEST_DIGEST_SIZE &&
+        location_is_authentic(
+            location,
+            mac_message(&layer->name, (struct bytes){body.data, body.size - mac.size}, message),
+            mac);
+    for (size_t i = 0; manifest->is_authenticated && i < manifest->segments_count; i++) {
+        memcpy(manifest->segments[i].digest, digests.data + i * MANIFEST_DIGEST_SIZE,
+               MANIFEST_DIGEST_SIZE);
+    }
+    return manifest->is_authenticated || location_options(location)->allows_unauthenticated ||
+           (mac.size == 0 && !layer->needs_mac);
+}
+
+/* ---- Writing ---- */
 
 static void encode(const struct layer_name *name, const struct manifest *manifest, struct buf *out)
 {
@@ -38,7 +122,8 @@ static void encode(const struct layer_name *name, const struct manifest *manifes
     }
     buf_put_u8(out, manifest->feature_level);
     for (unsigned tag = 0; tag < MANIFEST_TAGS_COUNT; tag++) {
-        if (manifest->fields[tag].size > 0) {
+        if (manifest->fields[tag].size > 0 &&
+            (tag < MANIFEST_TAG_HAS_COPY || tag > MANIFEST_TAG_MAC)) {
             buf_put_varint(out, tag);
             frame_put_field(out, manifest->fields[tag]);
         }
@@ -55,28 +140,41 @@ bool manifest_put(struct location *location, const struct layer_name *name,
     buf_init(&body, SIZE_MAX);
     buf_init(&contents, SIZE_MAX);
     encode(name, manifest, &body);
+    buf_put_varint(&body, MANIFEST_TAG_HAS_COPY);
+    frame_put_field(&body, BYTES_LITERAL("\1"));
+    if (name->is_encrypted) {
+        authenticate(location, name, manifest, &body);
+    }
     buf_put_bytes(&contents, BYTES_LITERAL(HEADER));
     frame_put(&codec, buf_bytes(&body), &contents);
     buf_put_be64(&contents, hash_xxh3(buf_bytes(&contents)));
-    bool is_ok = location_put(location, layer_manifest_name(name, file), buf_bytes(&contents));
+    bool is_ok =
+        location_put(location, layer_copy_name(location, name, file), buf_bytes(&contents)) &&
+        location_sync(location) &&
+        location_put(location, layer_manifest_name(name, file), buf_bytes(&contents));
     buf_release(&contents);
     buf_release(&body);
     frame_codec_release(&codec);
     return is_ok;
 }
 
-static void decode_segments(struct reader *in, struct arena *arena, struct manifest *manifest)
+/* ---- Reading ---- */
+
+/* The checksums of the segments do not compress, so `file_size` bounds their number. */
+static void decode_segments(struct reader *in, size_t file_size, struct arena *arena,
+                            struct manifest *manifest)
 {
     uint64_t count = reader_varint(in);
 
-    in->failed |= count > reader_left(in) / SEGMENT_SIZE_MIN;
+    in->failed |=
+        count > reader_left(in) / SEGMENT_SIZE_MIN || count > file_size / sizeof(uint32_t);
     manifest->segments_count = in->failed ? 0 : count;
     manifest->segments = ARENA_ARRAY(arena, struct manifest_segment, manifest->segments_count);
     for (size_t i = 0; i < manifest->segments_count; i++) {
         struct manifest_segment *segment = &manifest->segments[i];
         uint64_t stream = reader_varint(in);
         in->failed |= stream / MANIFEST_STREAMS_COUNT >= manifest->partitions_count;
-        segment->stream = (uint32_t)stream;
+        *segment = (struct manifest_segment){.stream = (uint32_t)stream};
         segment->file = reader_varint(in);
         segment->offset = reader_varint(in);
         segment->size = reader_varint(in);
@@ -96,8 +194,25 @@ static void decode_fields(struct reader *in, struct manifest *manifest)
     }
 }
 
-static bool decode(struct bytes body, const struct layer_name *name, struct arena *arena,
-                   struct manifest *manifest)
+/* Return true if each line has the form of RF.USERS, so that it means nothing else to any reader.
+ */
+static bool are_users(struct bytes text)
+{
+    const struct bytes start = BYTES_LITERAL("user ");
+
+    for (size_t at = 0; at < text.size; at++) {
+        bool begins_line = at == 0 || text.data[at - 1] == '\n';
+        if (text.data[at] == '\r' || text.data[at] == '\0' ||
+            (begins_line && (text.size - at < start.size ||
+                             memcmp(text.data + at, start.data, start.size) != 0))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool decode(struct bytes body, size_t file_size, const struct layer_name *name,
+                   struct arena *arena, struct manifest *manifest)
 {
     struct reader in = reader_of(body);
 
@@ -113,7 +228,8 @@ static bool decode(struct bytes body, const struct layer_name *name, struct aren
     manifest->files_count = reader_varint(&in);
     manifest->users = frame_field(&in);
     uint64_t count = reader_varint(&in);
-    if (count > SLOTS_COUNT || !slot_partitions_count_valid((uint32_t)count)) {
+    if (!are_users(manifest->users) || count > SLOTS_COUNT ||
+        !slot_partitions_count_valid((uint32_t)count)) {
         return false;
     }
     manifest->partitions_count = (uint32_t)count;
@@ -122,19 +238,36 @@ static bool decode(struct bytes body, const struct layer_name *name, struct aren
         manifest->partitions[p].replaced = (uint32_t)reader_varint(&in);
         manifest->partitions[p].cursor = frame_field(&in);
     }
-    decode_segments(&in, arena, manifest);
+    decode_segments(&in, file_size, arena, manifest);
     manifest->feature_level = reader_u8(&in);
     decode_fields(&in, manifest);
     return !in.failed;
 }
 
+static bool decompress(struct bytes frames, struct arena *arena, struct bytes *body)
+{
+    struct frame_codec codec = {0};
+    struct bytes frame;
+    uint64_t size;
+
+    if (!frame_split(&frames, &frame, &size) || size > BODY_SIZE_MAX ||
+        size > BODY_SIZE_FREE + BODY_RATIO_MAX * frame.size) {
+        return false;
+    }
+    uint8_t *data = arena_alloc(arena, size);
+    frame_open(&codec, frame);
+    bool is_ok = frame_read(&codec, data, size);
+    frame_codec_release(&codec);
+    *body = (struct bytes){data, size};
+    return is_ok;
+}
+
 /* Return NULL, or what is wrong with the file. */
-static const char *unpack(struct bytes contents, const struct layer_name *name, struct arena *arena,
-                          struct manifest *manifest)
+static const char *unpack(const struct location *location, const struct layer *layer,
+                          struct bytes contents, struct arena *arena, struct manifest *manifest)
 {
     size_t size = contents.size - sizeof(uint64_t);
-    struct frame_codec codec = {0};
-    struct buf body;
+    struct bytes body;
 
     if (contents.size < HEADER_SIZE + sizeof(uint64_t) ||
         be64_at(contents.data + size) != hash_xxh3((struct bytes){contents.data, size})) {
@@ -143,32 +276,73 @@ static const char *unpack(struct bytes contents, const struct layer_name *name, 
     if (memcmp(contents.data, HEADER, HEADER_SIZE) != 0) {
         return NEWER;
     }
-    struct bytes frames = {contents.data + HEADER_SIZE, size - HEADER_SIZE};
-    buf_init(&body, SIZE_MAX);
-    bool is_ok = frame_take(&codec, &frames, &body) &&
-                 decode(arena_copy_bytes(arena, buf_bytes(&body)), name, arena, manifest);
-    buf_release(&body);
-    frame_codec_release(&codec);
-    if (!is_ok) {
+    if (!decompress((struct bytes){contents.data + HEADER_SIZE, size - HEADER_SIZE}, arena,
+                    &body) ||
+        !decode(body, size, &layer->name, arena, manifest)) {
         return "is malformed, or has been renamed";
     }
+    if (!check_mac(location, layer, body, manifest)) {
+        return "is not authenticated by this key: it has been planted or renamed";
+    }
     return manifest->feature_level > feature_level_supported() ? NEWER : NULL;
+}
+
+static enum location_result get_file(struct location *location, const struct layer *layer,
+                                     const char *file, struct arena *arena,
+                                     struct manifest *manifest)
+{
+    struct buf contents;
+
+    buf_init(&contents, SIZE_MAX);
+    enum location_result result = location_get(location, file, &contents);
+    const char *problem = result == LOCATION_OK
+                              ? unpack(location, layer, buf_bytes(&contents), arena, manifest)
+                              : NULL;
+    if (problem != NULL) {
+        (void)location_report_file(location, file, problem);
+        result = problem == NEWER ? LOCATION_FAILED : LOCATION_DAMAGED;
+    }
+    buf_release(&contents);
+    return result;
 }
 
 enum location_result manifest_get(struct location *location, const struct layer *layer,
                                   struct arena *arena, struct manifest *manifest)
 {
-    struct buf contents;
+    enum location_result result = LOCATION_DAMAGED;
 
-    buf_init(&contents, SIZE_MAX);
-    enum location_result result = location_get(location, layer->file, &contents);
-    const char *problem =
-        result == LOCATION_OK ? unpack(buf_bytes(&contents), &layer->name, arena, manifest) : NULL;
-    if (problem != NULL) {
-        (void)location_report(location, "%s/%s %s", location_options(location)->name, layer->file,
-                              problem);
-        result = problem == NEWER ? LOCATION_FAILED : LOCATION_DAMAGED;
+    if (layer->lacks_file) {
+        (void)location_report_file(location, layer->file, "is missing");
+    } else {
+        result = get_file(location, layer, layer->file, arena, manifest);
     }
-    buf_release(&contents);
+    manifest->is_from_copy = result == LOCATION_DAMAGED && layer->copy != NULL;
+    if (manifest->is_from_copy) {
+        result = get_file(location, layer, layer->copy, arena, manifest);
+        if (result == LOCATION_OK) {
+            (void)location_report(location,
+                                  "the copy of that manifest is intact, and is used instead");
+        }
+    }
     return result;
+}
+
+bool manifest_check_files(struct location *location, const struct layer *layer,
+                          const struct manifest *manifest)
+{
+    char name[LAYER_NAME_SIZE];
+    struct manifest copy;
+    struct arena arena;
+
+    if (manifest->is_from_copy || manifest->fields[MANIFEST_TAG_HAS_COPY].size == 0) {
+        return !manifest->is_from_copy;
+    }
+    if (layer->copy == NULL) {
+        return location_report_file(location, layer_copy_name(location, &layer->name, name),
+                                    "is missing");
+    }
+    arena_init(&arena, 64 * 1024);
+    bool is_intact = get_file(location, layer, layer->copy, &arena, &copy) == LOCATION_OK;
+    arena_release(&arena);
+    return is_intact;
 }

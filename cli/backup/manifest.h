@@ -9,18 +9,26 @@
  *
  * Numbers without a width are varints, and byte strings have a varint length. A reader refuses a
  * feature level that it does not support. Every field is optional: a reader ignores the tags that
- * it does not know, and release 2.0 ignores all fields. */
+ * it does not know, and release 2.0 ignores all fields.
+ *
+ * Anyone who knows the public half of a key can encrypt. The last field of an encrypted manifest is
+ * therefore a MAC of the file's name and of the preceding bytes of the body, which include a
+ * cryptographic digest of each segment. Release 2.0 wrote neither. */
 #pragma once
 
 #include "cli/backup/layers.h"
 
-enum { MANIFEST_CLUSTER_ID_SIZE = 16 };
+enum { MANIFEST_CLUSTER_ID_SIZE = 16, MANIFEST_DIGEST_SIZE = 16 };
 
 /* The records of a partition form two streams, so that heads can be read before all pages. */
 enum manifest_stream { MANIFEST_KEYS, MANIFEST_PAGES, MANIFEST_STREAMS_COUNT };
 
 /* The tags of the optional fields. */
 enum manifest_tag {
+    /* manifest_put writes the next three itself. */
+    MANIFEST_TAG_HAS_COPY = 10, /* One byte. The file was written twice (layers.h). */
+    MANIFEST_TAG_DIGESTS = 11,  /* Those of the segments, in order. */
+    MANIFEST_TAG_MAC = 12,
     MANIFEST_TAGS_COUNT = 20,
 };
 
@@ -35,6 +43,8 @@ struct manifest_segment {
     uint32_t stream; /* partition * MANIFEST_STREAMS_COUNT + enum manifest_stream */
     uint64_t file;   /* The number of a data file of the layer's run. */
     uint64_t offset, size, checksum;
+    uint8_t
+        digest[MANIFEST_DIGEST_SIZE]; /* The start of its SHA-256, or zeros if not authenticated. */
 };
 
 struct manifest {
@@ -50,11 +60,24 @@ struct manifest {
     size_t segments_count;
     uint8_t feature_level;                    /* Of the cluster. */
     struct bytes fields[MANIFEST_TAGS_COUNT]; /* By tag. An absent field is empty. */
+    bool is_authenticated, is_from_copy;      /* What manifest_get has found. */
 };
 
-/* Begin to store the manifest of the layer `name`, like location_put. */
+/* Set the checksum of a segment from its bytes, and its digest if the layer is encrypted. */
+void manifest_segment_seal(struct manifest_segment *segment, const struct layer_name *name,
+                           struct bytes frames);
+/* Return true if `frames` are the bytes of a segment. */
+bool manifest_segment_matches(const struct manifest_segment *segment, struct bytes frames);
+
+/* Store the copy of the manifest of the layer `name`, wait until all files are durable, and begin
+ * to store the manifest itself, like location_put. */
 MUST_CHECK bool manifest_put(struct location *location, const struct layer_name *name,
                              const struct manifest *manifest);
-/* Read the manifest of a layer, with memory from `arena`. Print the reason for a failure. */
+/* Read the manifest of a layer, or else its copy, with memory from `arena`. Print the reason for a
+ * failure, and for using the copy. */
 MUST_CHECK enum location_result manifest_get(struct location *location, const struct layer *layer,
                                              struct arena *arena, struct manifest *manifest);
+/* Return true if all files that were written for the manifest of a layer are intact. `manifest` is
+ * from manifest_get, and the damage that it has not printed is printed. */
+MUST_CHECK bool manifest_check_files(struct location *location, const struct layer *layer,
+                                     const struct manifest *manifest);

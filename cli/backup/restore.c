@@ -1,7 +1,6 @@
 /* cli/backup/restore.c - loads a snapshot of a backup, or a part of it, into a cluster. */
 #include "cli/backup/restore.h"
 
-#include "base/glob.h"
 #include "cli/backup/key_writer.h"
 #include "quorum/record/key.h"
 
@@ -127,12 +126,7 @@ static bool check_feature_level(struct restore *restore)
 
 static bool wants(void *context, uint64_t database, struct bytes key)
 {
-    const struct restore_options *options = ((struct restore *)context)->options;
-    uint64_t budget = UINT64_MAX;
-
-    return (options->database == RESTORE_ANY_DATABASE || database == options->database) &&
-           (options->pattern == NULL || strcmp(options->pattern, "*") == 0 ||
-            glob_match(bytes_of(options->pattern), key, &budget) == GLOB_MATCH);
+    return selection_has_key(((struct restore *)context)->options->selection, database, key);
 }
 
 static bool take(void *context, const struct value *value)

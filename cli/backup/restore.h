@@ -21,7 +21,7 @@ struct restore_options {
     enum existing_keys existing;
     uint64_t database; /* The only one to restore, or RESTORE_ANY_DATABASE. */
     uint64_t into;     /* The database that gets the keys, or RESTORE_ANY_DATABASE for their own. */
-    const char *pattern; /* As for SCAN, or NULL. */
+    const struct selection *selection;
 };
 
 struct restore_result {

@@ -5,17 +5,25 @@
 
 #include "cli/backup/converter.h"
 #include "cli/backup/layers.h"
+#include "cli/backup/selection.h"
 
 #define RESTORE_POINT_LATEST INT64_MAX
 
 struct restore_point;
 
+/* Return true if a location is read as a backup of release 1.0. */
+bool restore_point_is_legacy(const struct layers *layers);
 /* Open the last snapshot at or before `at_ms`, which is in Unix ms or RESTORE_POINT_LATEST.
- * `layers` must be loaded, and is borrowed. Return NULL if there is none, or if a manifest is
+ * `layers` must be loaded, and is borrowed. Return NULL if there is none, or if its own manifest is
  * unreadable. */
 struct restore_point *restore_point_new(const struct layers *layers, int64_t at_ms);
 /* Free a restore point. NULL is allowed. */
 void restore_point_free(struct restore_point *point);
+/* Restrict the checks and reads to a part of the snapshot. `selection` is borrowed. A backup of
+ * release 1.0 is read whole. */
+void restore_point_select(struct restore_point *point, const struct selection *selection);
+/* Let the checks and reads succeed although damage has cost a part of the selected data. */
+void restore_point_salvage(struct restore_point *point);
 /* Return the time of the snapshot, in Unix ms. */
 int64_t restore_point_time_ms(const struct restore_point *point);
 /* Return a text that no other snapshot has. */
@@ -24,9 +32,14 @@ const char *restore_point_identity(const struct restore_point *point);
 uint8_t restore_point_feature_level(const struct restore_point *point);
 /* Return the lines of RF.USERS. */
 struct bytes restore_point_users(const struct restore_point *point);
-/* Compare everything that the snapshot needs with its checksums. */
+/* Compare what the selected data needs with its checksums. If any of that data is lost, print what,
+ * and the ways out. */
 MUST_CHECK bool restore_point_check(struct restore_point *point, struct progress *progress);
-/* Pass each value to the reader, and show the progress with `verb`. Return false also if the reader
- * did. */
+/* Pass each value to the reader, and show the progress with `verb`. Fail at the end like
+ * restore_point_check, or if the reader did. */
 MUST_CHECK bool restore_point_read(struct restore_point *point, const char *verb,
                                    struct value_reader *reader);
+/* Return true if the last read has missed selected data, and then print what. */
+bool restore_point_print_losses(const struct restore_point *point);
+/* Print how an earlier snapshot can replace that data. This reads about one chain. */
+void restore_point_advise(const struct restore_point *point);

@@ -35,7 +35,8 @@ void scratch_release(struct scratch *scratch)
     scratch_init(scratch, scratch->memory_max);
 }
 
-static void move_to_file(struct scratch *scratch)
+/* Write the bytes in memory to the file, and then `more`. */
+static void move_to_file(struct scratch *scratch, struct bytes more)
 {
     char path[PATH_MAX];
 
@@ -44,7 +45,8 @@ static void move_to_file(struct scratch *scratch)
         scratch->file = mkostemp(path, O_CLOEXEC);
         scratch->error = scratch->file < 0 || unlink(path) != 0 ? errno : 0;
     }
-    if (scratch->error == 0 && !file_write_all(scratch->file, buf_bytes(&scratch->memory))) {
+    if (scratch->error == 0 && !(file_write_all(scratch->file, buf_bytes(&scratch->memory)) &&
+                                 file_write_all(scratch->file, more))) {
         scratch->error = errno;
     }
     buf_clear(&scratch->memory);
@@ -52,10 +54,11 @@ static void move_to_file(struct scratch *scratch)
 
 void scratch_append(struct scratch *scratch, struct bytes bytes)
 {
-    buf_put_bytes(&scratch->memory, bytes);
     scratch->size += bytes.size;
-    if (scratch->memory.size > scratch->memory_max) {
-        move_to_file(scratch);
+    if (scratch->memory.size + bytes.size > scratch->memory_max) {
+        move_to_file(scratch, bytes);
+    } else {
+        buf_put_bytes(&scratch->memory, bytes);
     }
 }
 
@@ -65,7 +68,7 @@ bool scratch_finish(struct scratch *scratch, struct bytes *out)
         *out = buf_bytes(&scratch->memory);
         return true;
     }
-    move_to_file(scratch);
+    move_to_file(scratch, (struct bytes){0});
     buf_release(&scratch->memory);
     errno = scratch->error;
     void *data = errno != 0 ? MAP_FAILED
@@ -91,7 +94,7 @@ bool file_write_all(int file, struct bytes bytes)
     return true;
 }
 
-bool file_read_all(int file, struct buf *out)
+bool file_read(int file, uint64_t offset, uint64_t size_max, struct buf *out)
 {
     struct stat status;
 
@@ -99,9 +102,11 @@ bool file_read_all(int file, struct buf *out)
     if (fstat(file, &status) != 0) {
         return false;
     }
-    while (out->size < (size_t)status.st_size) {
-        size_t at = out->size, wanted = (size_t)status.st_size - at;
-        ssize_t size = pread(file, buf_reserve(out, wanted), wanted, (off_t)at);
+    uint64_t total =
+        MIN((uint64_t)status.st_size - MIN(offset, (uint64_t)status.st_size), size_max);
+    while (out->size < total) {
+        size_t at = out->size, wanted = total - at;
+        ssize_t size = pread(file, buf_reserve(out, wanted), wanted, (off_t)(offset + at));
         out->size = at + (size_t)MAX(size, 0);
         if (size <= 0) {
             return size == 0;

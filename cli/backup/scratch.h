@@ -28,5 +28,6 @@ MUST_CHECK bool scratch_finish(struct scratch *scratch, struct bytes *out);
 
 /* Write all of `bytes` to a file descriptor. Return false with errno set. */
 MUST_CHECK bool file_write_all(int file, struct bytes bytes);
-/* Replace `out` by the contents of a regular file. Return false with errno set. */
-MUST_CHECK bool file_read_all(int file, struct buf *out);
+/* Replace `out` by at most `size_max` bytes of a regular file, from `offset` on. Return false with
+ * errno set. */
+MUST_CHECK bool file_read(int file, uint64_t offset, uint64_t size_max, struct buf *out);

@@ -16,6 +16,9 @@ enum { MEMORY_MAX = 32 << 20, RUN_SIZE = 16 << 20 };
 struct values {
     struct location *location;
     const struct chain *chain;
+    const struct selection *selection;
+    struct losses *losses;
+    bool lacks_page; /* A page of the current collection is in a gap. */
     const char *verb;
     struct value_reader *reader;
     struct converter *converter;
@@ -67,6 +70,9 @@ static bool get_pages(void *context, const struct bytes *keys, unsigned count, s
             const struct version page = {.kind = VERSION_VALUE, .payload = frame_field(&in)};
             objects[i].versions = arena_copy(arena, &page, sizeof(page));
             objects[i].versions_count = 1;
+        } else if (values->losses->gaps.databases[MANIFEST_PAGES][key_slot(keys[i])] != 0) {
+            values->lacks_page = true;
+            return false;
         }
     }
     return true;
@@ -108,9 +114,20 @@ static bool take_waiting_head(struct values *values, struct bytes heads, uint64_
     (void)reader_bytes(&in, offset);
     const struct bytes key = frame_field(&in);
     version_decode(&in, &head);
-    return in.failed ? location_report(values->location, "a temporary file in %s is damaged",
-                                       scratch_directory())
-                     : converter_put_head(values->converter, key, &head);
+    struct key_parts parts;
+    if (in.failed || key_decode(key, &parts) != OK) {
+        return location_report(values->location, "a temporary file in %s is damaged",
+                               scratch_directory());
+    }
+    values->lacks_page = false;
+    bool goes_on = converter_put_head(values->converter, key, &head);
+    if (values->lacks_page) {
+        value_report(location_options(values->location)->subcommand, values->reader->progress,
+                     parts.database, parts.user,
+                     "the key is missing, because pages of it are lost");
+        values->losses->keys++;
+    }
+    return goes_on || values->lacks_page;
 }
 
 static bool take_waiting_heads(struct values *values)
@@ -121,6 +138,7 @@ static bool take_waiting_heads(struct values *values)
     struct bytes heads, item;
     bool is_ok = finish_scratch(values, &values->heads, &heads);
 
+    chain_pass_skip_gaps(scan.pass, &values->losses->gaps);
     scan.has_page = chain_pass_next(scan.pass, &scan.key, &scan.object);
     for (enum err err;
          is_ok && (err = sorter_take(values->sorter, &position, &item)) != ERR_NOT_FOUND;
@@ -156,37 +174,54 @@ static bool add_waiting_head(void *context, struct bytes key, const struct versi
            take_waiting_heads(values);
 }
 
+static bool is_selected(const struct selection *selection, struct bytes key)
+{
+    struct key_parts parts;
+
+    if (key_database(key) >= QUORUM_DATABASES) {
+        return !selection->skips_libraries;
+    }
+    return key_decode(key, &parts) == OK &&
+           selection_has_key(selection, parts.database, parts.user);
+}
+
 static bool take_records(struct values *values)
 {
-    struct chain_pass *pass = chain_pass_new(values->chain, MANIFEST_KEYS, NULL);
+    bool partitions[SLOTS_COUNT];
     struct object object;
     bool is_ok = true;
 
+    (void)selection_find_partitions(values->selection,
+                                    chain_manifest(values->chain)->partitions_count, partitions);
+    struct chain_pass *pass = chain_pass_new(values->chain, MANIFEST_KEYS, partitions);
+    chain_pass_skip_gaps(pass, &values->losses->gaps);
     for (struct bytes key; is_ok && chain_pass_next(pass, &key, &object);) {
-        is_ok = converter_put(values->converter, key, &object);
+        is_ok =
+            !is_selected(values->selection, key) || converter_put(values->converter, key, &object);
         progress_update(values->reader->progress, values->verb, values->reader->keys, key_slot(key),
                         values->heads.size > 0 ? 2 * SLOTS_COUNT : SLOTS_COUNT);
     }
     return chain_pass_free(pass) && is_ok;
 }
 
-bool values_read(struct location *location, const struct chain *chain, const char *verb,
-                 struct value_reader *reader)
+bool values_read(const struct values_options *options, struct value_reader *reader)
 {
-    const struct manifest *manifest = chain_manifest(chain);
-    struct values values = {
-        .location = location,
-        .chain = chain,
-        .verb = verb,
-        .reader = reader,
-        .converter = converter_new(
-            &(struct converter_options){.subcommand = location_options(location)->subcommand,
-                                        .pages = {get_pages, &values},
-                                        .wall_ms = manifest->wall_ms,
-                                        .reader = reader,
-                                        .defer = add_waiting_head}),
-        .sorter = sorter_new((struct sorter_options){scratch_directory(), RUN_SIZE}),
-        .partitions = mem_alloc_zero(manifest->partitions_count, sizeof(bool))};
+    const struct manifest *manifest = chain_manifest(options->chain);
+    struct values values = {.location = options->location,
+                            .chain = options->chain,
+                            .selection = options->selection,
+                            .losses = options->losses,
+                            .verb = options->verb,
+                            .reader = reader,
+                            .converter = converter_new(&(struct converter_options){
+                                .subcommand = location_options(options->location)->subcommand,
+                                .pages = {get_pages, &values},
+                                .wall_ms = manifest->wall_ms,
+                                .reader = reader,
+                                .defer = add_waiting_head}),
+                            .sorter =
+                                sorter_new((struct sorter_options){scratch_directory(), RUN_SIZE}),
+                            .partitions = mem_alloc_zero(manifest->partitions_count, sizeof(bool))};
 
     scratch_init(&values.heads, MEMORY_MAX);
     scratch_init(&values.pages, MEMORY_MAX);

@@ -2,7 +2,7 @@
  *
  * The first byte selects what follows: the body of a manifest, or the entries of a data file, which
  * are both the keys and the pages of a partition. The rest is run-length encoded. The snapshot is
- * read as by `ringfort backup --verify`, which must end without a crash. */
+ * read as by `ringfort restore --salvage`, which must end without a crash. */
 #include "base/hash.h"
 #include "cli/backup/frame.h"
 #include "cli/backup/manifest.h"
@@ -37,9 +37,11 @@ static void put_layer(struct location *location, bool is_manifest, struct bytes 
     } else {
         frame_put(&codec, contents, &file);
         uint64_t checksum = hash_xxh3(buf_bytes(&file));
-        struct manifest_segment segments[] = {{MANIFEST_KEYS, 0, 0, file.size, checksum},
-                                              {MANIFEST_PAGES, 0, 0, file.size, checksum}};
+        struct manifest_segment segments[] = {
+            {MANIFEST_KEYS, 0, 0, file.size, .checksum = checksum},
+            {MANIFEST_PAGES, 1, 0, file.size, .checksum = checksum}};
         ASSERT(location_put(location, layer_data_name(&NAME, 0, name), buf_bytes(&file)));
+        ASSERT(location_put(location, layer_data_name(&NAME, 1, name), buf_bytes(&file)));
         ASSERT(manifest_put(location, &NAME,
                             &(struct manifest){.partitions = &(struct manifest_partition){0},
                                                .partitions_count = 1,
@@ -59,8 +61,11 @@ static void read_snapshot(const struct layers *layers)
 
     if (point == NULL) {
         fuzz_mark(MARK_BAD_MANIFEST);
-    } else if (!restore_point_check(point, &progress) ||
-               !restore_point_read(point, "decoding", &reader)) {
+        return;
+    }
+    restore_point_salvage(point);
+    if (!restore_point_check(point, &progress) || !restore_point_read(point, "decoding", &reader) ||
+        restore_point_print_losses(point)) {
         fuzz_mark(MARK_BAD_DATA);
     } else if (reader.keys + reader.corrupt_keys > 0) {
         fuzz_mark(reader.corrupt_keys > 0 ? MARK_CORRUPT_KEY : MARK_KEY);
@@ -78,7 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     snprintf(directory, sizeof(directory), "%s/ringfort-fuzz-XXXXXX", scratch_directory());
     ASSERT(mkdtemp(directory) != NULL);
-    struct location *location = location_new(&(struct location_options){"fuzz", directory, NULL});
+    struct location *location = location_new(&(struct location_options){"fuzz", .name = directory});
     ASSERT(location_begin_writing(location));
     buf_init(&contents, SIZE_MAX);
     fuzz_expand(input, CONTENTS_SIZE_MAX, &contents);

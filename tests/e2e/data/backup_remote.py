@@ -105,7 +105,7 @@ def a_backup_is_encrypted(cluster, connection, store):
     served(connection, "SET", "secret", VALUES[0][:1000])
     run(tool(cluster, "backup", store), 120)
     check_equal([name for name in files_of(store) if not name.endswith(".age")], ["LATEST"], "the files that are not encrypted")
-    check_equal(run(["rclone", "cat", "-q", store.remote]).count("age-encryption.org/v1"), 2, "the files of age")
+    check_equal(run(["rclone", "cat", "-q", store.remote]).count("age-encryption.org/v1"), 3, "the files of age")
     check_fails(tool(cluster, "backup", store, "--every", "1s", key=None), "--key-file")
     check_fails(tool(cluster, "restore", store, key="other"), "cannot decrypt")
 

@@ -39,7 +39,7 @@ static void begin(void)
     memset(&world, 0, sizeof(world));
     snprintf(world.directory, sizeof(world.directory), "/tmp/ringfort-chain-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(world.directory));
-    world.location = location_new(&(struct location_options){"test", world.directory, NULL});
+    world.location = location_new(&(struct location_options){"test", .name = world.directory});
     ck_assert(location_begin_writing(world.location));
     layers_init(&world.layers, world.location);
     arena_init(&world.arena, 4096);
@@ -193,29 +193,140 @@ TEST(each_snapshot_has_the_state_of_its_time)
     end();
 }
 
-TEST(files_beyond_the_memory_of_a_pass_go_to_temporary_space)
+/* Damage one data file at random. Return false if the file is none. */
+static bool damage(const struct location_file *file)
 {
     char path[256];
 
+    snprintf(path, sizeof(path), "%s/%s", world.directory, file->name);
+    if (strstr(path, ".data") == NULL) {
+        return false;
+    }
+    FILE *stream = fopen(path, "r+");
+    long offset = (long)prng_below(&world.prng, file->size);
+    ck_assert(stream != NULL && fseek(stream, offset, SEEK_SET) == 0);
+    int byte = fgetc(stream);
+    ck_assert(fseek(stream, offset, SEEK_SET) == 0 && fputc(byte ^ 1, stream) >= 0 &&
+              fclose(stream) == 0);
+    ck_assert(!one_in(4) || truncate(path, offset) == 0);
+    ck_assert(!one_in(4) || unlink(path) == 0);
+    return true;
+}
+
+/* Check that each key is current, or else absent and in a gap. Return the number of the latter. */
+static unsigned check_salvage(const struct layer *layer)
+{
+    const struct state *state = &world.snapshots[layer->name.time_ms];
+    struct chain_losses *losses = arena_alloc_zero(&world.arena, sizeof(*losses));
+    struct chain *chain;
+    struct object object;
+    struct bytes key;
+    unsigned lost_count = 0;
+
+    ck_assert(chain_new_partial(&world.layers, layer, &chain) == LOCATION_OK);
+    struct chain_pass *pass = chain_pass_new(chain, MANIFEST_KEYS, NULL);
+    chain_pass_skip_gaps(pass, losses);
+    bool has_key = chain_pass_next(pass, &key, &object);
+    for (unsigned i = 0; i < KEYS; i++) {
+        if (has_key && bytes_equal(key, world.keys[i])) {
+            ck_assert_uint_eq(object.versions[0].timestamp, state->values[i]);
+            has_key = chain_pass_next(pass, &key, &object);
+        } else if (state->values[i] != 0) {
+            uint32_t databases = losses->databases[MANIFEST_KEYS][key_slot(world.keys[i])];
+            ck_assert((databases >> key_database(world.keys[i]) & 1) != 0);
+            lost_count++;
+        }
+    }
+    ck_assert(!has_key && chain_pass_free(pass));
+    chain_free(chain);
+    return lost_count;
+}
+
+TEST(damage_never_revives_a_record_and_each_lost_key_is_in_a_gap)
+{
+    unsigned lost_count = 0;
+
     begin();
-    for (unsigned number = 1; number <= 4; number++) {
+    for (unsigned number = 1; number <= 20; number++) {
         ck_assert(add_run(number, number == 1 ? NULL : newest(), false /* may_stop */));
     }
-    /* The first file of a layer is needed until its last partition. A reader ignores its end. */
-    for (size_t i = 0; i < world.layers.files_count; i++) {
-        snprintf(path, sizeof(path), "%s/%s", world.directory, world.layers.files[i].name);
-        ck_assert(strstr(path, "-0.data") == NULL || truncate(path, 130 << 20) == 0);
+    for (unsigned round = 0; round < 30;) {
+        if (damage(&world.layers.files[prng_below(&world.prng, world.layers.files_count)])) {
+            ck_assert(layers_load(&world.layers));
+            lost_count += check_salvage(newest());
+            round++;
+        }
     }
-    check_snapshot(newest());
+    ck_assert_uint_gt(lost_count, 0);
+    ck_assert(location_delete(world.location, &newest()->base->base->file, 1) &&
+              layers_load(&world.layers));
+    ck_assert_uint_gt(check_salvage(newest()), 0);
+    end();
+}
 
-    struct chain *chain = chain_new(&world.layers, newest(), newest()->depth);
-    struct chain_pass *pass = chain_pass_new(chain, MANIFEST_KEYS, NULL);
-    ck_assert_int_eq(setenv("TMPDIR", "/nonexistent", true /* replaces */), 0);
-    while (chain_pass_next(pass, &(struct bytes){0}, &(struct object){0})) {
+TEST(a_large_record_goes_to_temporary_space_unless_it_is_replaced)
+{
+    const struct bytes payload = {mem_alloc_zero(40 << 20, 1), 40 << 20};
+    struct object object;
+    struct bytes key;
+
+    begin();
+    for (uint64_t number = 1; number <= 2; number++) {
+        const struct layer_name name = {(int64_t)number, number << LAYER_STEP_BITS,
+                                        .base_id = (number - 1) << LAYER_STEP_BITS};
+        struct layer_writer *writer = layer_writer_new(&(struct layer_writer_options){
+            world.location, name, &(struct manifest){.partitions_count = 1}, FILE_SIZE});
+        struct version version = {.dot = {1, 1},
+                                  .kind = VERSION_VALUE,
+                                  .payload = {payload.data, number == 1 ? payload.size : 1}};
+        version.payload_size = version.payload.size;
+        layer_writer_begin(writer, 0, 0);
+        ck_assert(layer_writer_add(writer, 0, world.keys[0],
+                                   &(struct object){&version, .versions_count = 1}));
+        ck_assert(layer_writer_end(writer, 0, BYTES_LITERAL("cursor")) &&
+                  layer_writer_commit(writer, true));
+        layer_writer_free(writer);
     }
-    ck_assert(!chain_pass_free(pass));
+    ck_assert(layers_load(&world.layers));
+    for (unsigned i = 0; i < 3; i++) { /* Only the first pass has temporary space. */
+        const struct layer *layer = &world.layers.items[i / 2];
+        struct chain *chain = chain_new(&world.layers, layer, layer->depth);
+        struct chain_pass *pass = chain_pass_new(chain, MANIFEST_KEYS, NULL);
+        ck_assert(chain_pass_next(pass, &key, &object) == (i != 1));
+        ck_assert(i != 0 || bytes_equal(object.versions[0].payload, payload));
+        ck_assert(chain_pass_free(pass) == (i != 1));
+        chain_free(chain);
+        ck_assert_int_eq(setenv("TMPDIR", "/nonexistent", true /* replaces */), 0);
+    }
     ck_assert_int_eq(unsetenv("TMPDIR"), 0);
-    chain_free(chain);
+    mem_free((void *)payload.data);
+    end();
+}
+
+TEST(a_manifest_that_no_writer_makes_is_refused)
+{
+    const struct layer_name name = {1, 1 << LAYER_STEP_BITS, .is_complete = true};
+    struct manifest_segment overlapping[] = {{.size = 2}, {.offset = 1, .size = 2}},
+                            huge = {.size = 1ULL << 31};
+    uint8_t *zeros = mem_alloc_zero(40 << 20, 1);
+    const struct manifest manifests[] = {
+        {.segments = overlapping, .segments_count = 1}, /* It is valid. */
+        {.segments = overlapping, .segments_count = 2},
+        {.segments = &huge, .segments_count = 1},
+        {.users = BYTES_LITERAL("user a on\nFLUSHALL\n")},
+        {.fields[MANIFEST_TAGS_COUNT - 1] = {zeros, 40 << 20}}};
+
+    begin();
+    for (size_t i = 0; i < ARRAY_COUNT(manifests); i++) {
+        struct manifest manifest = manifests[i];
+        manifest.partitions = &(struct manifest_partition){0};
+        manifest.partitions_count = 1;
+        ck_assert(manifest_put(world.location, &name, &manifest) && layers_load(&world.layers));
+        struct chain *chain = chain_new(&world.layers, newest(), 1);
+        ck_assert((chain != NULL) == (i == 0));
+        chain_free(chain);
+    }
+    mem_free(zeros);
     end();
 }
 
@@ -256,7 +367,8 @@ TEST(a_manifest_keeps_its_optional_fields)
     ck_assert(layers_load(&world.layers));
     ck_assert_int_eq(manifest_get(world.location, newest(), &world.arena, &read), LOCATION_OK);
     for (unsigned tag = 0; tag < MANIFEST_TAGS_COUNT; tag++) {
-        ck_assert(bytes_equal(read.fields[tag], written.fields[tag]));
+        ck_assert(tag == MANIFEST_TAG_HAS_COPY ||
+                  bytes_equal(read.fields[tag], written.fields[tag]));
     }
     end();
 }
@@ -276,7 +388,9 @@ TEST(scratch_space_has_the_same_bytes_in_memory_and_in_a_file)
 }
 
 UNIT_MAIN(each_snapshot_has_the_state_of_its_time,
-          files_beyond_the_memory_of_a_pass_go_to_temporary_space,
+          damage_never_revives_a_record_and_each_lost_key_is_in_a_gap,
+          a_large_record_goes_to_temporary_space_unless_it_is_replaced,
+          a_manifest_that_no_writer_makes_is_refused,
           retention_keeps_the_chain_of_the_last_snapshot_before_its_start,
           a_layer_whose_base_has_expired_meanwhile_is_withdrawn,
           a_manifest_keeps_its_optional_fields,
