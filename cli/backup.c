@@ -136,13 +136,43 @@ static int report_corrupt_keys(const struct request *request, uint64_t count)
     return EXIT_KEYS_REPORTED;
 }
 
-/* The finished file is renamed into place, which would replace a link such as /dev/stdout. */
+/* Return the exit status of a subcommand whose data has these gaps, after printing them. */
+static int report_gaps(const struct request *request, uint64_t corrupt_keys, struct value_gaps gaps)
+{
+    int status = report_corrupt_keys(request, corrupt_keys);
+
+    return value_gaps_report(request->cluster.subcommand, gaps) ? EXIT_KEYS_REPORTED : status;
+}
+
+/* Return true if a file begins like an RDB file, or cannot be read. */
+static bool may_be_rdb_file(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    char start[5] = "";
+
+    if (file == NULL) {
+        return true;
+    }
+    size_t size = fread(start, 1, sizeof(start), file);
+    (void)fclose(file);
+    return memcmp(start, "REDIS", size) == 0 || memcmp(start, "VALKE", size) == 0;
+}
+
+/* The finished file is renamed into place. That must replace only an earlier export, and not a link
+ * such as /dev/stdout, or a key file. */
 static bool check_export_path(const char *subcommand, const char *path)
 {
     struct stat status;
 
-    return path == NULL || lstat(path, &status) != 0 || S_ISREG(status.st_mode) ||
-           flags_refuse(subcommand, "%s exists and is not a regular file", path);
+    if (path == NULL || lstat(path, &status) != 0) {
+        return true;
+    }
+    if (!S_ISREG(status.st_mode)) {
+        return flags_refuse(subcommand, "%s exists and is not a regular file", path);
+    }
+    return may_be_rdb_file(path) ||
+           flags_refuse(subcommand,
+                        "%s exists and is not an RDB file; remove it, or use another name", path);
 }
 
 static bool parse_duration(const char *flag, const char *text, int64_t *duration_ms)
@@ -155,7 +185,8 @@ static bool parse_duration(const char *flag, const char *text, int64_t *duration
 int backup_main(int count, char **arguments)
 {
     struct request request = {0};
-    struct backup_options options = {0};
+    struct dump_result result = {0};
+    struct backup_options options = {.result = &result};
     const char *every = NULL, *retain = NULL;
     bool verifies = false, lists = false, shows_users = false;
     const struct flag flags[] = {
@@ -174,7 +205,6 @@ int backup_main(int count, char **arguments)
         {0}};
     const struct syntax syntax = {"backup",         flags, 1, 1, .missing = "LOCATION is missing",
                                   .takes_url = true};
-    uint64_t corrupt_keys = 0;
 
     if (!request_parse(&request, &syntax, count, arguments)) {
         return EXIT_USAGE;
@@ -198,9 +228,10 @@ int backup_main(int count, char **arguments)
     }
     bool is_ok = (reads ? request_load : request_open)(&request, request.path);
     if (is_ok && reads) {
-        is_ok = (lists         ? inspect_list(&request.layers)
-                 : shows_users ? inspect_users(&request.layers, request.at_ms)
-                               : inspect_verify(&request.layers, request.at_ms, &corrupt_keys));
+        is_ok =
+            (lists         ? inspect_list(&request.layers)
+             : shows_users ? inspect_users(&request.layers, request.at_ms)
+                           : inspect_verify(&request.layers, request.at_ms, &result.corrupt_keys));
     } else if (is_ok) {
         catch_signals();
         options.cluster = request.cluster;
@@ -208,7 +239,24 @@ int backup_main(int count, char **arguments)
         is_ok = check_export_path("backup", options.export_path) && backup_run(&options);
     }
     request_close(&request);
-    return is_ok ? report_corrupt_keys(&request, corrupt_keys) : 1;
+    return is_ok ? report_gaps(&request, result.corrupt_keys, result.gaps) : 1;
+}
+
+static void print_restored(const struct restore_options *options,
+                           const struct restore_result *result, int64_t time_ms)
+{
+    char time[LAYER_TIME_SIZE];
+
+    printf("%s %" PRIu64 " keys", result->has_failures ? "Sent" : "Restored", result->counts.keys);
+    if (options->existing == EXISTING_UNUSED || result->libraries + result->users > 0) {
+        printf(", %" PRIu64 " function libraries and %" PRIu64 " users", result->libraries,
+               result->users);
+    }
+    if (options->existing == EXISTING_KEPT && !options->omits_keys) {
+        printf(" and kept %" PRIu64 " existing keys", result->counts.kept);
+    }
+    printf("; %" PRIu64 " keys had expired. The snapshot is from %s.\n", result->counts.expired,
+           layer_format_time(time_ms, time));
 }
 
 static int restore(struct request *request, const struct restore_options *options)
@@ -218,24 +266,39 @@ static int restore(struct request *request, const struct restore_options *option
             ? request_apply(request, restore_point_new(&request->layers, request->at_ms))
             : NULL;
     struct restore_result result;
-    char time[LAYER_TIME_SIZE];
-    bool is_ok = point != NULL && restore_run(options, point, &result);
+    int status = 1;
 
-    if (is_ok) {
-        printf("Restored %" PRIu64 " keys", result.counts.keys);
-        if (options->existing == EXISTING_UNUSED) {
-            printf(", %" PRIu64 " function libraries and %" PRIu64 " users",
-                   result.counts.libraries, result.users);
-        } else if (options->existing == EXISTING_KEPT) {
-            printf(" and kept %" PRIu64 " existing keys", result.counts.kept);
+    if (point != NULL && restore_run(options, point, &result)) {
+        if (!options->is_plan) {
+            print_restored(options, &result, restore_point_time_ms(point));
         }
-        printf("; %" PRIu64 " keys had expired. The snapshot is from %s.\n", result.counts.expired,
-               layer_format_time(restore_point_time_ms(point), time));
+        request->has_losses = report_losses(point);
+        status = report_gaps(request, result.corrupt_keys, result.gaps);
+        status = result.has_failures ? EXIT_KEYS_REPORTED : status;
     }
-    request->has_losses = is_ok && report_losses(point);
+    if (options->is_plan) {
+        printf("Nothing was changed. The restore would %s.\n", status == 0   ? "be complete"
+                                                               : status == 1 ? "fail"
+                                                                             : "be incomplete");
+    }
     restore_point_free(point);
     request_close(request);
-    return is_ok ? report_corrupt_keys(request, result.corrupt_keys) : 1;
+    return status;
+}
+
+static bool parse_mode(const char *flag, const char *text, enum restore_mode *mode)
+{
+    static const char *const NAMES[] = {
+        [RESTORE_NONE] = "none", [RESTORE_MISSING] = "missing", [RESTORE_REPLACE] = "replace"};
+
+    for (unsigned i = RESTORE_NONE; text != NULL && i < ARRAY_COUNT(NAMES); i++) {
+        if (strcmp(text, NAMES[i]) == 0) {
+            *mode = i;
+            return true;
+        }
+    }
+    return text == NULL ||
+           flags_refuse("restore", "%s needs none, missing or replace, not '%s'", flag, text);
 }
 
 /* Narrow request->selection. The texts may be NULL. Return false after printing an error. */
@@ -257,9 +320,9 @@ static bool select_keys(struct request *request, uint64_t database, const char *
 int restore_main(int count, char **arguments)
 {
     struct request request = {0};
-    struct restore_options options = {.database = RESTORE_ANY_DATABASE,
-                                      .into = RESTORE_ANY_DATABASE};
-    const char *pattern = NULL, *slots = NULL;
+    struct restore_options options = {
+        .database = RESTORE_ANY_DATABASE, .into = RESTORE_ANY_DATABASE, .layers = &request.layers};
+    const char *pattern = NULL, *slots = NULL, *users = NULL, *functions = NULL;
     bool keeps = false, replaces = false;
     const struct flag flags[] = {
         {"--at", .text = &request.at},
@@ -272,29 +335,41 @@ int restore_main(int count, char **arguments)
         {"--allow-unauthenticated", .is_set = &request.allows_unauthenticated},
         {"--keep", .is_set = &keeps},
         {"--replace", .is_set = &replaces},
+        {"--no-keys", .is_set = &options.omits_keys},
+        {"--users", .text = &users},
+        {"--functions", .text = &functions},
+        {"--settings", .is_set = &options.applies_settings},
+        {"--plan", .is_set = &options.is_plan},
         {0}};
     const struct syntax syntax = {"restore",        flags, 1, 1, .missing = "LOCATION is missing",
                                   .takes_url = true};
 
     if (!request_parse(&request, &syntax, count, arguments) ||
-        !select_keys(&request, options.database, pattern, slots)) {
+        !select_keys(&request, options.database, pattern, slots) ||
+        !parse_mode("--users", users, &options.users) ||
+        !parse_mode("--functions", functions, &options.functions)) {
         return EXIT_USAGE;
     }
     bool has_database = options.database != RESTORE_ANY_DATABASE;
-    if ((keeps && replaces) || (options.into != RESTORE_ANY_DATABASE && !has_database)) {
-        (void)flags_refuse("restore", keeps && replaces
-                                          ? "--keep and --replace exclude each other"
-                                          : "--into needs --db, the database in the backup");
+    const char *problem = keeps && replaces ? "--keep and --replace exclude each other"
+                          : options.into != RESTORE_ANY_DATABASE && !has_database
+                              ? "--into needs --db, the database in the backup"
+                          : options.functions > RESTORE_NONE && (pattern != NULL || slots != NULL)
+                              ? "--functions cannot be combined with --match or --slots"
+                              : NULL;
+    if (problem != NULL) {
+        (void)flags_refuse("restore", "%s", problem);
         return EXIT_USAGE;
     }
     options.host = request.cluster.host;
     options.port = request.cluster.port;
     options.client = request.cluster.client;
-    options.existing = replaces ? EXISTING_REPLACED
-                       : keeps || has_database || pattern != NULL || slots != NULL
-                           ? EXISTING_KEPT
-                           : EXISTING_UNUSED;
-    request.selection.skips_libraries = options.existing != EXISTING_UNUSED;
+    options.is_part = has_database || pattern != NULL || slots != NULL || options.omits_keys;
+    options.existing = replaces                   ? EXISTING_REPLACED
+                       : keeps || options.is_part ? EXISTING_KEPT
+                                                  : EXISTING_UNUSED;
+    request.selection.skips_libraries = options.is_part && options.functions <= RESTORE_NONE;
+    request.selection.skipped_databases |= options.omits_keys ? UINT32_MAX : 0;
     options.selection = &request.selection;
     return restore(&request, &options);
 }
@@ -362,14 +437,5 @@ int export_main(int count, char **arguments)
                is_for_valkey ? "Valkey 9 or later"
                              : "Redis 7.4 or later; for Valkey 9, use --format valkey");
     }
-    int status_of_keys = report_corrupt_keys(&request, result.corrupt_keys);
-    if (result.incomplete_keys > 0) {
-        (void)fflush(stdout);
-        fprintf(stderr,
-                "ringfort export: the older siblings of %" PRIu64
-                " keys were left out, as listed above\n",
-                result.incomplete_keys);
-        return EXIT_KEYS_REPORTED;
-    }
-    return status_of_keys;
+    return report_gaps(&request, result.corrupt_keys, result.gaps);
 }

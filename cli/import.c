@@ -2,6 +2,7 @@
 #include "cli/import.h"
 
 #include "base/redact.h"
+#include "cli/bulk/capacity.h"
 #include "cli/bulk/loader.h"
 #include "cli/bulk/snapshot.h"
 #include "cli/common/target.h"
@@ -12,6 +13,7 @@
 #include "redis/rdb/file.h"
 
 #include <errno.h>
+#include <hiredis/hiredis.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -28,7 +30,7 @@ struct import {
     const char *name; /* For messages: the file, or the server's host and port. */
     const char *temporary_directory;
     const char *consumer_name; /* NULL for the default. */
-    bool is_server, follows;
+    bool is_server, follows, keeps;
     char password[OPTIONS_TEXT_MAX];
     struct arena arena;
     struct loader *loader;
@@ -90,6 +92,7 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
     const char *password_file = NULL;
     const struct flag flags[] = {
         {"--follow", .is_set = &import->follows},
+        {"--keep", .is_set = &import->keeps},
         {"--name", .text = &import->consumer_name},
         {"--source-user", .text = &options->user},
         {"--source-password-file", .text = &password_file},
@@ -119,6 +122,9 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
     if (import->consumer_name != NULL &&
         (!import->follows || strlen(import->consumer_name) > WORK_LIST_NAME_MAX)) {
         return refuse("--name needs --follow, and at most 128 bytes");
+    }
+    if (import->keeps && import->follows) {
+        return refuse("--keep and --follow exclude each other");
     }
     options->password = password_file != NULL ? import->password : options->password;
     return (password_file == NULL || target_read_password("import", "--source-password-file",
@@ -198,6 +204,7 @@ static struct snapshot *receive_snapshot(struct import *import)
         }
     } else if (status->is_ringfort || loader_require_ringfort(import->loader)) {
         int file = source_link_take_snapshot(link);
+        loader_set_source_lead(import->loader, status->clock_lead_ms);
         if ((snapshot = snapshot_open_descriptor(file)) == NULL) {
             loader_stop(import->loader, "cannot read the temporary file: %s", strerror(errno));
         }
@@ -220,11 +227,51 @@ static void on_expiry(void *context, const struct rdb_record *record)
     expiries_set_fields(context, key, record->type_byte, record->body);
 }
 
+/* Return true if the target suits the import. Otherwise stop the loader. */
+static bool check_target(struct import *import)
+{
+    const struct capacity *capacity = loader_capacity(import->loader);
+    int64_t lead_ms = loader_clock_lead_ms(import->loader);
+    bool has_keys = false;
+
+    if (import->follows && lead_ms > EXPIRIES_MARGIN_MS) {
+        loader_stop(import->loader,
+                    "the cluster's clock is %" PRId64 " ms ahead of this machine's, so keys could "
+                    "expire unnoticed; nothing was written. Synchronize the clocks to within %d ms",
+                    lead_ms, EXPIRIES_MARGIN_MS);
+        return false;
+    }
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        has_keys |= capacity->databases[i].used_bytes > 0;
+    }
+    if (has_keys && !import->keeps) {
+        progress_clear(loader_progress(import->loader));
+        fprintf(stderr, "ringfort import: warning: the target is not empty: keys of the same name "
+                        "are replaced, and those that the source lacks stay\n");
+    }
+    return true;
+}
+
+/* Return false if the loader has stopped. */
+static bool verify(struct import *import)
+{
+    struct redis_client *source =
+        import->follows ? redis_client_connect(import->source.host, import->source.port,
+                                               &import->source.options)
+                        : NULL;
+    bool is_running = loader_verify(import->loader, source);
+
+    redis_client_free(source);
+    loader_report_silent_nodes(import->loader);
+    return is_running && loader_tick(import->loader);
+}
+
 static bool load_snapshot(struct import *import, struct snapshot *snapshot)
 {
     const struct snapshot_options options = {.temporary_directory = import->temporary_directory,
                                              .on_expiry = import->follows ? on_expiry : NULL,
-                                             .context = &import->expiries};
+                                             .context = &import->expiries,
+                                             .keeps_libraries = import->keeps};
     uint64_t began_ms = progress_now_ms();
     const char *problem = snapshot_verify(snapshot, import->loader);
     struct snapshot_counts counts = {0};
@@ -234,14 +281,20 @@ static bool load_snapshot(struct import *import, struct snapshot *snapshot)
                     import->is_server ? "the snapshot of " : "", import->name, problem);
         return false;
     }
-    if (!snapshot_load(snapshot, import->loader, &options, &counts)) {
+    if (!check_target(import) || !snapshot_load(snapshot, import->loader, &options, &counts) ||
+        (!import->follows && !verify(import))) {
         return false;
     }
+    uint64_t kept_count = loader_kept_count(import->loader);
+    counts.keys -= MIN(kept_count, counts.keys);
     double seconds = (double)(progress_now_ms() - began_ms + 1) / 1000;
     printf("%s %" PRIu64 " keys and %" PRIu64
            " function libraries in %.1f s (%.0f keys/s); skipped %" PRIu64 " expired keys.\n",
            loader_failures_count(import->loader) == 0 ? "Imported" : "Sent", counts.keys,
            counts.libraries, seconds, (double)counts.keys / seconds, counts.expired);
+    if (import->keeps) {
+        printf("Kept %" PRIu64 " existing keys.\n", kept_count);
+    }
     (void)fflush(stdout);
     return true;
 }
@@ -276,7 +329,7 @@ static bool follow(struct import *import, uint64_t database)
                     "the link to %s is down, so its latest writes may be missing: %s", import->name,
                     status->error);
     }
-    bool is_complete = loader_tick(import->loader);
+    bool is_complete = verify(import);
     progress_clear(loader_progress(import->loader));
     printf("Stopped at replication offset %" PRIu64 " after %" PRIu64 " commands.\n",
            applier_offset(import->applier), applier_commands_count(import->applier));
@@ -313,13 +366,15 @@ static int run(struct import *import)
                 errno == ESPIPE ? "it is not a regular file" : strerror(errno));
         return EXIT_FAILURE;
     }
-    import->loader = loader_new(&(struct loader_options){.subcommand = "import",
-                                                         .host = import->target.host,
-                                                         .port = import->target.port,
-                                                         .client = &import->target.options,
-                                                         .accepts_redis = import->is_server,
-                                                         .on_tick = on_tick,
-                                                         .context = import});
+    import->loader = loader_new(
+        &(struct loader_options){.subcommand = "import",
+                                 .host = import->target.host,
+                                 .port = import->target.port,
+                                 .client = &import->target.options,
+                                 .accepts_redis = import->is_server,
+                                 .on_tick = on_tick,
+                                 .context = import,
+                                 .existing = import->keeps ? EXISTING_KEPT : EXISTING_UNUSED});
     if (import->loader != NULL && import->is_server) {
         snapshot = receive_snapshot(import);
     }
@@ -334,9 +389,9 @@ static int run(struct import *import)
     }
     if (loader_failures_count(import->loader) > 0) {
         fprintf(stderr,
-                "ringfort import: the import is incomplete: %" PRIu64
-                " keys or commands were not imported, as listed above\n",
-                loader_failures_count(import->loader));
+                "ringfort import: the import is incomplete, as listed above; remove the cause, "
+                "%sand run the same command again\n",
+                import->follows ? "run FLUSHALL on the target, " : "");
         return EXIT_KEYS_REPORTED;
     }
     return EXIT_SUCCESS;

@@ -396,7 +396,8 @@ static int restore(struct undo *undo)
                                                                 .pages = {get_pages, undo},
                                                                 .wall_ms = progress_unix_ms(),
                                                                 .reader = &undo->values});
-    bool is_done = restore_parts(undo);
+    bool is_done = restore_parts(undo) && loader_verify(undo->loader, NULL /* source */);
+    loader_report_silent_nodes(undo->loader);
     progress_clear(loader_progress(undo->loader));
     int status = is_done ? report(undo) : 1;
     converter_free(undo->converter);

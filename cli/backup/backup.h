@@ -9,6 +9,7 @@
 #pragma once
 
 #include "cli/backup/cluster_snapshot.h"
+#include "cli/backup/dump.h"
 #include "cli/backup/location.h"
 
 enum { BACKUP_DEPTH_MAX = 2000 };
@@ -22,6 +23,8 @@ struct backup_options {
     int64_t every_ms;        /* The period of the snapshots, or 0 for one snapshot. */
     int64_t retain_ms;       /* For how long the past stays restorable, or 0 to delete nothing. */
     const char *export_path; /* If not NULL, each snapshot is also exported to this file. */
+    /* Receives `gaps` and `corrupt_keys` of each snapshot. Only an export finds corrupt keys. */
+    struct dump_result *result;
 };
 
 /* Add a snapshot and print a summary, or do so periodically until an interruption. A periodic

@@ -1,5 +1,6 @@
 #include "cli/backup/cluster_snapshot.h"
 
+#include "cli/backup/settings.h"
 #include "config/address.h"
 #include "node/io/process.h"
 #include "ring/slot.h"
@@ -611,6 +612,29 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
     fprintf(stderr, "ringfort %s: cannot list the users: %s\n", snapshot->options.subcommand,
             problem);
     return false;
+}
+
+void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct buf *out)
+{
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (!snapshot->members[i].is_source) {
+            continue;
+        }
+        member_drain(&snapshot->members[i]);
+        redisReply *reply = redis_client_command(snapshot->members[i].client, "RF.CONFIG LIST");
+        bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
+        if (is_list) {
+            settings_put(reply, out);
+        }
+        freeReplyObject(reply);
+        if (is_list) {
+            return;
+        }
+    }
+    fprintf(stderr,
+            "ringfort %s: warning: the settings of CONFIG SET are left out; the user needs "
+            "`+rf.config|list`\n",
+            snapshot->options.subcommand);
 }
 
 /* -- Holds. */

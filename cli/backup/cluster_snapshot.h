@@ -63,6 +63,9 @@ MUST_CHECK bool cluster_snapshot_release_hold(struct cluster_snapshot *snapshot,
 /* Append the rules of all users to `out`, one line of RF.USERS each. Return false after printing an
  * error. */
 MUST_CHECK bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out);
+/* Append the settings that CONFIG SET has made to the list `out` (settings.h). Print a warning if
+ * no member tells them. */
+void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct buf *out);
 /* Tell the members that were read that the backup of the snapshot, which is from `wall_ms` in Unix
  * ms, is complete. Print a warning if none accepts that. This releases the snapshot. */
 void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms);

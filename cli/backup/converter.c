@@ -71,6 +71,25 @@ void value_report(const char *subcommand, struct progress *progress, uint64_t da
     fprintf(stderr, "%s\": %s\n", key.size > QUOTED_SIZE_MAX ? "..." : "", text);
 }
 
+bool value_gaps_report(const char *subcommand, struct value_gaps gaps)
+{
+    (void)fflush(stdout);
+    if (gaps.siblings_count > 0) {
+        fprintf(stderr,
+                "ringfort %s: the older siblings of %" PRIu64
+                " keys were left out, as listed above\n",
+                subcommand, gaps.siblings_count);
+    }
+    if (gaps.has_marker) {
+        fprintf(stderr,
+                "ringfort %s: a restore into the cluster had not finished when the snapshot was "
+                "taken, so keys may be missing; finish it, or accept the cluster as it is with "
+                "`DEL " RESTORE_MARKER_KEY "`, and use a later snapshot\n",
+                subcommand);
+    }
+    return gaps.siblings_count > 0 || gaps.has_marker;
+}
+
 static void report(const struct converter *converter, const struct key_parts *key, const char *text)
 {
     value_report(converter->options.subcommand, converter->options.reader->progress, key->database,
@@ -207,7 +226,8 @@ static bool take_key(struct converter *converter, struct bytes stored_key,
 
     if (version_is_head(shown)) {
         if (count > 0) {
-            report(converter, key, "warning: the older siblings of this collection were left out");
+            report(converter, key, "the older siblings of this collection were left out");
+            converter->options.reader->gaps.siblings_count++;
         }
         return converter->options.defer != NULL &&
                        !value_is_elements(shown->type, shown->payload) && page_head_read(&in, &id)
@@ -243,7 +263,7 @@ bool converter_put(struct converter *converter, struct bytes stored_key,
                value_reader_take(converter->options.reader, &(struct value){&library, 1, false});
     }
     if (key.database == 0 && bytes_equal(key.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
-        report(converter, &key, "warning: a restore into the cluster had not finished");
+        converter->options.reader->gaps.has_marker = true;
         return true;
     }
     return (reader->wants != NULL && !reader->wants(reader->context, key.database, key.user)) ||

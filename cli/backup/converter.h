@@ -20,6 +20,12 @@ struct value {
     bool is_causal; /* The records are strings that RF.SET has written. */
 };
 
+/* What a copy lacks besides corrupt collections. Each case has been printed. */
+struct value_gaps {
+    uint64_t siblings_count; /* The keys whose older siblings were left out. */
+    bool has_marker;         /* A restore into the cluster had not finished. */
+};
+
 /* Receives values. */
 struct value_reader {
     /* Return true if the key should be converted and taken. NULL selects all keys. */
@@ -33,6 +39,7 @@ struct value_reader {
     /* The results. */
     uint64_t keys, libraries;
     uint64_t corrupt_keys; /* The collections that were printed and left out. */
+    struct value_gaps gaps;
 };
 
 /* All pointers are borrowed. */
@@ -65,6 +72,8 @@ struct version *value_siblings(const struct object *object, int64_t wall_ms, str
                                uint32_t *count);
 /* Count a value, and pass it to the reader. */
 MUST_CHECK bool value_reader_take(struct value_reader *reader, const struct value *value);
+/* Print what is missing, and return true, if there are gaps. */
+bool value_gaps_report(const char *subcommand, struct value_gaps gaps);
 /* Clear the progress line, and print a remark about a key. */
 void value_report(const char *subcommand, struct progress *progress, uint64_t database,
                   struct bytes key, const char *text);

@@ -108,7 +108,7 @@ static bool write_key(struct dump *dump, const struct key_parts *key, const stru
     if (count + is_head > 1) {
         report_key(dump, key,
                    "only the newest sibling was written, because RDB has one value per key");
-        dump->result->incomplete_keys++;
+        dump->result->gaps.siblings_count++;
     }
     if (is_head) {
         return write_paged(dump, key, shown);
@@ -137,7 +137,7 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
         return true;
     }
     if (key.database == 0 && bytes_equal(key.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
-        report_key(dump, &key, "warning: a restore into this cluster has not finished");
+        dump->result->gaps.has_marker = true;
         return true;
     }
     return write_key(dump, &key, object, &shown) && proceed(dump);
@@ -193,6 +193,23 @@ bool dump_snapshot(const struct dump_options *options, struct cluster_snapshot *
 
     cluster_snapshot_print_failure(snapshot, "this snapshot cannot be finished");
     return is_done;
+}
+
+bool dump_find_marker(struct cluster_snapshot *snapshot, struct dump_result *result)
+{
+    struct snapshot_reader *reader = cluster_snapshot_reader(snapshot);
+    struct version shown;
+    struct object object;
+    struct arena arena;
+
+    arena_init(&arena, 1024);
+    const struct bytes key = key_encode(&arena, 0, BYTES_LITERAL(RESTORE_MARKER_KEY));
+    bool is_read = snapshot_reader_get(reader, &key, 1, &arena, &object);
+    result->gaps.has_marker =
+        is_read && object_visible_value(&object, reader->sources->wall_ms, &arena, &shown);
+    cluster_snapshot_print_failure(snapshot, "this snapshot cannot be finished");
+    arena_release(&arena);
+    return is_read;
 }
 
 bool dump_cluster(const struct dump_options *options, struct dump_result *result)

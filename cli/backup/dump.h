@@ -5,6 +5,7 @@
 #pragma once
 
 #include "cli/backup/cluster_snapshot.h"
+#include "cli/backup/converter.h"
 
 struct dump_options {
     struct cluster_snapshot_options cluster;
@@ -15,8 +16,8 @@ struct dump_options {
 
 struct dump_result {
     uint64_t keys, libraries;
-    uint64_t incomplete_keys; /* The keys whose further siblings were left out. */
-    uint64_t corrupt_keys;    /* The corrupt collections, which were left out. */
+    struct value_gaps gaps;
+    uint64_t corrupt_keys; /* The corrupt collections, which were left out. */
     uint64_t keys_with_field_ttls;
     int64_t wall_ms; /* When the snapshot was taken, in Unix ms. */
 };
@@ -28,3 +29,6 @@ MUST_CHECK bool dump_cluster(const struct dump_options *options, struct dump_res
 /* Like dump_cluster, for a snapshot that has been taken, and without another attempt. */
 MUST_CHECK bool dump_snapshot(const struct dump_options *options, struct cluster_snapshot *snapshot,
                               struct dump_result *result);
+/* Only set `result->gaps.has_marker`, for a snapshot that has been taken. Return false after
+ * printing an error. */
+MUST_CHECK bool dump_find_marker(struct cluster_snapshot *snapshot, struct dump_result *result);

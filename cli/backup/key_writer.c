@@ -153,7 +153,7 @@ static bool is_live(const struct rdb_record *record, int64_t now_ms)
 static void add_siblings(struct key_writer *writer, const struct value *value)
 {
     const struct rdb_record *records = value->records;
-    int64_t now_ms = progress_unix_ms();
+    int64_t now_ms = loader_now_ms(writer->loader);
     struct buf *note = &writer->siblings;
     uint32_t count = 0;
 
@@ -163,6 +163,9 @@ static void add_siblings(struct key_writer *writer, const struct value *value)
     *(count > 0 ? &writer->counts.keys : &writer->counts.expired) += 1;
     if (count == 0) {
         return;
+    }
+    if (is_live(&records[value->count - 1], now_ms)) {
+        loader_expect_key(writer->loader, &records[value->count - 1]);
     }
     buf_put_varint(note, records->database);
     frame_put_field(note, records->key);

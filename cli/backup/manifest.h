@@ -29,6 +29,7 @@ enum manifest_tag {
     MANIFEST_TAG_HAS_COPY = 10, /* One byte. The file was written twice (layers.h). */
     MANIFEST_TAG_DIGESTS = 11,  /* Those of the segments, in order. */
     MANIFEST_TAG_MAC = 12,
+    MANIFEST_TAG_SETTINGS = 15, /* settings.h */
     MANIFEST_TAGS_COUNT = 20,
 };
 

@@ -1,39 +1,63 @@
 /* cli/backup/restore.c - loads a snapshot of a backup, or a part of it, into a cluster. */
 #include "cli/backup/restore.h"
 
-#include "cli/backup/key_writer.h"
+#include "cli/backup/manifest.h"
+#include "cli/backup/settings.h"
+#include "cli/backup/survey.h"
+#include "config/options.h"
 #include "quorum/record/key.h"
 
+#include <ctype.h>
 #include <hiredis/hiredis.h>
+#include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
-
-enum { RULES_PER_COMMAND = 1000 };
 
 struct restore {
     const struct restore_options *options;
     struct restore_point *point;
     struct restore_result *result;
     struct loader *loader;
-    struct key_writer *writer;
+    struct key_writer *writer; /* Takes the values, unless there is a survey. */
+    struct survey *survey;
     struct arena arena;
-    bool is_repeated; /* An earlier restore of this snapshot was interrupted. */
+    struct options *settings; /* The cluster's. */
+    redisReply *libraries;    /* The cluster's, or NULL until they are needed. */
+    bool is_repeated;         /* An earlier restore of this snapshot was interrupted. */
+    bool is_refused;
 };
 
-/* Run a command, and return its reply, which the caller frees. Stop the loader and return NULL if
- * the reply is an error. */
-static redisReply *call(struct restore *restore, unsigned database, const struct bytes *argv,
-                        uint32_t argc)
+/* Print why nothing may be written. A plan continues, to show the rest. */
+PRINTF_LIKE(2, 3) static void refuse(struct restore *restore, const char *format, ...)
 {
-    redisReply *reply = loader_call(restore->loader, database, argv, argc);
+    va_list arguments;
 
-    if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
-        loader_stop(restore->loader, "%.*s failed: %s", (int)argv[0].size,
-                    (const char *)argv[0].data, reply->str);
-        freeReplyObject(reply);
-        return NULL;
-    }
-    return reply;
+    restore->is_refused = true;
+    progress_clear(loader_progress(restore->loader));
+    fputs("ringfort restore: ", stderr);
+    va_start(arguments, format);
+    vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    fputc('\n', stderr);
 }
+
+static bool goes_on(struct restore *restore)
+{
+    return loader_tick(restore->loader) && (!restore->is_refused || restore->options->is_plan);
+}
+
+/* Return true if the restore has the marker, and by default writes more than keys. */
+static bool is_whole(const struct restore *restore)
+{
+    return restore->options->existing == EXISTING_UNUSED || restore->is_repeated;
+}
+
+static enum restore_mode mode_of(const struct restore *restore, enum restore_mode given)
+{
+    return given == RESTORE_DEFAULT && !is_whole(restore) ? RESTORE_NONE : given;
+}
+
+/* -- Checks. */
 
 /* Run SET, GET or DEL on the marker. */
 static redisReply *call_marker(struct restore *restore, const char *command)
@@ -41,7 +65,11 @@ static redisReply *call_marker(struct restore *restore, const char *command)
     const struct bytes argv[] = {bytes_of(command), BYTES_LITERAL(RESTORE_MARKER_KEY),
                                  bytes_of(restore_point_identity(restore->point))};
 
-    return call(restore, 0, argv, strcmp(command, "SET") == 0 ? 3 : 2);
+    /* A restore into a cluster that is in use needs no permission for the marker. */
+    if (!is_whole(restore)) {
+        return loader_read(restore->loader, 0, argv, 2);
+    }
+    return loader_require(restore->loader, 0, argv, strcmp(command, "SET") == 0 ? 3 : 2);
 }
 
 static bool update_marker(struct restore *restore, const char *command)
@@ -53,9 +81,9 @@ static bool update_marker(struct restore *restore, const char *command)
     return is_done;
 }
 
-/* Return true if a database has no key. Otherwise stop the loader. DBSIZE would not do: it asks one
+/* Refuse the restore if a database has a key. DBSIZE would not do: it asks one
  * replica of each partition, which may have missed writes. */
-static bool check_database(struct restore *restore, unsigned database)
+static void check_database(struct restore *restore, unsigned database)
 {
     char cursor[32] = "0";
     bool is_empty;
@@ -63,7 +91,7 @@ static bool check_database(struct restore *restore, unsigned database)
     do {
         const struct bytes argv[] = {BYTES_LITERAL("SCAN"), bytes_of(cursor),
                                      BYTES_LITERAL("COUNT"), BYTES_LITERAL("1000")};
-        redisReply *page = call(restore, database, argv, ARRAY_COUNT(argv));
+        redisReply *page = loader_require(restore->loader, database, argv, ARRAY_COUNT(argv));
         is_empty = page != NULL && page->elements == 2 && page->element[0]->str != NULL &&
                    page->element[1]->elements == 0;
         if (is_empty) {
@@ -73,53 +101,126 @@ static bool check_database(struct restore *restore, unsigned database)
         progress_update(loader_progress(restore->loader), "checking that the cluster is empty", 0,
                         0, 0);
     } while (is_empty && strcmp(cursor, "0") != 0);
-    if (!is_empty) {
-        loader_stop(restore->loader,
-                    "the cluster is not empty: database %u has keys; nothing was written. To "
-                    "restore into it, use --keep or --replace",
-                    database);
+    if (!is_empty && loader_tick(restore->loader)) {
+        refuse(restore,
+               "the cluster is not empty: database %u has keys; nothing was written. To restore "
+               "into it, use `--keep` or `--replace`",
+               database);
     }
-    return is_empty;
 }
 
-/* Return true if the cluster is empty, or holds an interrupted restore of this backup. */
-static bool check_cluster(struct restore *restore)
+/* A whole restore needs an empty cluster, or one with an interrupted restore of this snapshot. */
+static void check_cluster(struct restore *restore)
 {
-    redisReply *marker = call_marker(restore, "GET");
-    bool is_usable = marker != NULL;
+    redisReply *marker = restore->options->is_part ? NULL : call_marker(restore, "GET");
+    bool has_marker = marker != NULL && marker->type == REDIS_REPLY_STRING;
 
-    if (marker != NULL && marker->type == REDIS_REPLY_STRING) {
-        is_usable = restore->is_repeated =
-            strcmp(marker->str, restore_point_identity(restore->point)) == 0;
-        if (is_usable) {
-            fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; "
-                            "repeating it\n");
-        } else {
-            loader_stop(restore->loader,
-                        "the cluster is not empty: it holds an unfinished restore of another "
-                        "snapshot, which FLUSHALL discards; nothing was written");
-        }
+    restore->is_repeated =
+        has_marker && strcmp(marker->str, restore_point_identity(restore->point)) == 0;
+    if (restore->is_repeated) {
+        fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; "
+                        "repeating it\n");
+    } else if (has_marker && is_whole(restore)) {
+        refuse(restore,
+               "the cluster is not empty: it holds an unfinished restore of the snapshot %s; "
+               "nothing was written. Finish that one with --at, or discard it with `FLUSHALL`",
+               restore_printable((struct bytes){(const uint8_t *)marker->str, marker->len},
+                                 &restore->arena));
     }
     freeReplyObject(marker);
-    for (unsigned i = 0; i < QUORUM_DATABASES && is_usable && !restore->is_repeated; i++) {
-        is_usable = check_database(restore, i);
+    for (unsigned i = 0;
+         i < QUORUM_DATABASES && is_whole(restore) && !has_marker && !restore->is_refused; i++) {
+        check_database(restore, i);
     }
-    return is_usable;
 }
 
-/* Return true if the cluster accepts every data type that the backup can have. */
-static bool check_feature_level(struct restore *restore)
+/* The cluster must accept every data type that the backup can have. */
+static void check_feature_level(struct restore *restore)
 {
     unsigned needed = restore_point_feature_level(restore->point);
     unsigned level = loader_feature_level(restore->loader);
 
     if (needed > level) {
-        loader_stop(restore->loader,
-                    "the backup needs feature level %u, and the cluster has level %u; nothing was "
-                    "written. Upgrade all members, and run `ringfort finalize-upgrade`",
-                    needed, level);
+        refuse(restore,
+               "the backup needs feature level %u, and the cluster has level %u; nothing was "
+               "written. Upgrade all members, and run `ringfort finalize-upgrade`",
+               needed, level);
     }
-    return needed <= level;
+}
+
+/* -- Function libraries. */
+
+/* Return the name in the first line of a library, which is "#!ENGINE name=NAME". */
+static struct bytes library_name(struct bytes code)
+{
+    static const char PREFIX[] = "name=";
+    size_t start = 0, end;
+
+    while (start < code.size &&
+           !bytes_equal_nocase(
+               (struct bytes){code.data + start, MIN(code.size - start, strlen(PREFIX))}, PREFIX)) {
+        start++;
+    }
+    start = MIN(start + strlen(PREFIX), code.size);
+    start += start < code.size && (code.data[start] == '"' || code.data[start] == '\'');
+    for (end = start; end < code.size && (isalnum(code.data[end]) || code.data[end] == '_');) {
+        end++;
+    }
+    return (struct bytes){code.data + start, end - start};
+}
+
+/* Return the code of the cluster's library with this name, which is empty if there is none. */
+static struct bytes present_code(const redisReply *libraries, struct bytes name)
+{
+    for (size_t i = 0; i < libraries->elements; i++) {
+        const redisReply *fields = libraries->element[i];
+        const redisReply *last =
+            fields->elements > 0 ? fields->element[fields->elements - 1] : fields;
+        const struct bytes code = {(const uint8_t *)last->str, last->len};
+        if (code.size > 0 && bytes_equal(library_name(code), name)) {
+            return code;
+        }
+    }
+    return (struct bytes){0};
+}
+
+/* Return true if a library must be written. FLUSHALL leaves the libraries, so even an empty cluster
+ * can have newer code. */
+static bool wants_library(struct restore *restore, struct bytes code)
+{
+    const struct bytes list[] = {BYTES_LITERAL("FUNCTION"), BYTES_LITERAL("LIST"),
+                                 BYTES_LITERAL("WITHCODE")};
+    const struct restore_options *options = restore->options;
+    enum restore_mode mode = mode_of(restore, options->functions);
+
+    if (options->functions == RESTORE_NONE || (mode == RESTORE_NONE && options->is_part)) {
+        return false;
+    }
+    if (restore->libraries == NULL &&
+        (restore->libraries = loader_read(restore->loader, 0, list, ARRAY_COUNT(list))) == NULL) {
+        return false;
+    }
+    const char *name = restore_printable(library_name(code), &restore->arena);
+    const struct bytes present = present_code(restore->libraries, library_name(code));
+    progress_clear(loader_progress(restore->loader));
+    if (bytes_equal(present, code)) {
+        restore->result->libraries += mode != RESTORE_NONE;
+    } else if (mode == RESTORE_NONE) {
+        printf("The library %s is left out, because only keys are restored without --functions.\n",
+               name);
+    } else if (mode != RESTORE_REPLACE && restore->libraries->type == REDIS_REPLY_ERROR) {
+        loader_report(restore->loader, "library %s: it is unknown whether it exists: %s", name,
+                      restore->libraries->str);
+    } else if (mode != RESTORE_REPLACE && present.size > 0) {
+        printf("The library %s keeps its present code; `--no-keys --functions replace` restores "
+               "the old one.\n",
+               name);
+    } else if (options->is_plan) {
+        printf("The library %s would be %s.\n", name, present.size > 0 ? "replaced" : "created");
+    } else {
+        return true;
+    }
+    return false;
 }
 
 /* -- Keys. */
@@ -135,11 +236,13 @@ static bool take(void *context, const struct value *value)
     const struct restore_options *options = restore->options;
     struct value moved = *value;
 
-    if (value->records->kind == RDB_RECORD_LIBRARY && options->existing != EXISTING_UNUSED) {
-        return true;
+    arena_reset(&restore->arena);
+    if (value->records->kind == RDB_RECORD_LIBRARY) {
+        bool is_first_pass = restore->survey != NULL && !options->is_plan;
+        return is_first_pass || !wants_library(restore, value->records->body) ||
+               key_writer_take(restore->writer, value);
     }
     if (options->into != RESTORE_ANY_DATABASE) {
-        arena_reset(&restore->arena);
         struct rdb_record *records =
             arena_copy(&restore->arena, value->records, value->count * sizeof(*records));
         for (uint32_t i = 0; i < value->count; i++) {
@@ -147,10 +250,16 @@ static bool take(void *context, const struct value *value)
         }
         moved.records = records;
     }
-    return key_writer_take(restore->writer, &moved);
+    return restore->survey != NULL ? survey_take(restore->survey, &moved)
+                                   : key_writer_take(restore->writer, &moved);
 }
 
-static bool restore_keys(struct restore *restore)
+static bool reads_nothing(const struct restore_options *options)
+{
+    return options->omits_keys && options->functions <= RESTORE_NONE;
+}
+
+static bool read_values(struct restore *restore, const char *verb)
 {
     struct value_reader reader = {.wants = wants,
                                   .take = take,
@@ -159,142 +268,246 @@ static bool restore_keys(struct restore *restore)
                                   .dialect = RDB_REDIS,
                                   .progress = loader_progress(restore->loader)};
 
+    if (reads_nothing(restore->options)) {
+        return true;
+    }
+    bool is_done = restore_point_read(restore->point, verb, &reader);
+    restore->result->corrupt_keys = reader.corrupt_keys;
+    restore->result->gaps = reader.gaps;
+    return is_done;
+}
+
+/* Compare the keys with the cluster, for a plan or before a repetition replaces them. */
+static bool survey_keys(struct restore *restore)
+{
+    bool is_unused = restore->options->existing == EXISTING_UNUSED;
+
+    restore->survey =
+        survey_new(restore->loader, is_unused && restore->is_repeated   ? SURVEY_VALUES
+                                    : is_unused && !restore->is_refused ? SURVEY_COUNTS
+                                                                        : SURVEY_EXISTENCE);
+    bool is_done = read_values(restore, "comparing");
+    is_done = loader_flush(restore->loader) && is_done;
+    progress_clear(loader_progress(restore->loader));
+    if (is_done && restore->options->is_plan) {
+        survey_print(restore->survey, restore->settings);
+    }
+    if (survey_changed_count(restore->survey) > 0) {
+        refuse(restore,
+               "clients have written %" PRIu64 " keys of the snapshot since the earlier restore "
+               "began; nothing was written. To finish the restore, use `--keep`, which leaves "
+               "them, or `--replace`",
+               survey_changed_count(restore->survey));
+    }
+    survey_free(restore->survey);
+    restore->survey = NULL;
+    return is_done;
+}
+
+static bool restore_keys(struct restore *restore)
+{
+    struct key_writer_counts *counts = &restore->result->counts;
+
     restore->writer = key_writer_new(restore->loader);
     if (restore->options->existing == EXISTING_UNUSED && !restore->is_repeated) {
         key_writer_expect_empty(restore->writer);
     }
-    bool is_done = restore_point_read(restore->point, "loading", &reader);
-    is_done = key_writer_finish(restore->writer, &restore->result->counts) && is_done;
-    restore->result->corrupt_keys = reader.corrupt_keys;
+    bool is_done = read_values(restore, "loading");
+    is_done = key_writer_finish(restore->writer, counts) && is_done;
+    restore->result->libraries += counts->libraries;
     if (is_done) {
-        progress_end(reader.progress, "loading", reader.keys);
+        progress_end(loader_progress(restore->loader), "loading",
+                     counts->keys + counts->kept + counts->expired);
     }
-    return is_done;
+    return is_done && loader_verify(restore->loader, NULL /* source */);
 }
 
-/* -- Users. */
-
-/* Return the bytes of `*rest` before the first `separator`, and remove them and the separator. */
-static struct bytes take_until(struct bytes *rest, char separator)
+/* Keys that the snapshot lacks show that applications did not stay away. */
+static void check_other_writers(struct restore *restore)
 {
-    const uint8_t *end = memchr(rest->data, separator, rest->size);
-    const struct bytes taken = {rest->data, end == NULL ? rest->size : (size_t)(end - rest->data)};
-    size_t size = taken.size + (end != NULL);
+    uint64_t count = 0, own_count = restore->result->counts.keys + 1 /* marker */;
 
-    *rest = (struct bytes){rest->data + size, rest->size - size};
-    return taken;
-}
-
-/* Take the next rule of a user. A selector is one rule, because a pattern in it can end with a
- * parenthesis. The selectors come last, and nothing else begins with a parenthesis. */
-static struct bytes take_rule(struct bytes *rest)
-{
-    struct bytes rule = take_until(rest, ' ');
-
-    while (rule.size > 0 && rule.data[0] == '(' && rest->size > 0 && rest->data[0] != '(') {
-        rule.size += 1 + take_until(rest, ' ').size;
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        redisReply *size = loader_read(restore->loader, i, &BYTES_LITERAL("DBSIZE"), 1);
+        count += size != NULL && size->integer > 0 ? (uint64_t)size->integer : 0;
+        freeReplyObject(size);
     }
-    return rule;
+    if (count > own_count) {
+        fprintf(stderr,
+                "ringfort restore: warning: clients have created %" PRIu64 " keys meanwhile; the "
+                "restore may have replaced their writes to keys of the snapshot\n",
+                count - own_count);
+    }
 }
 
-/* Replace a user's rules, with several commands if ACL SETUSER does not accept that many. The user
- * is off until the last one. Return the last reply, or NULL if the loader has stopped. */
-static redisReply *set_user(struct restore *restore, struct bytes name, struct bytes rules)
+/* -- Settings and users. */
+
+static bool restore_settings(struct restore *restore)
 {
-    /* The rule "reset" would add a flag, and the users might then exceed their size limit. */
-    struct bytes resets = BYTES_LITERAL("off resetpass resetkeys resetchannels clearselectors "
-                                        "max-requests-per-second=0 max-connections=0");
-    struct bytes *argv = ARENA_ARRAY(&restore->arena, struct bytes, RULES_PER_COMMAND + 1);
-    const struct bytes on_or_off = take_rule(&rules);
-    redisReply *reply = NULL;
+    const struct restore_options *options = restore->options;
+    const struct manifest *manifest = restore_point_manifest(restore->point);
+    const struct bytes list = manifest != NULL && (is_whole(restore) || options->applies_settings)
+                                  ? manifest->fields[MANIFEST_TAG_SETTINGS]
+                                  : (struct bytes){0};
 
-    argv[0] = BYTES_LITERAL("ACL");
-    argv[1] = BYTES_LITERAL("SETUSER");
-    argv[2] = name;
-    do {
-        uint32_t argc = 3;
-        while (argc < RULES_PER_COMMAND && resets.size + rules.size > 0) {
-            argv[argc++] = take_rule(resets.size > 0 ? &resets : &rules);
-        }
-        if (rules.size == 0) {
-            argv[argc++] = on_or_off;
-        }
-        freeReplyObject(reply);
-        reply = loader_call(restore->loader, 0, argv, argc);
-    } while (rules.size > 0 && reply != NULL && reply->type != REDIS_REPLY_ERROR);
-    return reply;
-}
-
-/* Restore the user in a line of RF.USERS. Changing the two users that give access to the target
- * cluster could lock the operator out, or remove the cluster's password. */
-static bool restore_user(struct restore *restore, struct bytes line)
-{
-    const char *own_name = restore->options->client.user;
-
-    (void)take_until(&line, ' ');
-    const struct bytes name = take_until(&line, ' ');
-    if (bytes_equal(name, BYTES_LITERAL("default")) ||
-        (own_name != NULL && bytes_equal(name, bytes_of(own_name)))) {
-        printf(
-            "The user %.*s keeps its present rules; `ringfort backup --users` shows those of the "
-            "backup.\n",
-            (int)name.size, (const char *)name.data);
+    if (list.size == 0 && !options->is_plan) {
         return true;
     }
-    redisReply *reply = set_user(restore, name, line);
-    bool has_reply = reply != NULL;
-    if (has_reply && reply->type == REDIS_REPLY_ERROR) {
-        loader_report(restore->loader, "user %.*s: %s", (int)name.size, (const char *)name.data,
-                      reply->str);
+    if (!settings_read(restore->loader, restore->settings)) {
+        printf("Without permission for CONFIG GET, the cluster's settings are taken to be the "
+               "defaults.\n");
     }
-    restore->result->users++;
-    freeReplyObject(reply);
-    return has_reply;
+    return settings_restore(restore->loader, list,
+                            !options->applies_settings ? SETTINGS_SHOW
+                            : options->is_plan         ? SETTINGS_PLAN
+                                                       : SETTINGS_APPLY,
+                            restore->settings);
 }
 
-static bool restore_users(struct restore *restore, struct bytes contents)
+/* A cluster whose id the user may not read could be the one that was backed up. */
+static bool is_same_cluster(struct restore *restore)
 {
-    while (contents.size > 0) {
-        arena_reset(&restore->arena);
-        if (!restore_user(restore, take_until(&contents, '\n'))) {
-            return false;
-        }
+    const struct manifest *manifest = restore_point_manifest(restore->point);
+    const char *id = loader_data_id(restore->loader);
+    char text[2 * MANIFEST_CLUSTER_ID_SIZE + 1] = "";
+
+    for (size_t i = 0; manifest != NULL && i < MANIFEST_CLUSTER_ID_SIZE; i++) {
+        snprintf(text + 2 * i, sizeof("ff"), "%02x", manifest->cluster_id[i]);
     }
-    return true;
+    return id[0] == '\0' || strcmp(id, text) == 0;
+}
+
+static struct bytes latest_users(struct restore *restore)
+{
+    const struct layers *layers = restore->options->layers;
+    const struct layer *latest = layers_at(layers, INT64_MAX);
+    struct manifest manifest;
+
+    if (latest == NULL || latest->name.time_ms <= restore_point_time_ms(restore->point)) {
+        return restore_point_users(restore->point);
+    }
+    return manifest_get(layers->location, latest, &restore->arena, &manifest) == LOCATION_OK
+               ? manifest.users
+               : (struct bytes){0};
+}
+
+static void write_users(struct restore *restore)
+{
+    const struct restore_options *options = restore->options;
+    struct restore_users_options users = {.mode = mode_of(restore, options->users),
+                                          .users = restore_point_users(restore->point),
+                                          .is_same_cluster = is_same_cluster(restore),
+                                          .own_name = options->client.user,
+                                          .is_plan = options->is_plan};
+
+    if (users.mode == RESTORE_DEFAULT && !users.is_same_cluster) {
+        users.latest_users = latest_users(restore);
+    }
+    restore->result->users = restore_users(restore->loader, &users);
+    (void)fflush(stdout);
+}
+
+/* -- The restore. */
+
+/* Delete the marker if nothing is missing. Otherwise it must exist, even if it has been evicted or
+ * flushed, so that the restore can be repeated. */
+static bool end_marker(struct restore *restore)
+{
+    redisReply *marker = call_marker(restore, "GET");
+    bool is_gone = marker != NULL && marker->type == REDIS_REPLY_NIL;
+
+    freeReplyObject(marker);
+    if (is_gone && loader_failures_count(restore->loader) == 0) {
+        loader_report(restore->loader,
+                      "the key " RESTORE_MARKER_KEY
+                      " has disappeared, so keys were flushed or evicted meanwhile");
+    }
+    loader_report_silent_nodes(restore->loader);
+    if (loader_failures_count(restore->loader) == 0) {
+        return update_marker(restore, "DEL");
+    }
+    return !is_gone || update_marker(restore, "SET");
+}
+
+static bool write_all(struct restore *restore)
+{
+    if (!restore_settings(restore) || (is_whole(restore) && !update_marker(restore, "SET")) ||
+        !restore_keys(restore)) {
+        return false;
+    }
+    if (is_whole(restore) && !restore->is_repeated) {
+        check_other_writers(restore);
+    }
+    write_users(restore);
+    if (is_whole(restore)) {
+        return end_marker(restore);
+    }
+    loader_report_silent_nodes(restore->loader);
+    return loader_tick(restore->loader);
+}
+
+static bool show_plan(struct restore *restore)
+{
+    char time[LAYER_TIME_SIZE];
+
+    printf("The snapshot is from %s.\n",
+           layer_format_time(restore_point_time_ms(restore->point), time));
+    if (!restore_settings(restore) || !survey_keys(restore)) {
+        return false;
+    }
+    write_users(restore);
+    return loader_tick(restore->loader) && !restore->is_refused;
+}
+
+static bool run(struct restore *restore)
+{
+    check_feature_level(restore);
+    check_cluster(restore);
+    if (!goes_on(restore)) {
+        return false;
+    }
+    if (!reads_nothing(restore->options) &&
+        !restore_point_check(restore->point, loader_progress(restore->loader))) {
+        refuse(restore, "the snapshot cannot be read; nothing was written");
+        return false;
+    }
+    if (restore->options->is_plan) {
+        return show_plan(restore);
+    }
+    if (restore->is_repeated && restore->options->existing == EXISTING_UNUSED &&
+        (!survey_keys(restore) || restore->is_refused)) {
+        return false;
+    }
+    bool is_done = write_all(restore);
+    if (!is_done || loader_failures_count(restore->loader) > 0) {
+        fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run "
+                        "the same command again\n");
+    }
+    return is_done;
 }
 
 bool restore_run(const struct restore_options *options, struct restore_point *point,
                  struct restore_result *result)
 {
     struct restore restore = {.options = options, .point = point, .result = result};
-    bool is_whole = options->existing == EXISTING_UNUSED;
 
     *result = (struct restore_result){0};
     restore.loader = loader_new(&(struct loader_options){.subcommand = "restore",
                                                          .host = options->host,
                                                          .port = options->port,
                                                          .client = &options->client,
-                                                         .existing = options->existing});
-    bool is_ready = restore.loader != NULL && check_feature_level(&restore) &&
-                    (!is_whole || check_cluster(&restore));
-    if (is_ready && !restore_point_check(point, loader_progress(restore.loader))) {
-        loader_stop(restore.loader, "the snapshot cannot be read; nothing was written");
-        is_ready = false;
-    }
-    if (!is_ready) {
-        loader_free(restore.loader);
+                                                         .existing = options->existing,
+                                                         .hides_parts = true});
+    if (restore.loader == NULL) {
         return false;
     }
+    restore.settings = mem_alloc(sizeof(*restore.settings));
     arena_init(&restore.arena, 4096);
-    bool is_done = (!is_whole || update_marker(&restore, "SET")) && restore_keys(&restore) &&
-                   (!is_whole || restore_users(&restore, restore_point_users(point))) &&
-                   loader_failures_count(restore.loader) == 0 &&
-                   (!is_whole || update_marker(&restore, "DEL"));
-    if (!is_done) {
-        fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run "
-                        "the same command again\n");
-    }
+    bool is_done = run(&restore);
+    result->has_failures = loader_failures_count(restore.loader) > 0;
     loader_free(restore.loader);
+    freeReplyObject(restore.libraries);
     arena_release(&restore.arena);
+    mem_free(restore.settings);
     return is_done;
 }

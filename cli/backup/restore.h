@@ -3,11 +3,13 @@
  * A restore writes through ordinary commands, so the size and the layout of the cluster do not
  * matter. A whole restore needs an empty cluster. It first sets RESTORE_MARKER_KEY to the identity
  * of the snapshot, and deletes that key last. A cluster that has the key with the same identity
- * accepts the restore again, and every key is then replaced. */
+ * accepts the restore again. No key is ever partly written, so one that differs from the snapshot
+ * is a client's (survey.h), and the operator must then choose to keep or to replace such keys. */
 #pragma once
 
 #include "cli/backup/key_writer.h"
 #include "cli/backup/restore_point.h"
+#include "cli/backup/restore_users.h"
 #include "node/io/redis_client.h"
 
 #define RESTORE_ANY_DATABASE UINT64_MAX
@@ -17,20 +19,27 @@ struct restore_options {
     const char *host; /* Any member. */
     int port;
     struct redis_client_options client;
-    /* EXISTING_UNUSED makes a whole restore. Otherwise only keys are restored. */
+    /* EXISTING_UNUSED makes a whole restore. Otherwise only keys are restored by default. */
     enum existing_keys existing;
     uint64_t database; /* The only one to restore, or RESTORE_ANY_DATABASE. */
     uint64_t into;     /* The database that gets the keys, or RESTORE_ANY_DATABASE for their own. */
     const struct selection *selection;
+    bool is_part; /* The selection was given, and may leave out keys. */
+    bool omits_keys;
+    enum restore_mode users, functions;
+    bool applies_settings;       /* Otherwise those that differ are only shown. */
+    bool is_plan;                /* Show what would happen, and change nothing. */
+    const struct layers *layers; /* Those of the backup. */
 };
 
 struct restore_result {
     struct key_writer_counts counts;
-    uint64_t users;
+    uint64_t users, libraries;
+    bool has_failures; /* The cluster lacks something, or would. That has been printed. */
+    struct value_gaps gaps;
     uint64_t corrupt_keys; /* The collections that were printed and left out. */
 };
 
-/* Check a snapshot, and restore it. The user `default` and the user that runs the restore keep
- * their rules. Return false after printing an error. */
+/* Check a snapshot, and restore it. Return false after printing an error or a refusal. */
 MUST_CHECK bool restore_run(const struct restore_options *options, struct restore_point *point,
                             struct restore_result *result);

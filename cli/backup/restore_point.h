@@ -9,6 +9,7 @@
 
 #define RESTORE_POINT_LATEST INT64_MAX
 
+struct manifest;
 struct restore_point;
 
 /* Return true if a location is read as a backup of release 1.0. */
@@ -30,6 +31,8 @@ int64_t restore_point_time_ms(const struct restore_point *point);
 const char *restore_point_identity(const struct restore_point *point);
 /* Return the feature level that the cluster had. */
 uint8_t restore_point_feature_level(const struct restore_point *point);
+/* Return the manifest, or NULL for a backup of release 1.0. */
+const struct manifest *restore_point_manifest(const struct restore_point *point);
 /* Return the lines of RF.USERS. */
 struct bytes restore_point_users(const struct restore_point *point);
 /* Compare what the selected data needs with its checksums. If any of that data is lost, print what,

@@ -45,6 +45,8 @@ struct upload {
     void (*on_progress)(void *context, size_t offset);
     void *context;
     size_t reported_offset;
+    bool checks_existence; /* Every part creates the key, if it does not exist. */
+    bool must_exist;       /* Such a part has been written. */
 };
 
 /* ---- Transactions ---- */
@@ -85,7 +87,7 @@ static size_t put_arguments(struct buf *command, const struct arguments *argumen
     return size;
 }
 
-/* Add at most `count` items to an empty batch, and return their number. */
+/* Add at most `count` items to a batch, and return their number. */
 static size_t fill_batch(struct loader_batch *batch, const struct item *items, size_t count)
 {
     size_t at = 0, size = 0;
@@ -113,10 +115,19 @@ static size_t send_part(struct upload *upload, const struct item *items, size_t 
     struct loader_batch batch;
 
     loader_batch_init(&batch);
+    if (upload->must_exist) {
+        loader_batch_add(&batch, (struct bytes[]){BYTES_LITERAL("EXISTS"), upload->record->key}, 2);
+    }
     count = fill_batch(&batch, items, MIN(count, upload->part_items_max));
     batch.is_divisible = count > 1;
     redisReply *reply = loader_transact(upload->loader, (unsigned)upload->record->database, &batch);
-    if (reply != NULL && reply->type == REDIS_REPLY_ERROR && batch.is_divisible) {
+    bool is_checked = upload->must_exist && reply != NULL && reply->elements == batch.count;
+    /* If the only write of a transaction has failed, the transaction has had no effect. */
+    const redisReply *outcome = is_checked && batch.count == 2 ? reply->element[1] : reply;
+    if (is_checked && reply->element[0]->type == REDIS_REPLY_INTEGER &&
+        reply->element[0]->integer == 0) {
+        fail(upload, "the key was evicted or deleted while its parts were written");
+    } else if (outcome != NULL && outcome->type == REDIS_REPLY_ERROR && batch.is_divisible) {
         upload->part_items_max = count / 2;
         count = 0;
     } else if (reply == NULL || first_error(reply) != NULL) {
@@ -124,6 +135,7 @@ static size_t send_part(struct upload *upload, const struct item *items, size_t 
     } else if (count == upload->part_items_max) {
         upload->part_items_max = MIN(count + count / 8 + 1, (size_t)PART_ITEMS_MAX);
     }
+    upload->must_exist |= upload->checks_existence && count > 0;
     freeReplyObject(reply);
     loader_batch_release(&batch);
     return count;
@@ -276,7 +288,8 @@ static void rename_key(struct upload *upload)
     if (reply != NULL && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0) {
         loader_keep_key(upload->loader);
     } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
-               (record->expiry_ms == 0 || record->expiry_ms > progress_unix_ms())) {
+               (record->expiry_ms == 0 ||
+                record->expiry_ms > progress_unix_ms() + loader_clock_lead_ms(upload->loader))) {
         fail(upload, reply->str);
     }
     freeReplyObject(reply);
@@ -286,7 +299,7 @@ static void rename_key(struct upload *upload)
 void large_value_load(struct loader *loader, const struct rdb_record *record,
                       void (*on_progress)(void *context, size_t offset), void *context)
 {
-    bool is_renamed = loader_existing(loader) != EXISTING_UNUSED;
+    bool is_renamed = loader_hides_parts(loader);
     struct rdb_record filled = *record;
     char temporary[64];
 
@@ -310,6 +323,8 @@ void large_value_load(struct loader *loader, const struct rdb_record *record,
     buf_init(&upload.run, SIZE_MAX);
     arena_init(&upload.prefix_arena, 4096);
     send_command(&upload, delete, ARRAY_COUNT(delete));
+    upload.checks_existence = !rdb_object_has_field_ttls(record->type_byte) &&
+                              !loader_is_quorum_database(loader, record->database);
     load_contents(&upload);
     if (record->expiry_ms != 0) {
         char digits[RDB_INTEGER_TEXT_SIZE];

@@ -2,8 +2,9 @@
  *
  * The key is deleted, filled by a series of transactions, and given its TTL last. Each transaction
  * has an idempotency token, so a retry never appends twice. Clients can see the key partly filled.
- * Unless the loader has EXISTING_UNUSED, that key is therefore ringfort:restoring:HASH, and is
- * renamed at the end.
+ * If loader_hides_parts, that key is therefore ringfort:restoring:HASH, and is
+ * renamed at the end. Each part checks that the key still exists, because the later parts would
+ * otherwise make an evicted key look complete.
  *
  * What a transaction costs depends on the pages that it touches and on the cluster's limits. A part
  * that is refused is therefore halved, down to one element, group, consumer or pending entry.

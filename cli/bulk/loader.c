@@ -1,11 +1,17 @@
 /* cli/bulk/loader.c - writes many commands to a cluster, pipelined over all its nodes. */
 #include "cli/bulk/loader.h"
 
+#include "base/hash.h"
 #include "base/list.h"
 #include "cli/bulk/abandoned.h"
+#include "cli/bulk/capacity.h"
+#include "cli/bulk/key_sample.h"
 #include "cli/bulk/nodes.h"
 #include "config/options.h"
+#include "node/io/process.h"
 #include "quorum/record/bulk.h"
+#include "quorum/record/key.h"
+#include "redis/rdb/file.h"
 #include "redis/resp/spec.h"
 #include "ring/slot.h"
 
@@ -28,6 +34,12 @@ enum {
     SILENCE_MS = 20 * 1000,  /* A node replies to a transaction within 15 s by default. */
     GIVE_UP_MS = 120 * 1000, /* This must be well below txn-token-ttl-s. */
     KEY_SHOWN_MAX = 1024,
+    LOST_KEYS_SHOWN_MAX = 20,
+    DIGESTED_SIZE_MAX = 1024,
+    EVICTIONS_PERIOD_MS = 1000,
+    SETTLE_MS = 100, /* The nodes report their sizes and evictions to each other more often. */
+    SETTLE_ROUNDS_MAX = 20,
+    CLOCK_SLACK_MS = 60 * 1000, /* Clocks that differ by more are wrong. */
     /* A node runs a connection's plain SETs concurrently and commits its transactions together, but
      * each switch between the two kinds waits. Each kind therefore has its own connection. */
     KINDS_COUNT = 2,
@@ -45,9 +57,11 @@ struct request {
     bool must_repeat;    /* A reply of this attempt was a temporary error. */
     bool is_divisible;   /* The caller can do the same work with smaller requests. */
     bool is_probe;       /* The command is the EXISTS of loader_probe. */
+    bool only_reads;     /* A node that runs it late does no harm. */
     bool was_uncertain;  /* An earlier attempt may have been applied, or may still be. */
     struct buf *refused; /* Of loader_try, or the declined entries of a batch. */
-    size_t batch_size;   /* Of RF.BULKWRITE, whose batch ends the command; otherwise 0. */
+    const struct loader_answer *answer; /* Of loader_ask. */
+    size_t batch_size; /* Of RF.BULKWRITE, whose batch ends the command; otherwise 0. */
     uint32_t commands_count, replies_left, attempts;
     uint64_t failed_ms; /* The monotonic time of the first failure. */
     uint64_t due_ms;    /* The monotonic time of the next attempt. */
@@ -85,6 +99,14 @@ struct loader {
     uint64_t token_prefix[2], tokens_count;
     void (*on_uncertain)(void *context, unsigned database, struct bytes key);
     void *uncertain_context;
+    struct capacity capacity; /* The last reading. */
+    uint64_t capacity_ms;     /* Its monotonic time. */
+    struct capacity_use use;
+    uint64_t evicted_count;    /* The evictions that may have hit expected keys. */
+    uint64_t reported_evicted; /* Those of them that were printed. */
+    bool may_miss_evictions;   /* The counts are hidden from the user, or have begun again. */
+    struct key_sample sample;
+    int64_t clock_lead_ms, source_lead_ms; /* Over the clock of this machine. */
     uint64_t failures_count, kept_count, tick_ms;
     bool requires_order, is_stopped;
     struct progress progress;
@@ -183,6 +205,11 @@ const char *loader_data_id(const struct loader *loader)
 enum existing_keys loader_existing(const struct loader *loader)
 {
     return loader->options.existing;
+}
+
+bool loader_hides_parts(const struct loader *loader)
+{
+    return loader->options.hides_parts || loader->options.existing != EXISTING_UNUSED;
 }
 
 void loader_keep_key(struct loader *loader)
@@ -284,6 +311,9 @@ void loader_watch_uncertain(struct loader *loader,
 
 static void report_uncertain(struct loader *loader, struct request *request)
 {
+    if (request->only_reads) {
+        return;
+    }
     if (runs_library(request)) {
         loader_stop(loader,
                     "a node failed while it loaded a function library (%s); the library may "
@@ -378,7 +408,8 @@ static void close_link(struct loader *loader, struct link *link)
 static void abandon_link(struct loader *loader, struct link *link)
 {
     LIST_FOR (item, &link->requests) {
-        if (!CONTAINER_OF(item, struct request, item)->has_token) {
+        const struct request *request = CONTAINER_OF(item, struct request, item);
+        if (!request->has_token && !request->only_reads) {
             abandoned_add(&loader->abandoned, redis_client_pollfd(link->client).fd, link->node);
             return;
         }
@@ -453,6 +484,8 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
         loader_stop(loader, "%s", error); /* A batch leaves that to the ordinary commands. */
     } else if (request->must_repeat && has_code(error, "EXECABORT")) {
         return; /* A queued command has failed for a reason that may pass. */
+    } else if (request->answer != NULL) {
+        return;
     } else if (request->is_probe) {
         loader_stop(loader, "cannot check whether a key exists: %s", error);
     } else if (request->refused != NULL) {
@@ -468,6 +501,7 @@ static bool has_kept_key(const struct loader *loader, const struct request *requ
                          const redisReply *reply)
 {
     return loader->options.existing == EXISTING_KEPT && !request->keeps_reply &&
+           request->answer == NULL &&
            (reply->type == REDIS_REPLY_ERROR ? has_code(reply->str, "BUSYKEY")
             : request->is_probe              ? reply->integer != 0
                                              : reply->type == REDIS_REPLY_NIL);
@@ -489,7 +523,9 @@ static void on_reply(struct loader *loader, struct link *link, redisReply *reply
     if (--request->replies_left == 0 && request->must_repeat) {
         repeat_later(loader, request);
     } else if (request->replies_left == 0) {
-        if (request->keeps_reply) {
+        if (request->answer != NULL) {
+            request->answer->take(request->answer->context, request_key(request), reply);
+        } else if (request->keeps_reply) {
             loader->reply = reply;
             loader->call_node = link->node;
             reply = NULL;
@@ -580,8 +616,9 @@ static void step(struct loader *loader)
 
 /* ---- Queued commands ---- */
 
-bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
-                struct bytes note, struct buf *refused)
+/* Wait for room in the window, and return a request. Return NULL if the loader has stopped. */
+static struct request *admit(struct loader *loader, unsigned database, const struct bytes *argv,
+                             uint32_t argc, struct bytes note)
 {
     size_t window = (size_t)WINDOW_PER_NODE * loader->nodes.count;
 
@@ -594,15 +631,41 @@ bool loader_try(struct loader *loader, unsigned database, const struct bytes *ar
         }
     }
     if (loader->is_stopped) {
-        return false;
+        return NULL;
     }
     redis_client_encode(&loader->scratch, argc, argv);
     struct request *request = request_new(loader, database, note, 1);
+    request->node = slot_of(argv[1]) * loader->nodes.count / SLOTS_COUNT;
+    return request;
+}
+
+bool loader_ask(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
+                struct bytes note, const struct loader_answer *answer)
+{
+    struct request *request = admit(loader, database, argv, argc, note);
+
+    if (request == NULL) {
+        return false;
+    }
+    request->answer = answer;
+    request->only_reads = true;
+    dispatch(loader, request);
+    return !loader->is_stopped;
+}
+
+bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
+                struct bytes note, struct buf *refused)
+{
+    struct request *request = admit(loader, database, argv, argc, note);
+
+    if (request == NULL) {
+        return false;
+    }
     request->refused = refused;
     request->is_probe = refused != NULL && bytes_equal_nocase(argv[0], "EXISTS");
     request->is_divisible = refused != NULL && !request->is_probe;
     request->is_set = bytes_equal_nocase(argv[0], "SET");
-    request->node = slot_of(argv[1]) * loader->nodes.count / SLOTS_COUNT;
+    request->only_reads = request->is_probe;
     dispatch(loader, request);
     return !loader->is_stopped;
 }
@@ -708,16 +771,10 @@ void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint
     batch->count++;
 }
 
-/* Run the commands in `loader->scratch`, and return the last reply. `batch` is NULL unless they are
- * a transaction with a token. */
-static redisReply *call(struct loader *loader, unsigned database, uint32_t commands_count,
-                        const struct loader_batch *batch)
+/* Run a request, and return its last reply. */
+static redisReply *await_reply(struct loader *loader, struct request *request)
 {
-    struct request *request = request_new(loader, database, (struct bytes){0}, commands_count);
-
     request->keeps_reply = true;
-    request->has_token = batch != NULL;
-    request->is_divisible = batch != NULL && batch->is_divisible;
     request->node = loader->call_node;
     dispatch(loader, request);
     while (!loader->is_stopped && loader->reply == NULL) {
@@ -732,11 +789,32 @@ static redisReply *call(struct loader *loader, unsigned database, uint32_t comma
     return reply;
 }
 
+/* Run the commands in `loader->scratch`, and return the last reply. `batch` is NULL unless they are
+ * a transaction with a token. */
+static redisReply *call(struct loader *loader, unsigned database, uint32_t commands_count,
+                        const struct loader_batch *batch)
+{
+    struct request *request = request_new(loader, database, (struct bytes){0}, commands_count);
+
+    request->has_token = batch != NULL;
+    request->is_divisible = batch != NULL && batch->is_divisible;
+    return await_reply(loader, request);
+}
+
 redisReply *loader_call(struct loader *loader, unsigned database, const struct bytes *argv,
                         uint32_t argc)
 {
     redis_client_encode(&loader->scratch, argc, argv);
     return call(loader, database, 1, NULL /* batch */);
+}
+
+redisReply *loader_read(struct loader *loader, unsigned database, const struct bytes *argv,
+                        uint32_t argc)
+{
+    redis_client_encode(&loader->scratch, argc, argv);
+    struct request *request = request_new(loader, database, (struct bytes){0}, 1);
+    request->only_reads = true;
+    return await_reply(loader, request);
 }
 
 redisReply *loader_require(struct loader *loader, unsigned database, const struct bytes *argv,
@@ -786,6 +864,312 @@ redisReply *loader_transact(struct loader *loader, unsigned database,
     return call(loader, database, batch->count + 2, batch);
 }
 
+/* ---- Clocks ---- */
+
+int64_t loader_now_ms(const struct loader *loader)
+{
+    return progress_unix_ms() + MIN(MIN(loader->clock_lead_ms, loader->source_lead_ms), 0);
+}
+
+void loader_set_source_lead(struct loader *loader, int64_t lead_ms)
+{
+    loader->source_lead_ms = lead_ms;
+}
+
+int64_t loader_clock_lead_ms(const struct loader *loader)
+{
+    return loader->clock_lead_ms;
+}
+
+static int64_t cluster_now_ms(const struct loader *loader)
+{
+    return progress_unix_ms() + loader->clock_lead_ms;
+}
+
+bool loader_expires_early(const struct loader *loader, int64_t expiry_ms)
+{
+    return expiry_ms != 0 && cluster_now_ms(loader) > loader_now_ms(loader) + CLOCK_SLACK_MS &&
+           expiry_ms <= cluster_now_ms(loader);
+}
+
+/* ---- Evictions ---- */
+
+const struct capacity *loader_capacity(const struct loader *loader)
+{
+    return &loader->capacity;
+}
+
+/* RF.ACTIVITY involves all members, so it is used only if the total has changed. */
+static void read_database_counts(struct loader *loader, struct capacity *now)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("RF.ACTIVITY"), BYTES_LITERAL("1")};
+    const struct capacity *last = &loader->capacity;
+
+    if (capacity_is_continuous(last, now) && now->evicted_count == last->evicted_count) {
+        now->has_database_counts = last->has_database_counts;
+        for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+            now->databases[i].evicted_count = last->databases[i].evicted_count;
+        }
+    } else if (!loader->nodes.is_redis && (now->evicted_count > 0 || last->evicted_count > 0)) {
+        redisReply *reply = loader_read(loader, 0, argv, ARRAY_COUNT(argv));
+        if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+            capacity_add_activity(now, reply->str);
+        }
+        freeReplyObject(reply);
+    }
+}
+
+static struct capacity read_capacity(struct loader *loader)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("INFO"), BYTES_LITERAL("server"),
+                                 BYTES_LITERAL("memory"), BYTES_LITERAL("stats"),
+                                 BYTES_LITERAL("databases")};
+    int64_t asked_ms = progress_unix_ms();
+    redisReply *reply = loader_read(loader, 0, argv, ARRAY_COUNT(argv));
+    int64_t answered_ms = progress_unix_ms();
+    struct capacity now = {0};
+
+    if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+        now = capacity_of_info(reply->str);
+        read_database_counts(loader, &now);
+    }
+    if (now.clock_ms != 0) {
+        loader->clock_lead_ms = now.clock_ms - MIN(MAX(now.clock_ms, asked_ms), answered_ms);
+    }
+    freeReplyObject(reply);
+    loader->capacity_ms = progress_now_ms();
+    return now;
+}
+
+static void count_evictions(struct loader *loader)
+{
+    const struct capacity now = read_capacity(loader);
+
+    loader->may_miss_evictions |= !capacity_is_continuous(&loader->capacity, &now);
+    loader->evicted_count += capacity_evicted(&loader->capacity, &now, loader->use);
+    loader->capacity = now;
+}
+
+/* Eviction follows the writes, and a node hears of the others' sizes and evictions a moment later.
+ * Wait until the size is steady and within the limits. */
+static void settle(struct loader *loader)
+{
+    bool is_settled;
+
+    count_evictions(loader);
+    is_settled = loader->capacity.is_known && !capacity_is_limited(&loader->capacity, loader->use);
+    for (unsigned i = 0; i < SETTLE_ROUNDS_MAX && !is_settled && loader_tick(loader); i++) {
+        uint64_t used_bytes = loader->capacity.used_bytes;
+        process_sleep_ms(SETTLE_MS);
+        count_evictions(loader);
+        is_settled = loader->capacity.used_bytes == used_bytes && i > 0 &&
+                     !capacity_is_exceeded(&loader->capacity, loader->use);
+    }
+}
+
+static void report_evictions(struct loader *loader)
+{
+    struct buf limits;
+
+    buf_init(&limits, SIZE_MAX);
+    capacity_put_limits(&loader->capacity, loader->use, &limits);
+    buf_printf(&limits, "%s",
+               limits.size > 0 ? "; raise the limit with CONFIG SET"
+                               : "; raise any maxmemory with CONFIG SET, or free disk space");
+    if (loader->evicted_count > 0) {
+        loader_report(loader,
+                      "the target has evicted %" PRIu64
+                      " keys from the databases that were written: its data has %" PRIu64
+                      " bytes%.*s",
+                      loader->evicted_count, loader->capacity.used_bytes, (int)limits.size,
+                      (const char *)limits.data);
+    } else {
+        loader_report(loader,
+                      "the target is about to evict keys: its data has %" PRIu64 " bytes%.*s",
+                      loader->capacity.used_bytes, (int)limits.size, (const char *)limits.data);
+    }
+    loader->reported_evicted = loader->evicted_count;
+    buf_release(&limits);
+}
+
+void loader_expect_databases(struct loader *loader, uint16_t databases)
+{
+    loader->use.databases |= databases;
+    loader->use.with_ttls |= databases;
+}
+
+void loader_check_evictions(struct loader *loader)
+{
+    if (progress_now_ms() - loader->capacity_ms < EVICTIONS_PERIOD_MS) {
+        return;
+    }
+    count_evictions(loader);
+    if (loader->evicted_count > 0 && loader->reported_evicted == 0) {
+        report_evictions(loader);
+    }
+}
+
+/* ---- Reading keys back ---- */
+
+void loader_expect_key(struct loader *loader, const struct rdb_record *record)
+{
+    uint16_t bit = (uint16_t)(1U << record->database);
+    /* A later write of the same key, or the value that was kept, may differ. */
+    bool has_digest = loader->options.existing == EXISTING_UNUSED && !loader->requires_order &&
+                      record->type == VALUE_STRING && record->form == RDB_STRING_DECODED &&
+                      record->body.size <= DIGESTED_SIZE_MAX;
+
+    if (loader_expires_early(loader, record->expiry_ms)) {
+        loader_report_key(loader, record->database, record->key,
+                          "the key has expired only by the target's clock; correct the clocks");
+    }
+    loader->use.databases |= bit;
+    loader->use.with_ttls |= record->expiry_ms != 0 ? bit : 0;
+    if (!rdb_object_has_field_ttls(record->type_byte) && record->key.size <= KEY_USER_MAX) {
+        key_sample_add(&loader->sample,
+                       (struct sampled_key){.database = (unsigned)record->database,
+                                            .name = record->key,
+                                            .expiry_ms = record->expiry_ms,
+                                            .digest = has_digest ? hash_xxh3(record->body) : 0});
+    }
+}
+
+struct read_back {
+    struct loader *loader;
+    struct buf lost;         /* The keys that are gone or differ, encoded as in the sample. */
+    uint16_t kept_databases; /* Those that still have one of their first keys, as bits. */
+    uint16_t first_lost;     /* Those that have lost one. */
+    uint64_t read_count, denied_count;
+};
+
+static void on_read_back(void *context, struct bytes note, const redisReply *reply)
+{
+    struct read_back *back = context;
+    struct reader in = reader_of(note);
+    struct sampled_key key;
+
+    (void)key_sample_next(&in, &key);
+    if (reply->type == REDIS_REPLY_ERROR && !has_code(reply->str, "WRONGTYPE")) {
+        back->denied_count++;
+        return;
+    }
+    bool is_intact =
+        reply->type == REDIS_REPLY_STRING
+            ? hash_xxh3((struct bytes){(uint8_t *)reply->str, reply->len}) == key.digest
+            : reply->integer != 0;
+    uint16_t first_bit = (uint16_t)((unsigned)key.is_first << key.database);
+    back->read_count++;
+    if (is_intact) {
+        back->kept_databases |= first_bit;
+    } else if (key.expiry_ms == 0 ||
+               key.expiry_ms > cluster_now_ms(back->loader) + CLOCK_SLACK_MS) {
+        back->first_lost |= first_bit;
+        buf_put_bytes(&back->lost, note);
+    }
+}
+
+/* Return true if the source has a key, and will for a while. */
+static bool is_in_source(struct redis_client *source, const struct sampled_key *key)
+{
+    redisReply *selected = redis_client_command(source, "SELECT %u", key->database);
+    redisReply *ttl = redis_client_command(source, "PTTL %b", key->name.data, key->name.size);
+    bool exists = selected != NULL && (selected->type != REDIS_REPLY_ERROR || key->database == 0) &&
+                  ttl != NULL && (ttl->integer == -1 || ttl->integer > CLOCK_SLACK_MS);
+
+    freeReplyObject(selected);
+    freeReplyObject(ttl);
+    return exists;
+}
+
+/* In a cluster that is in use, applications may delete a key as soon as it is written. A loss then
+ * counts only if eviction could be the cause, or if it looks like a flush. */
+static void report_lost_keys(const struct read_back *back, struct redis_client *source)
+{
+    struct loader *loader = back->loader;
+    bool counts_all = loader->options.existing == EXISTING_UNUSED || loader->may_miss_evictions ||
+                      loader->evicted_count > 0;
+    uint16_t databases = counts_all ? UINT16_MAX : back->first_lost & ~back->kept_databases;
+    struct sampled_key key;
+    uint64_t count = 0;
+
+    for (struct reader in = reader_of(buf_bytes(&back->lost)); key_sample_next(&in, &key);) {
+        if ((databases >> key.database & 1) == 0 ||
+            (source != NULL && !is_in_source(source, &key))) {
+            continue;
+        }
+        if (++count <= LOST_KEYS_SHOWN_MAX) {
+            loader_warn_key(loader, key.database, key.name, "it was written, and is lost");
+        }
+    }
+    if (count > 0) {
+        loader_report(loader, "%" PRIu64 " of the %" PRIu64 " keys that were read back are lost%s",
+                      count, back->read_count,
+                      loader->evicted_count > 0
+                          ? ""
+                          : ": the target was flushed, has evicted them (see its maxmemory), or "
+                            "has other clients that write");
+    }
+}
+
+static void read_back(struct loader *loader, struct redis_client *source)
+{
+    struct read_back back = {.loader = loader};
+    const struct loader_answer answer = {on_read_back, &back};
+    const struct bytes keys = buf_bytes(&loader->sample.keys);
+    struct sampled_key key;
+    size_t start = 0;
+
+    buf_init(&back.lost, SIZE_MAX);
+    for (struct reader in = reader_of(keys); key_sample_next(&in, &key);) {
+        const struct bytes argv[] = {bytes_of(key.digest != 0 && source == NULL ? "GET" : "EXISTS"),
+                                     key.name};
+        size_t end = keys.size - reader_left(&in);
+        (void)loader_ask(loader, key.database, argv, ARRAY_COUNT(argv),
+                         (struct bytes){keys.data + start, end - start}, &answer);
+        start = end;
+    }
+    if (loader_flush(loader)) {
+        report_lost_keys(&back, source);
+    }
+    if (back.denied_count > 0 && !loader->capacity.is_known) {
+        loader_report(loader, "the user may neither run INFO nor read the keys back, so the target "
+                              "may have evicted them; give it `+info`");
+    }
+    buf_release(&back.lost);
+}
+
+bool loader_verify(struct loader *loader, struct redis_client *source)
+{
+    if (!loader_flush(loader) || loader->use.databases == 0) {
+        return !loader->is_stopped;
+    }
+    settle(loader);
+    if (loader->failures_count == 0) { /* Otherwise the sample has keys that were refused. */
+        read_back(loader, source);
+    }
+    count_evictions(loader);
+    if (loader->evicted_count > loader->reported_evicted ||
+        (loader->evicted_count == 0 && capacity_is_exceeded(&loader->capacity, loader->use))) {
+        report_evictions(loader);
+    }
+    return !loader->is_stopped;
+}
+
+void loader_report_silent_nodes(struct loader *loader)
+{
+    check_late_writes(loader);
+    for (unsigned i = 0; i < loader->nodes.count; i++) {
+        if (abandoned_has(&loader->abandoned, i)) {
+            loader_report(loader,
+                          "%s:%d has left writes unanswered; if it is suspended, restart it "
+                          "instead of resuming it, or they can overwrite newer values",
+                          loader->nodes.entries[i].host, loader->nodes.entries[i].port);
+        }
+    }
+    abandoned_release(&loader->abandoned);
+    abandoned_init(&loader->abandoned);
+}
+
 /* ---- Life cycle ---- */
 
 struct loader *loader_new(const struct loader_options *options)
@@ -793,6 +1177,8 @@ struct loader *loader_new(const struct loader_options *options)
     struct loader *loader = mem_alloc_zero(1, sizeof(*loader));
 
     loader->options = *options;
+    loader->options.on_tick = NULL; /* Its context does not have the loader yet. */
+    key_sample_init(&loader->sample);
     list_init(&loader->open_links);
     list_init(&loader->waiting);
     abandoned_init(&loader->abandoned);
@@ -805,11 +1191,14 @@ struct loader *loader_new(const struct loader_options *options)
     } else if (!nodes_init(&loader->nodes, options->host, options->port, options->client) ||
                !(options->accepts_redis || nodes_require_ringfort(&loader->nodes))) {
         loader_stop(loader, "cannot use the node at %s", loader->nodes.error);
+    } else {
+        loader->capacity = read_capacity(loader);
     }
     if (loader->is_stopped) {
         loader_free(loader);
         return NULL;
     }
+    loader->options.on_tick = options->on_tick;
     return loader;
 }
 
@@ -826,16 +1215,8 @@ void loader_free(struct loader *loader)
     LIST_FOR_SAFE (item, after, &loader->waiting) {
         request_free(loader, CONTAINER_OF(item, struct request, item));
     }
-    (void)abandoned_drain(&loader->abandoned);
-    for (unsigned i = 0; i < loader->nodes.count; i++) {
-        if (abandoned_has(&loader->abandoned, i)) {
-            fprintf(stderr,
-                    "ringfort %s: warning: %s:%d has left writes unanswered; if it is suspended, "
-                    "restart it instead of resuming it, or they can overwrite newer values\n",
-                    loader->options.subcommand, loader->nodes.entries[i].host,
-                    loader->nodes.entries[i].port);
-        }
-    }
+    loader_report_silent_nodes(loader);
+    key_sample_release(&loader->sample);
     abandoned_release(&loader->abandoned);
     buf_release(&loader->scratch);
     buf_release(&loader->bulk.entries);

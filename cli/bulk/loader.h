@@ -7,6 +7,9 @@
  * It also stops if a node fails while it loads a function library, which could stop the next node.
  * Any other error is printed with its key and counted, and loading continues.
  *
+ * An acknowledged key can still be evicted, flushed or overwritten. The loader therefore watches
+ * the server's evictions (capacity.h), and finally reads a sample of the keys back (key_sample.h).
+ *
  * The loader has no thread, so it advances only inside its functions. The requests in flight are
  * limited in number and size, and a call waits while they are at the limit. */
 #pragma once
@@ -14,9 +17,12 @@
 #include "base/bytes.h"
 #include "cli/bulk/progress.h"
 
+struct capacity;
 struct loader;
 struct redisReply;
+struct redis_client;
 struct redis_client_options;
+struct rdb_record;
 
 /* How the writers of keys treat a key that exists. */
 enum existing_keys {
@@ -37,6 +43,13 @@ struct loader_options {
     void (*on_tick)(void *context);
     void *context;
     enum existing_keys existing;
+    bool hides_parts; /* Even with EXISTING_UNUSED, no key is ever visible partly written. */
+};
+
+/* Receives the reply to loader_ask, which can be an error, with the note that was given. */
+struct loader_answer {
+    void (*take)(void *context, struct bytes note, const struct redisReply *reply);
+    void *context;
 };
 
 /* Commands that are encoded for loader_transact. */
@@ -49,8 +62,8 @@ struct loader_batch {
 /* Connect to the cluster. The options' pointers are borrowed. Return NULL after printing an error.
  */
 struct loader *loader_new(const struct loader_options *options);
-/* Free the loader, and abandon the requests in flight. Warn of each silent node that could still
- * apply writes (abandoned.h). NULL is allowed. */
+/* Free the loader, and abandon the requests in flight. This calls loader_report_silent_nodes.
+ * NULL is allowed. */
 void loader_free(struct loader *loader);
 
 /* Queue a command whose key is argv[1]. The command must be safe to repeat, and queued commands can
@@ -65,6 +78,10 @@ bool loader_try(struct loader *loader, unsigned database, const struct bytes *ar
  * outlive the check. Otherwise count the key as kept. */
 bool loader_probe(struct loader *loader, unsigned database, struct bytes key, struct bytes note,
                   struct buf *absent);
+/* Queue a command that only reads the key argv[1]. `note` is copied. `answer` must outlive the
+ * command, and its function may call the loader only to print. */
+bool loader_ask(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
+                struct bytes note, const struct loader_answer *answer);
 /* From now on, pass to `on_uncertain` the key of each queued command that is repeated although it
  * may have been applied. NULL ends that. */
 void loader_watch_uncertain(struct loader *loader,
@@ -95,6 +112,9 @@ void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint
  * frees the reply. Return NULL if the loader has stopped. */
 struct redisReply *loader_call(struct loader *loader, unsigned database, const struct bytes *argv,
                                uint32_t argc);
+/* Run a command that only reads, like loader_call. */
+struct redisReply *loader_read(struct loader *loader, unsigned database, const struct bytes *argv,
+                               uint32_t argc);
 /* Run a command like loader_call, but stop the loader and return NULL if the reply is an error. */
 struct redisReply *loader_require(struct loader *loader, unsigned database,
                                   const struct bytes *argv, uint32_t argc);
@@ -104,6 +124,34 @@ struct redisReply *loader_require(struct loader *loader, unsigned database,
  * if the outcome is unknown. */
 struct redisReply *loader_transact(struct loader *loader, unsigned database,
                                    const struct loader_batch *batch);
+
+/* Return the Unix time in ms by the clock that is furthest behind: this machine's, the cluster's or
+ * the source's. A key has expired only if it has by this time. */
+int64_t loader_now_ms(const struct loader *loader);
+/* Tell the loader by how many ms the source's clock is ahead of this machine's. */
+void loader_set_source_lead(struct loader *loader, int64_t lead_ms);
+/* Return by how many ms the cluster's clock is certainly ahead of this machine's. The result is
+ * negative if it is behind, and 0 if the user may not run INFO. */
+int64_t loader_clock_lead_ms(const struct loader *loader);
+/* Return true if a key would expire at once only because the cluster's clock is far ahead. */
+bool loader_expires_early(const struct loader *loader, int64_t expiry_ms);
+/* Return the figures that the loader has last read. */
+const struct capacity *loader_capacity(const struct loader *loader);
+
+/* Declare that the key of `record`, which has not expired, is about to be written. Report
+ * it if loader_expires_early. */
+void loader_expect_key(struct loader *loader, const struct rdb_record *record);
+/* Declare that any key in the databases with these bits may have been written. */
+void loader_expect_databases(struct loader *loader, uint16_t databases);
+/* Report a failure if expected keys may have been evicted. This asks the cluster at most once a
+ * second, for a caller that runs for a long time. */
+void loader_check_evictions(struct loader *loader);
+/* Wait for all commands, and report failures if expected keys are gone or will be evicted. After
+ * loader_require_order, a key is expected only if it exists in `source`, which is borrowed, and is
+ * NULL otherwise. Return false if the loader has stopped. */
+MUST_CHECK bool loader_verify(struct loader *loader, struct redis_client *source);
+/* Report a failure for each silent node that could still apply writes (abandoned.h). */
+void loader_report_silent_nodes(struct loader *loader);
 
 /* Print that a key was not loaded, and count it as a failure. */
 void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
@@ -135,6 +183,8 @@ MUST_CHECK bool loader_require_ringfort(struct loader *loader);
 const char *loader_data_id(const struct loader *loader);
 /* Return the option `existing`. */
 enum existing_keys loader_existing(const struct loader *loader);
+/* Return true if a value that is written in parts must get its name last. */
+bool loader_hides_parts(const struct loader *loader);
 /* Count a key that was kept. The loader itself counts those that refuse SET NX or RESTORE. */
 void loader_keep_key(struct loader *loader);
 /* Return the number of keys that were kept. */

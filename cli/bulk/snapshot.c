@@ -310,29 +310,43 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
     }
 }
 
+static uint64_t convergent_size(const struct rdb_record *record)
+{
+    uint64_t overhead =
+        CONVERGENT_ELEMENT_OVERHEAD + (record->type == VALUE_ZSET ? ELEMENTS_SCORE_SIZE : 0U);
+
+    return record->decoded_size + record->elements_count * overhead;
+}
+
+const char *snapshot_refusal(const struct loader *loader, const struct rdb_record *record)
+{
+    if (record->database >= OPTIONS_DATABASES_COUNT) {
+        return "only databases 0 to 15 exist";
+    }
+    if (record->key.size > KEY_USER_MAX) {
+        return "the key is longer than 60 KB";
+    }
+    if (record->type == VALUE_STRING || !loader_is_quorum_database(loader, record->database)) {
+        return NULL;
+    }
+    if (data_type_of(record->type)->convergent == NULL) {
+        return "lists and streams need a database with consistency = linearizable";
+    }
+    return convergent_size(record) > CONVERGENT_RESTORE_MAX
+               ? "a collection of more than 4 MB needs a database with consistency = linearizable"
+               : NULL;
+}
+
 /* A collection in a `quorum` database is one record, and cannot be written in parts. */
 static void load_convergent(struct snapshot *snapshot, const struct rdb_record *record,
                             struct bytes expiry)
 {
-    uint64_t overhead =
-        CONVERGENT_ELEMENT_OVERHEAD + (record->type == VALUE_ZSET ? ELEMENTS_SCORE_SIZE : 0U);
-    uint64_t size = record->decoded_size + record->elements_count * overhead;
-
-    if (data_type_of(record->type)->convergent == NULL) {
-        loader_report_key(snapshot->loader, record->database, record->key,
-                          "lists and streams need a database with consistency = linearizable");
-    } else if (size > CONVERGENT_RESTORE_MAX) {
-        loader_report_key(
-            snapshot->loader, record->database, record->key,
-            "a collection of more than 4 MB needs a database with consistency = linearizable");
-    } else {
-        if (size > loader_collection_size_max(snapshot->loader)) {
-            loader_warn_key(snapshot->loader, record->database, record->key,
-                            "warning: the collection exceeds quorum-collection-max-bytes, so "
-                            "clients can read and shrink it, but not grow it");
-        }
-        try_restore(snapshot, record, expiry);
+    if (convergent_size(record) > loader_collection_size_max(snapshot->loader)) {
+        loader_warn_key(snapshot->loader, record->database, record->key,
+                        "warning: the collection exceeds quorum-collection-max-bytes, so "
+                        "clients can read and shrink it, but not grow it");
     }
+    try_restore(snapshot, record, expiry);
 }
 
 /* Redis and Valkey give different meanings to the type bytes of hashes with field TTLs. */
@@ -351,9 +365,10 @@ static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
     char digits[RDB_INTEGER_TEXT_SIZE];
     struct bytes expiry =
         record->expiry_ms == 0 ? BYTES_LITERAL("0") : rdb_format_integer(record->expiry_ms, digits);
+    const char *refusal = snapshot_refusal(loader, record);
 
-    if (record->key.size > KEY_USER_MAX) {
-        loader_report_key(loader, record->database, record->key, "the key is longer than 60 KB");
+    if (refusal != NULL) {
+        loader_report_key(loader, record->database, record->key, refusal);
     } else if (record->type == VALUE_STRING) {
         load_string(snapshot, record, expiry);
     } else if (loader_is_quorum_database(loader, record->database)) {
@@ -469,12 +484,13 @@ static void sort_key(struct snapshot *snapshot, const struct rdb_record *record,
 /* ---- The file ---- */
 
 /* Return whether the library was loaded. */
-static bool load_library(struct loader *loader, struct bytes code)
+static bool load_library(struct loader *loader, struct bytes code, bool keeps)
 {
     const struct bytes argv[] = {BYTES_LITERAL("FUNCTION"), BYTES_LITERAL("LOAD"),
-                                 BYTES_LITERAL("REPLACE"), code};
-    const char *error = loader_check_arguments(loader, argv, ARRAY_COUNT(argv));
-    redisReply *reply = error != NULL ? NULL : loader_call(loader, 0, argv, ARRAY_COUNT(argv));
+                                 keeps ? code : BYTES_LITERAL("REPLACE"), code};
+    uint32_t argc = (uint32_t)ARRAY_COUNT(argv) - keeps;
+    const char *error = loader_check_arguments(loader, argv, argc);
+    redisReply *reply = error != NULL ? NULL : loader_call(loader, 0, argv, argc);
     bool is_loaded = reply != NULL && reply->type != REDIS_REPLY_ERROR;
     int size = 0;
 
@@ -482,7 +498,8 @@ static bool load_library(struct loader *loader, struct bytes code)
         size++; /* The first line has the name. */
     }
     error = reply != NULL && !is_loaded ? reply->str : error;
-    if (error != NULL) {
+    if (error != NULL && !(keeps && strncmp(error, "ERR Library '", strlen("ERR Library '")) == 0 &&
+                           strstr(error, "' already exists") != NULL)) {
         loader_report(loader, "library \"%.*s\": %s", size,
                       size == 0 ? "" : (const char *)code.data, error);
     }
@@ -498,7 +515,7 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
     struct loader *loader = snapshot->loader;
 
     if (record->kind == RDB_RECORD_LIBRARY) {
-        counts->libraries += load_library(loader, record->body);
+        counts->libraries += load_library(loader, record->body, options->keeps_libraries);
     } else if (record->kind == RDB_RECORD_MODULE_DATA) {
         loader_report(loader, "%s", record->reason);
     } else if (record->kind == RDB_RECORD_UNSUPPORTED_KEY) {
@@ -510,9 +527,10 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
             (record->expiry_ms != 0 || rdb_object_has_field_ttls(record->type_byte))) {
             options->on_expiry(options->context, record);
         }
-        if (record->expiry_ms != 0 && record->expiry_ms <= progress_unix_ms()) {
+        if (record->expiry_ms != 0 && record->expiry_ms <= loader_now_ms(loader)) {
             counts->expired++;
         } else {
+            loader_expect_key(loader, record);
             counts->keys++;
             return true;
         }

@@ -31,6 +31,7 @@ struct snapshot_options {
     /* The file has a few changes of a copy that is in use. Its keys take ordinary commands, and no
      * progress is shown. */
     bool is_increment;
+    bool keeps_libraries; /* A library that exists is not replaced. */
 };
 
 /* Return a snapshot without a file, for snapshot_add. */
@@ -54,6 +55,9 @@ uint64_t snapshot_stream_database(const struct snapshot *snapshot);
 MUST_CHECK bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
                               const struct snapshot_options *options,
                               struct snapshot_counts *counts);
+
+/* Return why the cluster certainly cannot take the key of `record` as it is, or NULL. */
+const char *snapshot_refusal(const struct loader *loader, const struct rdb_record *record);
 
 /* The steps of snapshot_load, for records from another source. The arguments of snapshot_begin are
  * borrowed until snapshot_end, which must follow. False means that the loader has stopped. */

@@ -82,7 +82,7 @@ static bool write_keys(struct follower *follower)
 {
     struct batch *batch = &follower->batch;
     bool is_done = key_file_load(&follower->file);
-    int64_t now_ms = progress_unix_ms();
+    int64_t now_ms = loader_now_ms(follower->loader);
 
     for (struct reader in = reader_of(buf_bytes(&batch->expiries)); reader_left(&in) > 0;) {
         unsigned database = reader_u8(&in);
@@ -217,6 +217,8 @@ static bool end_batch(struct follower *follower)
 
 static bool note_failures(struct follower *follower)
 {
+    loader_expect_databases(follower->loader, follower->used_databases);
+    loader_check_evictions(follower->loader);
     if (follower->noted_failures < loader_failures_count(follower->loader)) {
         follower->noted_failures = loader_failures_count(follower->loader);
         work_list_add(&follower->work_list, (struct work_list_entry){.kind = WORK_LIST_INCOMPLETE});
@@ -450,6 +452,24 @@ static bool open_connections(struct follower *follower)
     return follower->consumer != NULL && loader_tick(follower->loader);
 }
 
+/* Check that the target still has what it was given. That also shows if an idle Redis server has
+ * restarted. A silent node leaves nothing missing for a later run, so it is not noted. */
+static bool verify(struct follower *follower)
+{
+    struct loader *loader = follower->loader;
+    int port;
+    const char *host = consumer_node(follower->consumer, &port);
+    struct redis_client *source =
+        redis_client_connect(host, port, &follower->options.source->options);
+
+    freeReplyObject(loader_require(loader, 0, (struct bytes[]){BYTES_LITERAL("PING")}, 1));
+    bool is_running = loader_verify(loader, source) && note_failures(follower);
+    redis_client_free(source);
+    loader_report_silent_nodes(loader);
+    loader_report_silent_nodes(follower->large_loader);
+    return is_running && loader_tick(loader);
+}
+
 static enum follower_result run(struct follower *follower)
 {
     const char *directory = follower->options.temporary_directory;
@@ -463,12 +483,7 @@ static enum follower_result run(struct follower *follower)
     follower->last = (struct consumer_batch){.changes_count = 1};
     follower->has_failed = !open_stream(follower);
     follow(follower);
-    /* Only a request shows that an idle Redis server has restarted. */
-    if (!follower->has_failed) {
-        freeReplyObject(
-            loader_require(follower->loader, 0, (struct bytes[]){BYTES_LITERAL("PING")}, 1));
-        follower->has_failed = !loader_tick(follower->loader);
-    }
+    follower->has_failed = follower->has_failed || !verify(follower);
     progress_clear(loader_progress(follower->loader));
     key_file_release(&follower->file);
     large_keys_free(follower->large);

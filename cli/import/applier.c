@@ -104,6 +104,11 @@ static void finish_write(struct applier *applier, const struct replicated *write
         return;
     }
     applier->commands_count++;
+    for (uint32_t i = 0; i < count; i++) {
+        if (keys[i].database < OPTIONS_DATABASES_COUNT) {
+            loader_expect_databases(applier->options.loader, (uint16_t)(1U << keys[i].database));
+        }
+    }
     for (uint32_t i = 0; i < count && reason == NULL && effect != EXPIRIES_OVERWRITES; i++) {
         reason = recopy_has(applier->recopy, keys[i]) ? "it used a key that may be wrong" : NULL;
     }
@@ -387,6 +392,7 @@ bool applier_step(struct applier *applier)
     size_t used = applier->stream.offset - applier->applied_offset;
     bool has_commands = applier->commands.size > 0;
     if (apply_batch(applier)) {
+        loader_check_evictions(applier->options.loader);
         applier->applied_offset = applier->stream.offset;
         source_link_advance(link, applier_offset(applier),
                             loader_failures_count(applier->options.loader) == 0);

@@ -63,6 +63,18 @@ static void fail_file(struct source_link *link)
 
 /* ---- Connecting ---- */
 
+static int64_t read_clock_lead_ms(struct redis_client *client)
+{
+    int64_t asked_ms = progress_unix_ms(), now_us;
+    redisReply *info = redis_client_command(client, "INFO server");
+    char text[32];
+    bool is_known = source_info_field(info, "server_time_usec", text, sizeof(text)) &&
+                    bytes_to_i64(bytes_of(text), &now_us);
+
+    freeReplyObject(info);
+    return is_known ? now_us / 1000 - asked_ms : 0;
+}
+
 static void request_sync(struct source_link *link)
 {
     bool is_first = link->status.state == SOURCE_LINK_SNAPSHOT;
@@ -74,6 +86,9 @@ static void request_sync(struct source_link *link)
      * with field TTLs only to a replica of version 9. */
     freeReplyObject(redis_client_command(client, "REPLCONF capa eof capa psync2"));
     freeReplyObject(redis_client_command(client, "REPLCONF version 9.0.0"));
+    if (is_first) {
+        link->status.clock_lead_ms = read_clock_lead_ms(client);
+    }
     if (!link->follows) {
         freeReplyObject(redis_client_command(client, "REPLCONF rdb-only 1"));
     } else if (is_first) {

@@ -31,8 +31,9 @@ struct source_link_status {
     uint64_t offset;        /* The replication offset up to which the stream has been received. */
     uint64_t snapshot_size; /* 0 while it is unknown. */
     uint64_t snapshot_received_size;
-    bool is_standalone; /* INFO has shown that the source is not part of a Redis Cluster. */
-    bool is_ringfort;   /* The source has a snapshot, but no replication stream to follow. */
+    int64_t clock_lead_ms; /* Of the source's clock over this machine's; 0 if that is unknown. */
+    bool is_standalone;    /* INFO has shown that the source is not part of a Redis Cluster. */
+    bool is_ringfort;      /* The source has a snapshot, but no replication stream to follow. */
 };
 
 /* Connect and request a snapshot, and the stream too if `follows`. The arguments are borrowed.

@@ -278,7 +278,7 @@ def verify(binary, recording, directories=None, skew_library=None):
         cluster.subcommand("restore", "--match", "sibling?", "recorded")
         check_equal((call_all(first, [("KEYS", "*")]), siblings(first, "siblings")), ([[b"siblings"]], ["a", "b"]), "a part")
         call_all(first, [("FLUSHALL",)])
-        cluster.subcommand("restore", "recorded")
+        cluster.subcommand("restore", "--users", "missing", "recorded")
         check_replies(first, recording, "backup")
         for node in cluster.nodes:
             node.terminate()

@@ -81,7 +81,7 @@ def a_backup_is_restored(cluster, connection, directory):
     run([cluster.binary, "backup", "-p", str(cluster[0].port), directory], 120)
     served(connection, "FLUSHALL")
     served(connection, "ACL", "DELUSER", "odd", "many")
-    run([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
+    run([cluster.binary, "restore", "-p", str(cluster[0].port), "--users", "missing", directory], 200)
     check_equal((read_keys(connection), read_rest(connection)), expected, "the restored data")
 
 
@@ -97,7 +97,7 @@ def a_smaller_limit_is_named(cluster, connection, directory):
     served(connection, "FLUSHALL")
     served(connection, "CONFIG", "SET", "max-value-bytes", VALUE_MAX // 2)
     status, output = exit_of([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
-    check(status == 1 and any('key "document"' in line and "max-value-bytes" in line for line in output.splitlines()), output)
+    check(status == 3 and any('key "document"' in line and "max-value-bytes" in line for line in output.splitlines()), output)
 
 
 def body():

@@ -1,0 +1,285 @@
+/* cli/backup/survey.c - compares the keys of a snapshot with a cluster, and writes nothing. */
+#include "cli/backup/survey.h"
+
+#include "base/hash.h"
+#include "cli/backup/frame.h"
+#include "cli/bulk/capacity.h"
+#include "cli/bulk/snapshot.h"
+#include "config/options.h"
+#include "redis/rdb/payload.h"
+
+#include <hiredis/hiredis.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    COMPARED_SIZE_MAX = 64 << 10,
+    CHANGED_SHOWN_MAX = 20,
+    KEY_OVERHEAD = 40, /* In the logical size. */
+    ELEMENT_OVERHEAD = 8,
+};
+
+/* How a reply is compared with the numbers in the note. */
+enum probe {
+    PROBE_EXISTS,
+    PROBE_STRING,     /* Its hash is one of them. */
+    PROBE_PAYLOAD,    /* Its digest is the first. */
+    PROBE_LENGTH,     /* It is the first. */
+    PROBE_LENGTH_MAX, /* It is at most the first, because elements expire or are not counted. */
+};
+
+struct survey_database {
+    uint64_t keys, expired, existing;
+    uint64_t size, existing_size; /* Estimates of the logical size, in bytes. */
+};
+
+struct survey {
+    struct loader *loader;
+    enum survey_depth depth;
+    struct loader_answer answer;
+    struct survey_database databases[OPTIONS_DATABASES_COUNT];
+    uint64_t changed_count;
+    struct buf note; /* database u8 | probe u8 | size varint | key | numbers be64... */
+    struct arena arena;
+};
+
+struct digest {
+    uint64_t sum, position;
+    bool is_ordered;
+};
+
+static bool add_element(void *context, const struct rdb_element *element)
+{
+    struct digest *digest = context;
+    double score = element->score == 0 ? 0 : element->score;
+    uint64_t seed = hash_seeded((struct bytes){(const uint8_t *)&score, sizeof(score)},
+                                digest->is_ordered ? digest->position++ : 0);
+
+    digest->sum += hash_seeded(element->value, hash_seeded(element->name, seed));
+    return true;
+}
+
+/* Return a hash of a list, set, sorted set or hash that does not depend on its encoding. Return 0
+ * for anything else. */
+static uint64_t digest_of(struct survey *survey, uint8_t type_byte, struct reader body)
+{
+    struct rdb_input input = {
+        .reader = body, .arena = &survey->arena, .size_max = RDB_FILE_STRING_MAX};
+    enum value_type type;
+
+    arena_reset(&survey->arena);
+    if (!rdb_object_type(type_byte, &type) || type == VALUE_STREAM) {
+        return 0;
+    }
+    struct digest digest = {.sum = type, .is_ordered = type == VALUE_LIST};
+    return rdb_object_read(&input, type_byte, &(struct rdb_sink){.element = add_element},
+                           &digest) == RDB_OK
+               ? digest.sum
+               : 0;
+}
+
+/* Return true if a reply about a key that exists agrees with the `numbers` of its note. */
+static bool is_same(struct survey *survey, enum probe probe, const redisReply *reply,
+                    struct reader *numbers)
+{
+    const struct bytes text = {(const uint8_t *)reply->str, reply->len};
+    struct reader payload;
+
+    if (reply->type == REDIS_REPLY_ERROR) {
+        return false;
+    }
+    if (probe == PROBE_STRING) {
+        uint64_t hash = hash_xxh3(text);
+        while (reader_left(numbers) > 0) {
+            if (reader_be64(numbers) == hash) {
+                return true;
+            }
+        }
+        return false;
+    }
+    uint64_t expected = reader_be64(numbers);
+    if (probe == PROBE_PAYLOAD) {
+        if (!rdb_payload_open(text, &payload)) {
+            return false;
+        }
+        uint8_t type_byte = reader_u8(&payload);
+        return digest_of(survey, type_byte, payload) == expected;
+    }
+    return probe == PROBE_EXISTS || (uint64_t)reply->integer == expected ||
+           (probe == PROBE_LENGTH_MAX && (uint64_t)reply->integer < expected);
+}
+
+static void on_reply(void *context, struct bytes note, const redisReply *reply)
+{
+    struct survey *survey = context;
+    struct reader in = reader_of(note);
+    unsigned database = reader_u8(&in);
+    enum probe probe = reader_u8(&in);
+    uint64_t size = reader_varint(&in);
+    const struct bytes key = frame_field(&in);
+
+    if (reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOPERM", strlen("NOPERM")) == 0) {
+        loader_report_key(survey->loader, database, key, reply->str);
+        return;
+    }
+    if (reply->type == REDIS_REPLY_NIL ||
+        (reply->type == REDIS_REPLY_INTEGER && reply->integer == 0)) {
+        return;
+    }
+    survey->databases[database].existing++;
+    survey->databases[database].existing_size += size;
+    if (!is_same(survey, probe, reply, &in) && ++survey->changed_count <= CHANGED_SHOWN_MAX) {
+        loader_warn_key(survey->loader, database, key, "a client has written it");
+    }
+}
+
+static enum probe probe_of(const struct survey *survey, const struct value *value)
+{
+    const struct rdb_record *record = &value->records[value->count - 1];
+    bool is_small = record->decoded_size <= COMPARED_SIZE_MAX;
+
+    if (survey->depth != SURVEY_VALUES) {
+        return PROBE_EXISTS;
+    }
+    if (record->type == VALUE_STRING) {
+        return value->is_causal || (is_small && record->form == RDB_STRING_DECODED) ? PROBE_STRING
+                                                                                    : PROBE_LENGTH;
+    }
+    if (record->type == VALUE_STREAM || rdb_object_has_field_ttls(record->type_byte)) {
+        return PROBE_LENGTH_MAX;
+    }
+    return is_small ? PROBE_PAYLOAD : PROBE_LENGTH;
+}
+
+static const char *command_of(enum probe probe, enum value_type type)
+{
+    if (probe < PROBE_LENGTH) {
+        return probe == PROBE_EXISTS ? "EXISTS" : probe == PROBE_STRING ? "GET" : "DUMP";
+    }
+    return type == VALUE_STRING   ? "STRLEN"
+           : type == VALUE_LIST   ? "LLEN"
+           : type == VALUE_SET    ? "SCARD"
+           : type == VALUE_ZSET   ? "ZCARD"
+           : type == VALUE_HASH   ? "HLEN"
+           : type == VALUE_STREAM ? "XLEN"
+                                  : "EXISTS";
+}
+
+static bool ask(struct survey *survey, const struct value *value, uint64_t size)
+{
+    const struct rdb_record *record = &value->records[value->count - 1];
+    enum probe probe = probe_of(survey, value);
+    const struct bytes argv[] = {bytes_of(command_of(probe, record->type)), record->key};
+    struct buf *note = &survey->note;
+
+    buf_clear(note);
+    buf_put_u8(note, (uint8_t)record->database);
+    buf_put_u8(note, (uint8_t)probe);
+    buf_put_varint(note, size);
+    frame_put_field(note, record->key);
+    for (uint32_t i = 0; i < value->count; i++) {
+        const struct bytes body = value->records[i].body;
+        buf_put_be64(note, probe == PROBE_STRING ? hash_xxh3(body)
+                           : probe == PROBE_PAYLOAD
+                               ? digest_of(survey, record->type_byte, reader_of(body))
+                           : record->type == VALUE_STRING ? record->decoded_size
+                                                          : record->elements_count);
+    }
+    return loader_ask(survey->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
+                      buf_bytes(note), &survey->answer);
+}
+
+bool survey_take(struct survey *survey, const struct value *value)
+{
+    const struct rdb_record *record = &value->records[value->count - 1];
+    const char *refusal = snapshot_refusal(survey->loader, record);
+    uint64_t size = record->key.size;
+
+    if (record->expiry_ms != 0 && record->expiry_ms <= loader_now_ms(survey->loader) &&
+        record->database < OPTIONS_DATABASES_COUNT) {
+        survey->databases[record->database].expired++;
+        return true;
+    }
+    if (refusal != NULL) {
+        loader_report_key(survey->loader, record->database, record->key, refusal);
+        return true;
+    }
+    for (uint32_t i = 0; i < value->count; i++) {
+        const struct rdb_record *part = &value->records[i];
+        size += KEY_OVERHEAD +
+                (part->form == RDB_STRING_EXTENTS ? part->body.size : part->decoded_size) +
+                (part->type == VALUE_STRING ? 0 : part->elements_count * ELEMENT_OVERHEAD);
+    }
+    survey->databases[record->database].keys++;
+    survey->databases[record->database].size += size;
+    return survey->depth == SURVEY_COUNTS ? loader_tick(survey->loader) : ask(survey, value, size);
+}
+
+uint64_t survey_changed_count(const struct survey *survey)
+{
+    return survey->changed_count;
+}
+
+static void check_limit(struct loader *loader, const char *name, uint64_t size, uint64_t limit)
+{
+    if (limit != 0 && size > limit) {
+        loader_report(loader,
+                      "the data would have about %" PRIu64 " bytes, and %s is %" PRIu64
+                      ", so keys would be evicted or refused; raise it with `CONFIG SET %s %" PRIu64
+                      "`",
+                      size, name, limit, name, size + size / 4);
+    } else if (limit != 0) {
+        printf("The data would have about %" PRIu64 " bytes, which %s (%" PRIu64 ") allows.\n",
+               size, name, limit);
+    }
+}
+
+/* A cache in a database that is not written makes room, if the others do not evict. */
+void survey_print(const struct survey *survey, const struct options *limits)
+{
+    const struct capacity *capacity = loader_capacity(survey->loader);
+    bool keeps = loader_existing(survey->loader) == EXISTING_KEPT, evicts = false;
+    uint64_t total_size = 0, cache_size = 0;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        const struct survey_database *database = &survey->databases[i];
+        enum eviction_policy policy = options_policy(limits, i);
+        uint64_t size = (survey->depth == SURVEY_COUNTS ? 0 : capacity->databases[i].used_bytes) +
+                        database->size - database->existing_size;
+        char name[32];
+        total_size += size;
+        if (database->keys + database->expired == 0) {
+            cache_size += policy != POLICY_NO_EVICTION && !policy_is_volatile(policy) ? size : 0;
+            continue;
+        }
+        evicts |= policy != POLICY_NO_EVICTION;
+        printf("Database %u: %" PRIu64 " keys; %" PRIu64 " would be created, %" PRIu64
+               " kept and %" PRIu64 " replaced; %" PRIu64 " have expired.\n",
+               i, database->keys + database->expired, database->keys - database->existing,
+               keeps ? database->existing : 0, keeps ? 0 : database->existing, database->expired);
+        (void)fflush(stdout);
+        snprintf(name, sizeof(name), "db.%u.maxmemory", i);
+        check_limit(survey->loader, name, size, limits->databases[i].maxmemory);
+    }
+    check_limit(survey->loader, "maxmemory", total_size - (evicts ? 0 : cache_size),
+                limits->maxmemory);
+}
+
+struct survey *survey_new(struct loader *loader, enum survey_depth depth)
+{
+    struct survey *survey = mem_alloc_zero(1, sizeof(*survey));
+
+    survey->loader = loader;
+    survey->depth = depth;
+    survey->answer = (struct loader_answer){on_reply, survey};
+    buf_init(&survey->note, SIZE_MAX);
+    arena_init(&survey->arena, 4096);
+    return survey;
+}
+
+void survey_free(struct survey *survey)
+{
+    arena_release(&survey->arena);
+    buf_release(&survey->note);
+    mem_free(survey);
+}

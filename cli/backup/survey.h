@@ -1,0 +1,29 @@
+/* cli/backup/survey.h - compares the keys of a snapshot with a cluster, and writes nothing.
+ *
+ * Small values are compared by a hash of their contents, and large ones by their length. */
+#pragma once
+
+#include "cli/backup/converter.h"
+#include "cli/bulk/loader.h"
+
+struct options;
+struct survey;
+
+enum survey_depth {
+    SURVEY_COUNTS, /* The cluster has none of the keys. */
+    SURVEY_EXISTENCE,
+    SURVEY_VALUES, /* The first keys that have another value in the cluster are printed. */
+};
+
+/* Return a survey that uses `loader`, which is borrowed. */
+struct survey *survey_new(struct loader *loader, enum survey_depth depth);
+/* Free a survey, whose loader has no command in flight or has stopped. */
+void survey_free(struct survey *survey);
+/* Begin to examine a key. One that the cluster would refuse is reported through the loader. The
+ * results are complete after loader_flush. Return false if the loader has stopped. */
+MUST_CHECK bool survey_take(struct survey *survey, const struct value *value);
+/* Return the number of keys that have another value in the cluster. */
+uint64_t survey_changed_count(const struct survey *survey);
+/* Print what a restore would do in each database. Report through the loader each limit in `limits`
+ * that the data would exceed, according to an estimate of its size. */
+void survey_print(const struct survey *survey, const struct options *limits);

@@ -1,0 +1,36 @@
+/* cli/bulk/key_sample.h - a sample of bounded size of the keys that a loader has written.
+ *
+ * The sample has all keys until it is full, and then keeps the half with the lowest hashes, again
+ * and again. The first keys of each database always stay, because every flush deletes them. Pure.
+ */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/map.h"
+#include "config/options.h"
+
+enum { KEY_SAMPLE_COUNT_MAX = 16384, KEY_SAMPLE_FIRST_COUNT = 16 };
+
+struct sampled_key {
+    unsigned database;
+    struct bytes name;
+    int64_t expiry_ms; /* Unix ms; 0: never. */
+    uint64_t digest;   /* The XXH3-64 of a small string; 0 for any other value. */
+    bool is_first;     /* It is among the first keys of its database. The sample sets this. */
+};
+
+struct key_sample {
+    struct buf keys;   /* Encoded, in the order in which they were added. */
+    struct map hashes; /* The set of their hashes. */
+    uint64_t hash_max;
+    uint8_t first_counts[OPTIONS_DATABASES_COUNT];
+};
+
+/* Initialize an empty sample. */
+void key_sample_init(struct key_sample *sample);
+/* Free the memory. */
+void key_sample_release(struct key_sample *sample);
+/* Offer a key, which is copied if it is taken. A key that the sample has is ignored. */
+void key_sample_add(struct key_sample *sample, struct sampled_key key);
+/* Read the next key of a reader of `keys`, whose bytes it borrows. Return false at the end. */
+bool key_sample_next(struct reader *keys, struct sampled_key *key);

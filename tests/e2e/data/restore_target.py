@@ -1,0 +1,197 @@
+#!/usr/bin/python3 -B
+"""A restore or an import notices what the target loses, and destroys nothing in it unasked."""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from backup import MARKER, proxy
+from cluster import (Cluster, Connection, arguments, check, check_equal, exit_of, main, read_text, run_claims, served, spawn,
+                     start_redis, stop, wait_until)
+
+OPTIONS = {"partitions": 8, "request-timeout-ms": 8000}
+JOBS = 200
+LIBRARY = "#!lua name=shop\nredis.register_function('price', function() return %d end)"
+VALUES = [["HSET", "hash", "a", 1, "b", 2], ["RPUSH", "list", 1, 2], ["ZADD", "zset", 0.1, "a"], ["SADD", "set", 3, 1],
+          ["XADD", "stream", "1-1", "a", 1], ["RF.SET", "causal", "a"], ["SET", "text", "old"]]
+
+
+class World:
+    """A source with a backup and an export, and a target. The jobs are in database 1."""
+
+    def __init__(self, source, target):
+        self.binary, self.root = source.binary, source.root
+        self.source_port, self.port = source[0].port, target[0].port
+        self.source, self.target = source[0].connect(60), target[0].connect(60)
+        self.backup, self.rdb = os.path.join(self.root, "backup"), os.path.join(self.root, "dump.rdb")
+        send(self.source, *VALUES, ["FUNCTION", "LOAD", LIBRARY % 1], ["SELECT", 1],
+             *(["SET", f"job:{i}", "j" * 2000] for i in range(JOBS)), ["SELECT", 0],
+             *(["ACL", "SETUSER", name, "on", ">leaked", "~*", "+@all"] for name in ("shop", "guest", "steady")),
+             ["CONFIG", "SET", "db.1.maxmemory-policy", "noeviction"])
+        self.expect(0, "backup", "--export", self.rdb, self.backup, port=self.source_port)
+
+    def expect(self, status, *words, has=(), port=None):
+        got, output = exit_of([self.binary, words[0], "-p", str(port or self.port), *words[1:]], 200)
+        check(got == status and all(text in output for text in has) and "Sanitizer" not in output, f"{words}: status {got}: {output}")
+        return output
+
+    def reset(self, *settings):
+        send(self.target, ["FLUSHALL"], ["FUNCTION", "FLUSH"], ["ACL", "DELUSER", "shop", "guest", "steady"],
+             ["RF.CONFIG", "RESET", "maxmemory", "maxmemory-policy", *(f"db.{i}.maxmemory{end}" for i in (1, 2) for end in ("", "-policy"))],
+             *[["CONFIG", "SET", *settings]] * bool(settings))
+
+    def jobs(self):
+        return send(self.target, ["SELECT", 1], ["DBSIZE"], ["SELECT", 0])[1]
+
+    def login(self, *rules):
+        """Return the flags for a user of the target that has these rules."""
+        send(self.target, ["ACL", "SETUSER", "operator", "reset", "on", ">secret", "~*", *rules])
+        path = os.path.join(self.root, "password")
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+            file.write("secret")
+        return "--user", "operator", "--password-file", path
+
+    def after_the_load(self, *command):
+        """Return a port that runs a command just before the loader first looks at what the target has done with the keys."""
+        return proxy(self.port, {2: lambda: send(self.target, command)}, b"INFO")
+
+
+def send(connection, *commands):
+    return [served(connection, *command) for command in commands]
+
+
+def can_log_in(port, *credentials):
+    with Connection(port, 60) as connection:
+        return connection.call("AUTH", *credentials) == "OK"
+
+
+def eviction_is_reported_and_the_advice_works(world):
+    for limit, words in (("maxmemory", ("restore", world.backup)), ("db.1.maxmemory", ("import", world.rdb)),
+                         ("db.1.maxmemory", ("restore", "--db", "1", world.backup))):
+        world.reset(limit, "200kb", "maxmemory-policy", "allkeys-lru")
+        world.expect(3, *words, has=["has evicted", f" {limit} is 204800"])
+        send(world.target, ["CONFIG", "SET", limit, "1mb"])
+        world.expect(0, *words)
+        check_equal((world.jobs(), served(world.target, "EXISTS", MARKER)), (JOBS, 0), "the jobs and the marker")
+
+
+def eviction_is_found_without_info(world):
+    flags = world.login("+@all", "-info", "-config", "-rf.activity")
+    world.reset()
+    world.expect(0, "import", *flags, world.rdb)
+    world.reset("maxmemory", "200kb", "maxmemory-policy", "allkeys-random")
+    world.expect(3, "import", *flags, world.rdb, has=["are lost"])
+
+
+def eviction_in_another_database_is_no_loss(world):
+    def fill_cache():
+        send(world.target, ["SELECT", 2], *(["SET", i, "c" * 2000] for i in range(20)), ["SELECT", 0])
+        wait_until(lambda: world.target.info("stats")["evicted_keys"] != before, "the cache evicts")
+
+    world.reset("db.2.maxmemory", "10kb", "maxmemory-policy", "allkeys-lru")
+    before = world.target.info("stats")["evicted_keys"]
+    world.expect(0, "restore", "--db", "1", world.backup, port=proxy(world.port, {2: fill_cache}, b"INFO"))
+
+
+def a_flush_or_a_write_during_the_load_is_reported(world):
+    for command, words in ((["FLUSHALL"], ["import", world.rdb]), (["FLUSHALL"], ["restore", "--keep", world.backup]),
+                           (["SET", "text", "new"], ["import", world.rdb]), (["FLUSHALL"], ["restore", world.backup])):
+        world.reset()
+        world.expect(3, *words, has=["are lost"], port=world.after_the_load(*command))
+
+
+def copies_of_an_unfinished_restore_are_incomplete(world):
+    """The preceding claim has left the marker."""
+    other = os.path.join(world.root, "other")
+    for words in ["backup", other], ["backup", other], ["export", other + ".rdb"], ["export", "--from", other, other + ".rdb"]:
+        world.expect(3, *words, has=["had not finished"])
+    world.expect(3, "restore", "--keep", other, has=["had not finished"])
+
+
+def a_repeated_restore_spares_the_writes_of_clients(world):
+    world.reset()
+    world.expect(3, "restore", world.backup, port=world.after_the_load("DEL", "set"))
+    send(world.target, ["SET", "text", "new"], ["HSET", "hash", "a", 9])
+    world.expect(1, "restore", world.backup, has=['key "text"', 'key "hash"', "written 2 keys", "`--keep`"])
+    world.expect(0, "restore", "--keep", world.backup)
+    check_equal(send(world.target, ["GET", "text"], ["SCARD", "set"], ["EXISTS", MARKER]), [b"new", 2, 0], "the finished restore")
+
+
+def a_plan_changes_nothing(world):
+    def state():
+        return send(world.target, ["INFO", "keyspace"], ["RF.USERS"], ["FUNCTION", "LIST"], ["RF.CONFIG", "LIST"])
+
+    world.reset("maxmemory", "200kb")
+    flags = world.login("+@read", "+select", "+info")
+    before = state()
+    world.expect(3, "restore", "--plan", "--settings", world.backup,
+                 has=[f"Database 1: {JOBS} keys; {JOBS} would be created", "user shop would be created", "library shop would be created",
+                      "CONFIG SET db.1.maxmemory-policy noeviction", "`CONFIG SET maxmemory "])
+    world.expect(3, "restore", "--plan", "--db", "1", *flags, world.backup, has=["maxmemory is 204800"])
+    check_equal(state(), before, "the cluster after a plan")
+    world.reset()
+    send(world.target, ["SET", "text", "new"])
+    world.expect(1, "restore", "--plan", world.backup, has=["not empty"])
+    world.expect(0, "restore", "--plan", "--replace", world.backup, has=["0 kept and 1 replaced"])
+    check_equal(send(world.target, ["KEYS", "*"], ["GET", "text"]), [[b"text"], b"new"], "the keys after a plan")
+
+
+def settings_are_shown_and_applied_only_if_asked(world):
+    world.reset("maxmemory-policy", "allkeys-lru")
+    world.expect(0, "restore", world.backup, has=["CONFIG SET db.1.maxmemory-policy noeviction"])
+    check_equal(served(world.target, "CONFIG", "GET", "db.1.maxmemory-policy")[1], b"default", "the policy")
+    world.expect(0, "restore", "--no-keys", "--settings", world.backup)
+    check_equal(served(world.target, "CONFIG", "GET", "db.1.maxmemory-policy")[1], b"noeviction", "the policy")
+
+
+def an_export_replaces_only_an_rdb_file(world):
+    world.expect(1, "export", os.path.join(world.root, "password"), has=["not an RDB file"])
+
+
+def a_follower_notices_eviction_and_a_flush_in_redis(world):
+    log = os.path.join(world.root, "follow.log")
+    eviction = ["CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "allkeys-lru"], ["PING"], ["CONFIG", "SET", "maxmemory", 0]
+    for commands, text in ([["FLUSHDB"]], "are lost"), (eviction, "has evicted"):
+        redis, port = start_redis(os.path.join(world.root, "redis"))
+        try:
+            open(log, "wb").close()
+            process = spawn([world.binary, "import", "--follow", "-p", str(port), f"redis://127.0.0.1:{world.source_port}"], log)
+            wait_until(lambda: "has caught up" in read_text(log), lambda: read_text(log))
+            with Connection(port, 60) as connection:
+                send(connection, *commands)
+            process.terminate()
+            check(process.wait(120) == 3 and text in read_text(log), read_text(log))
+        finally:
+            stop(redis)
+
+
+def revoked_users_and_old_code_stay_away(world):
+    port, first = world.source_port, world.expect(0, "backup", "--list", world.backup).split()
+    first = next(word for word in first if word.endswith("Z"))
+    send(world.source, ["FLUSHALL"], ["ACL", "SETUSER", "shop", "resetpass", ">fresh"], ["ACL", "DELUSER", "guest"],
+         ["FUNCTION", "LOAD", "REPLACE", LIBRARY % 2])
+    world.expect(0, "restore", world.backup, port=port, has=["user shop keeps", "user guest is not created", "library shop keeps"])
+    logins = ("shop", "fresh"), ("shop", "leaked"), ("guest", "leaked"), ("steady", "leaked")
+    check_equal([can_log_in(port, *login) for login in logins], [True, False, False, True], "the logins")
+    check_equal(served(world.source, "FCALL", "price", 0), 2, "the function")
+
+    world.expect(0, "backup", world.backup, port=port)
+    world.reset()
+    world.expect(0, "restore", "--at", first, world.backup, has=["user steady was created", "user shop is not created"])
+    check_equal([can_log_in(world.port, *login) for login in logins], [False, False, False, True], "the logins in a new cluster")
+
+    world.expect(0, "restore", "--at", first, "--no-keys", "--users", "replace", "--functions", "replace", world.backup, port=port)
+    check_equal([can_log_in(port, *login) for login in logins], [False, True, True, True], "the logins that were asked for")
+    check_equal(served(world.source, "FCALL", "price", 0), 1, "the function that was asked for")
+
+
+def body():
+    with Cluster(arguments().ringfort, 1, OPTIONS) as source, Cluster(arguments().ringfort, 1, OPTIONS) as target:
+        run_claims([eviction_is_reported_and_the_advice_works, eviction_is_found_without_info, eviction_in_another_database_is_no_loss,
+                    a_flush_or_a_write_during_the_load_is_reported, copies_of_an_unfinished_restore_are_incomplete,
+                    a_repeated_restore_spares_the_writes_of_clients, a_plan_changes_nothing,
+                    settings_are_shown_and_applied_only_if_asked, an_export_replaces_only_an_rdb_file,
+                    a_follower_notices_eviction_and_a_flush_in_redis, revoked_users_and_old_code_stay_away], World(source, target))
+
+
+main(body)
