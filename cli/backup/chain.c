@@ -36,6 +36,7 @@ struct chain {
     struct manifest top;
     struct buf segments; /* Sorted by stream and rank. */
     uint32_t *hidden;    /* By partition, the databases that the layers so far replace. */
+    bool *has_libraries; /* By partition: a layer may have a record of a function library. */
     bool lacks_base;     /* A manifest below those layers is missing or damaged. */
     struct map *damaged; /* The identities of the files that were reported, and of their layers. */
     struct arena arena;
@@ -152,6 +153,8 @@ static const char *add_layer(struct chain *chain, const struct layer *layer,
         }
     }
     for (uint32_t p = 0; is_valid && p < manifest->partitions_count; p++) {
+        const struct bytes libraries = manifest->fields[MANIFEST_TAG_LIBRARIES];
+        chain->has_libraries[p] |= p >= libraries.size || libraries.data[p] != 0;
         chain->hidden[p] |= manifest->partitions[p].replaced;
     }
     map_release(&sizes);
@@ -167,6 +170,7 @@ static enum location_result read_layer(struct chain *chain, const struct layer *
 
     if (result == LOCATION_OK && chain->hidden == NULL) {
         chain->hidden = mem_alloc_zero(manifest->partitions_count, sizeof(*chain->hidden));
+        chain->has_libraries = arena_alloc_zero(&chain->arena, manifest->partitions_count);
     }
     const char *problem = result == LOCATION_OK ? add_layer(chain, layer, manifest) : NULL;
     if (problem != NULL) {
@@ -351,18 +355,24 @@ static bool finish_scratch(struct chain_pass *pass, struct scratch *scratch, str
 static void fetch(struct chain_pass *pass, const struct segment *segment)
 {
     struct file *file = file_of(pass, segment);
+    struct location *location = pass->chain->layers->location;
     struct location_part part;
     const char *problem = find_part(pass, segment, &part);
     struct buf contents;
 
     prefetch(pass);
     file->is_fetched = true;
+    if (!layers_have_file(pass->chain->layers, file->name) &&
+        !location_confirm_missing(location, file->name)) {
+        pass->has_failed = true;
+        return;
+    }
     if (problem != NULL) {
         (void)note_damage(pass, segment, problem);
         return;
     }
     buf_init(&contents, SIZE_MAX);
-    enum location_result result = location_get_part(pass->chain->layers->location, part, &contents);
+    enum location_result result = location_get_part(location, part, &contents);
     if (result == LOCATION_OK) {
         prefetch(pass);
         scratch_init(&file->space, FILES_MEMORY_MAX - pass->memory_size);
@@ -373,6 +383,8 @@ static void fetch(struct chain_pass *pass, const struct segment *segment)
     } else if (result == LOCATION_DAMAGED) {
         (void)note_damage(pass, segment, NULL);
     } else {
+        (void)location_report(location, "that does not count as damage; if the file stays "
+                                        "unreadable, move it away and use --salvage");
         pass->has_failed = true;
     }
     buf_release(&contents);
@@ -592,6 +604,7 @@ static void cursor_add_gap(struct chain_pass *pass, const struct cursor *cursor)
     uint32_t count = pass->chain->top.partitions_count;
     uint32_t partition = segment->stored.stream / MANIFEST_STREAMS_COUNT;
     uint32_t first = slot_partition_first(partition, count);
+    bool has_internal = pass->stream == MANIFEST_PAGES || pass->chain->has_libraries[partition];
 
     if (pass->losses == NULL) {
         pass->has_failed = true;
@@ -601,7 +614,7 @@ static void cursor_add_gap(struct chain_pass *pass, const struct cursor *cursor)
             pass->last_key.size > 0 ? MAX(first, key_slot(buf_bytes(&pass->last_key))) : first,
             cursor->key.size > 0 ? key_slot(cursor->key)
                                  : slot_partition_first(partition + 1, count) - 1U,
-            ~segment->hidden);
+            ~segment->hidden & (has_internal ? UINT32_MAX : (1U << QUORUM_DATABASES) - 1));
 }
 
 /* Move to the next entry, past any damaged segments. At the end, the key becomes empty. */

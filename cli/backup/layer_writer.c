@@ -34,6 +34,7 @@ struct layer_writer {
     struct manifest manifest;
     struct buf segments; /* Those of the partitions that have ended in this layer. */
     bool has_partitions;
+    uint8_t *has_libraries;  /* By partition, in any layer of the run. */
     struct partition **open; /* By partition. */
     size_t pending_size;     /* Of the frames in the open streams. */
     struct shared_file shared[MANIFEST_STREAMS_COUNT];
@@ -60,6 +61,7 @@ struct layer_writer *layer_writer_new(const struct layer_writer_options *options
     for (unsigned i = 0; i < MANIFEST_STREAMS_COUNT; i++) {
         buf_init(&writer->shared[i].contents, SIZE_MAX);
     }
+    writer->has_libraries = arena_alloc_zero(&writer->arena, base->partitions_count);
     writer->manifest.partitions =
         ARENA_ARRAY(&writer->arena, struct manifest_partition, base->partitions_count);
     for (uint32_t p = 0; p < base->partitions_count; p++) {
@@ -224,6 +226,7 @@ bool layer_writer_add(struct layer_writer *writer, uint16_t partition, struct by
                      (key_is_page(key) ? MANIFEST_PAGES : MANIFEST_KEYS);
     struct stream *stream = stream_of(writer, index);
 
+    writer->has_libraries[partition] |= !key_is_page(key) && key_database(key) >= QUORUM_DATABASES;
     frame_put_field(&stream->entries, key);
     frame_put_field(&stream->entries, encode_record(writer, object));
     if (stream->entries.size < MIN((size_t)FRAME_SIZE, writer->file_size)) {
@@ -270,6 +273,8 @@ bool layer_writer_commit(struct layer_writer *writer, bool is_complete)
         }
     }
     writer->name.is_complete = is_complete;
+    manifest->fields[MANIFEST_TAG_LIBRARIES] =
+        (struct bytes){writer->has_libraries, manifest->partitions_count};
     manifest->segments = (void *)writer->segments.data;
     manifest->segments_count = writer->segments.size / sizeof(*manifest->segments);
     if (!manifest_put(writer->location, &writer->name, manifest) ||

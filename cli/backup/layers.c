@@ -165,7 +165,7 @@ static bool read_latest(struct layers *layers)
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    bool is_ok = location_get(layers->location, LATEST, &text) == LOCATION_OK;
+    bool is_ok = location_get(layers->location, LATEST, &text) != LOCATION_FAILED;
     size_t size = text.size;
     buf_put_u8(&text, '\0');
     if (sscanf((char *)text.data, "ringfort-backup 2 %18" SCNd64 " %18" SCNd64, &last_ms,
@@ -328,7 +328,9 @@ static void judge_candidates(const struct layers *layers, struct candidate *cand
     for (size_t i = count; layers->uses_copies && i-- > 0;) {
         const struct layer_name *name = &candidates[i].layer.name;
         bool is_wanted = map_get(&wanted_ids, name->id) != NULL ||
-                         (!has_last && name->is_complete && name->time_ms == layers->last_ms);
+                         (name->is_complete &&
+                          (layers->has_latest ? !has_last && name->time_ms == layers->last_ms
+                                              : candidates[i].layer.lacks_file));
         candidates[i].counts |= is_wanted && map_get(&found_ids, name->id) == NULL &&
                                 (name->is_encrypted || !is_strict);
         if (candidates[i].counts) {

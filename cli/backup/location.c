@@ -764,6 +764,19 @@ static bool check_empty(struct location *location, const char *name)
     return is_empty;
 }
 
+bool location_confirm_missing(struct location *location, const char *name)
+{
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    bool is_missing =
+        location->remote == NULL ||
+        (describe_remote(location, name, &text) &&
+         (text.size == 0 || fail(location, "list", "", "the listing was incomplete; try again")));
+    buf_release(&text);
+    return is_missing;
+}
+
 enum location_result location_get(struct location *location, const char *name, struct buf *out)
 {
     if (!fetch(location, whole_file(name), 1 /* size_min */, out) ||

@@ -99,6 +99,9 @@ MUST_CHECK bool location_delete(struct location *location, const char *const *na
  * exist has none. A name has '?' for each byte that is not printable ASCII. */
 MUST_CHECK bool location_list(struct location *location, struct arena *arena,
                               struct location_file **files, size_t *count);
+/* Return true if a file that location_list has not found is still absent. A remote is asked again,
+ * because its listing may have been incomplete. */
+MUST_CHECK bool location_confirm_missing(struct location *location, const char *name);
 /* Begin to fetch a file that location_get will be asked for. Return false, without a message, if
  * enough files are being fetched. */
 bool location_prefetch(struct location *location, const char *name);

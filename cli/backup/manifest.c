@@ -167,7 +167,7 @@ static void decode_segments(struct reader *in, size_t file_size, struct arena *a
     uint64_t count = reader_varint(in);
 
     in->failed |=
-        count > reader_left(in) / SEGMENT_SIZE_MIN || count > file_size / sizeof(uint32_t);
+        count > reader_left(in) / SEGMENT_SIZE_MIN || count > file_size / sizeof(uint64_t);
     manifest->segments_count = in->failed ? 0 : count;
     manifest->segments = ARENA_ARRAY(arena, struct manifest_segment, manifest->segments_count);
     for (size_t i = 0; i < manifest->segments_count; i++) {

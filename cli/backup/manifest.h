@@ -29,6 +29,8 @@ enum manifest_tag {
     MANIFEST_TAG_HAS_COPY = 10, /* One byte. The file was written twice (layers.h). */
     MANIFEST_TAG_DIGESTS = 11,  /* Those of the segments, in order. */
     MANIFEST_TAG_MAC = 12,
+    /* A byte for each partition: 1 if the layer has records of function libraries in it. */
+    MANIFEST_TAG_LIBRARIES = 13,
     MANIFEST_TAG_SETTINGS = 15, /* settings.h */
     MANIFEST_TAGS_COUNT = 20,
 };

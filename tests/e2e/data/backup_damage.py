@@ -16,9 +16,10 @@ from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_
 
 PARTITIONS, KEYS = 16, [f"key:{i}" for i in range(400)]
 ITEMS = [random.Random(i).randbytes(200) for i in range(200)]
-# It counts the bytes that are read, and can make the store return nothing.
+# It counts the bytes that are read, and can make the store return nothing or omit files.
 WRAPPER = """#!/bin/sh
 case "$*" in cat*.data*) [ -e "$0.empty" ] && exit 0; %s "$@" | tee -a "$0.read"; exit;; esac
+case "$*" in lsf*) rm "$0.omits" 2>/dev/null && set -- "--exclude=*.data" "$@";; esac
 exec %s "$@"
 """
 
@@ -102,12 +103,24 @@ def a_manifest_has_a_copy(cluster, directory, _, new):
     flip(full)
     os.remove(increment)
     expect(1, tool(cluster, "backup", "--verify", copy), "still has all")
+    os.truncate(os.path.join(copy, "LATEST"), 1 << 32)
     expect(0, tool(cluster, "restore", copy))
     check(state(cluster) == new, "the values")
     os.remove(files(copy, "*.copy")[0])
     write(cluster, (0, "FLUSHALL"))
     expect(3, tool(cluster, "restore", "--salvage", copy), "slots 0-16383")
     check(state(cluster) == new[:100] + [None] * 300, "the keys of the increment")
+
+
+def damage_that_a_flush_has_replaced_costs_nothing(cluster, directory, *_):
+    directory += ".flushed"
+    write(cluster, (0, "FLUSHALL"), (0, "MSET", *(x for key in KEYS for x in (key, random.randbytes(100)))))
+    run(tool(cluster, "backup", directory))
+    write(cluster, (0, "FLUSHALL"), (0, "MSET", *(x for key in KEYS for x in (key, "new"))))
+    check("an increment" in run(tool(cluster, "backup", "--last", directory)), "the second snapshot")
+    os.remove(data_files(directory, 0)[0])
+    write(cluster, (0, "FLUSHALL"))
+    expect(0, tool(cluster, "restore", directory), "is missing", "Restored 400 keys")
 
 
 def a_named_key_costs_its_partitions(cluster, directory, *_):
@@ -123,6 +136,8 @@ def a_named_key_costs_its_partitions(cluster, directory, *_):
     check(os.path.getsize(wrapper + ".read") < 4 * 1.5 * sum(map(os.path.getsize, files(directory, "*.data"))) / PARTITIONS, "the bytes read")
     expect(0, tool(cluster, "restore", "--match", "renamed", directory))
     check_equal(write(cluster, (0, "LRANGE", "renamed", 0, -1)), ITEMS[:100] + [b"changed"] + ITEMS[101:], "the list")
+    os.symlink(wrapper, wrapper + ".omits")
+    expect(1, tool(cluster, "restore", "--salvage", "--match", "key:200", remote), "listing was incomplete")
     os.symlink(wrapper, wrapper + ".empty")
     expect(1, tool(cluster, "restore", "--salvage", "--match", "key:200", remote), "cannot read")
     os.environ["PATH"] = path
@@ -194,7 +209,8 @@ def body():
         directory = os.path.join(cluster.root, "backup")
         random.seed(1)
         run_claims([a_salvage_restores_no_old_value_and_its_advice_fills_the_gap, a_key_without_its_pages_is_named_and_left_out,
-                    a_manifest_has_a_copy, a_named_key_costs_its_partitions, only_the_holder_of_the_key_can_add_snapshots,
+                    a_manifest_has_a_copy, damage_that_a_flush_has_replaced_costs_nothing,
+                    a_named_key_costs_its_partitions, only_the_holder_of_the_key_can_add_snapshots,
                     links_and_names_in_a_directory_do_no_harm, no_credentials_are_printed], cluster, directory, *fill(cluster, directory))
 
 
