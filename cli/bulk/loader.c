@@ -115,12 +115,17 @@ struct loader {
 
 /* ---- Messages ---- */
 
+/* An error of a node can repeat bytes of the input, which must not control the terminal. */
 static void print(struct loader *loader, const char *format, va_list arguments)
 {
+    char text[4096];
+
+    vsnprintf(text, sizeof(text), format, arguments);
+    for (char *at = text; *at != '\0'; at++) {
+        *at = (uint8_t)*at < ' ' && *at != '\n' ? '?' : *at;
+    }
     progress_clear(&loader->progress);
-    fprintf(stderr, "ringfort %s: ", loader->options.subcommand);
-    vfprintf(stderr, format, arguments);
-    fputc('\n', stderr);
+    fprintf(stderr, "ringfort %s: %s\n", loader->options.subcommand, text);
 }
 
 void loader_report(struct loader *loader, const char *format, ...)
