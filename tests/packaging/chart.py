@@ -12,6 +12,7 @@ import ctypes
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import ssl
@@ -33,6 +34,7 @@ from roots import Root, bare_debian
 
 CHART = ROOT / "packaging/helm/ringfort"
 MACHINES = {f"machine-{number}": f"zone-{'abc'[number % 3]}" for number in range(9)}
+RELEASE_2_0 = "07789e11abcf2eecd6b50ee7c86a9d08607bc857"
 WAIT_S = 300
 CLONE_NEWNS = 0x20000
 
@@ -50,10 +52,24 @@ class Release:
     def try_upgrade(self, changes, *flags):
         return self.api.attempt("helm", "upgrade", self.name, CHART, *self.flags(changes), *flags)
 
-    def upgrade(self, changes):
-        """Install or upgrade, and wait until the data is where it belongs."""
-        self.api.run("helm", "upgrade", "--install", self.name, CHART, "--wait", f"--timeout={WAIT_S}s", *self.flags(changes))
+    def upgrade(self, changes, *flags, chart=CHART):
+        """Install or upgrade, and wait until the data is where it belongs. Later upgrades repeat `changes`, but not `flags`."""
+        self.api.run("helm", "upgrade", "--install", self.name, chart, "--wait", f"--timeout={WAIT_S}s", *self.flags(changes), *flags)
         self.values.update(changes)
+        self.settle()
+
+    def revision(self):
+        return json.loads(self.api.run("helm", "status", self.name, "--output=json"))["version"]
+
+    def check_refusal(self, result, advice, job=None):
+        """Helm must have failed with `advice`, in its own messages or in those of `job`, and all members must have stayed."""
+        status, _, messages = result
+        check(status != 0, "Helm fails")
+        if job:
+            messages += read_text(max(self.pods(job).values(), key=lambda pod: pod.index).log)
+        check(advice in messages, f"the refusal has '{advice}': {messages}")
+        if job == "rollback":
+            self.api.run(*re.search("`(kubectl .*?)`", messages)[1].split())
         self.settle()
 
     def roll_back(self, changes):
@@ -180,14 +196,19 @@ class Release:
             thread.join()
         check_equal(min(counts), total - 1, "the least number of ready pods")
 
-    def run_job(self, kind):
+    def run_job(self, kind, phase="Succeeded"):
         """Run a CronJob now, and return its output."""
         name = f"{kind}-{os.urandom(3).hex()}"
         self.api.run("kubectl", "create", "job", name, f"--from=cronjob/{self.name}-{kind}")
         pod = self.wait(lambda: next((pod for pod in self.pods(kind).values() if pod.name.startswith(name) and
                                       pod.object["status"]["phase"] in ("Succeeded", "Failed")), None), f"the job {name} ends")
-        check_equal(pod.object["status"]["phase"], "Succeeded", f"{read_text(pod.log)}\nthe job {name}")
+        check_equal(pod.object["status"]["phase"], phase, f"{read_text(pod.log)}\nthe job {name}")
         return read_text(pod.log)
+
+
+def create_claim(release, name):
+    release.api.call("POST", "/api/v1/namespaces/default/persistentvolumeclaims", {"metadata": {"name": name}, "spec": {
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
 
 
 # --- The group `values`
@@ -197,7 +218,11 @@ def bad_values_are_refused_with_their_names(release):
     for changes, message in [({"replicas": 0}, "replicas"), ({"replica": 3}, "replica"), ({"instances": "auto"}, "instances"),
                              ({"config.node-name": "a"}, "config.node-name cannot be set"),
                              ({"backup.location": "/backup/a"}, "backup.claimName"), ({"backup.location": "a"}, "location"),
-                             ({"tls.authClients": "true"}, "needs tls.secretName")]:
+                             ({"tls.authClients": "true"}, "needs tls.secretName"),
+                             ({"replicas": 6, "scaleDown.to": 3}, "delete it from your values"),
+                             ({"backup.location": "s3://a", "config.users-file": "/a"}, "backup.existingSecret"),
+                             ({"backup.location": "s3://a", "existingSecret": "mine"}, "backup.existingSecret"),
+                             ({"networkPolicy.enabled": "true", "monitoring.podMonitor": "true"}, "networkPolicy.http")]:
         status, _, messages = release.api.attempt("helm", "template", "ringfort", CHART, *release.flags(changes))
         check(status != 0 and message in messages, f"{changes} is refused with '{message}': {messages}")
     for name in ("1st", "a.b"):
@@ -212,7 +237,9 @@ def thirty_pods_with_every_feature_pass_the_api_server(release):
     values.write_text("""
         {replicas: 30, instances: 4, zones: {enabled: true}, tls: {secretName: tls}, existingSecret: mine, antiAffinity: preferred,
          config: {txn-max-keys: 5000000, latency-tracking: no}, monitoring: {podMonitor: true, rules: true}, scaleDown: {force: true},
-         backup: {location: "s3://bucket/path", envSecretName: aws, keySecretName: key, restoreArgs: [--at, "1700000000"]},
+         backup: {location: "s3://bucket/path", envSecretName: aws, keySecretName: key, restoreArgs: [--at, "1700000000"],
+                  existingSecret: my-backup},
+         networkPolicy: {enabled: true, clients: [{ipBlock: {cidr: 10.0.0.0/8}}], http: [{namespaceSelector: {}}]},
          image: {pullSecrets: [registry]}, podLabels: {a: b}, podAnnotations: {a: b}, nodeSelector: {a: b}, ipv6: true,
          tolerations: [{operator: Exists}], storage: {className: fast}, service: {type: LoadBalancer, annotations: {a: b}},
          topologySpreadConstraints: [{topologyKey: a, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}],
@@ -233,6 +260,112 @@ def thirty_pods_with_every_feature_pass_the_api_server(release):
                 "the ports that Prometheus scrapes")
     values.write_text(yaml.safe_dump_all(each for each in objects if not each["apiVersion"].startswith("monitoring")))
     release.api.run("kubectl", "create", "--dry-run=server", "--validate=strict", "--filename", values)
+
+
+def network_policy_admits_only_those_who_need_a_port(release):
+    def admitted(policy, labels):
+        """Return the ports that a pod of the namespace with these labels can reach. A rule without sources admits all."""
+        return {(port.get("protocol", "TCP"), number) for rule in policy["spec"]["ingress"]
+                if any(source["podSelector"].get("matchLabels", {}).items() <= labels.items() for source in rule["from"]) or not rule["from"]
+                for port in rule["ports"] for number in range(port["port"], port["endPort"] + 1)}
+    text = release.api.run("helm", "template", "ringfort", CHART, "--set=networkPolicy.enabled=true,instances=2,backup.location=s3://a",
+                           "--set=networkPolicy.clients[0].podSelector.matchLabels.app=shop")
+    objects = [each for each in yaml.safe_load_all(text) if each]
+    policy, = (each for each in objects if each["kind"] == "NetworkPolicy")
+    clients = {("TCP", port) for port in (6379, 6380, 6381, 7379, 7380)}
+    peers = {(protocol, port) for protocol in ("TCP", "UDP") for port in (8379, 8380)}
+    for each in (each for each in objects if each["kind"] in ("StatefulSet", "Job", "CronJob")):
+        labels = each["spec"].get("jobTemplate", each)["spec"]["template"]["metadata"]["labels"]
+        check_equal(admitted(policy, labels), clients | peers if each["kind"] == "StatefulSet" else clients, each["metadata"]["name"])
+    check_equal((admitted(policy, {"app": "shop"}), admitted(policy, {"app": "other"})), (clients, set()), "the ports of applications")
+
+
+# --- The group `scale`
+
+
+def chart_of_2_0_is_upgraded_with_its_values(release):
+    archive = release.kubelet.scratch / "old.tar"
+    run(["git", "-C", ROOT, "archive", "--output", archive, RELEASE_2_0, "packaging/helm", "packaging/prometheus"])
+    run(["tar", "-xf", archive, "-C", archive.parent])
+    create_claim(release, "scale")
+    release.upgrade({"config.partitions": 32, "backup.location": "/backup/a", "backup.claimName": "scale", "backup.schedule": ""},
+                    chart=archive.parent / CHART.relative_to(ROOT))
+    release.write(200)
+    check("is complete" in release.run_job("backup"), "the administrator takes the first snapshot")
+    release.upgrade({}, "--reuse-values")
+    check("an increment" in release.run_job("backup"), "the new user continues the backup")
+
+
+def backup_user_can_do_nothing_else(release):
+    pod = max(release.pods("backup").values(), key=lambda pod: pod.index)
+    environment = pod.environment()
+    check(release.password().decode() not in environment.values(), "the job lacks the administrator's password")
+    check_equal(release.api.get("jobs", pod.object["metadata"]["labels"]["job-name"], "apis/batch/v1")["spec"]["activeDeadlineSeconds"],
+                21600, "the deadline of the job")
+    for node in release.pods().values():
+        with release.connect(node) as connection:
+            check_equal(connection.call("ACL", "LOG"), [], "the commands that were refused to the backup")
+            served(connection, "AUTH", environment["RINGFORT_USER"], environment["RINGFORT_PASSWORD"])
+            for command in ("SET a b", "FLUSHALL", "ACL SETUSER a", "CONFIG SET maxmemory 1", "RF.LEAVE a"):
+                check(connection.call(*command.split()).startswith("NOPERM"), f"{command} is refused")
+
+
+def restore_job_names_the_snapshot_before_an_accident(release):
+    with release.connect(release.pod(0)) as connection:
+        served(connection, "FLUSHALL")
+    release.run_job("backup")
+    advice = re.search(r"--at (\d[^`\s]+)", release.run_job("restore", "Failed"))
+    check(advice, "the refusal names a snapshot")
+    release.upgrade({}, f"--set=backup.restoreArgs={{--at,{advice[1]}}}")
+    release.run_job("restore")
+    release.check_data()
+    release.run_job("backup")
+    release.run_job("verify")
+
+
+def update_with_the_old_values_removes_no_member(release):
+    before = release.revision()
+    release.upgrade({"replicas": 4})
+    uids = release.uids()
+    release.check_refusal(release.try_upgrade({"replicas": 3}), "`--set scaleDown.to=3`")
+    release.check_refusal(release.api.attempt("helm", "upgrade", release.name, CHART, "--reset-values"), "`replicas: 4`")
+    release.check_refusal(release.api.attempt("helm", "rollback", release.name, before), "`scaleDown.to=3`", "rollback")
+    check_equal(release.uids(), uids, "the pods")
+
+
+def rendered_chart_removes_no_member(release):
+    """Argo CD runs the hook before it applies the other objects. `kubectl apply` creates all of them at once."""
+    def apply(replicas, *selection):
+        manifest = release.kubelet.scratch / "rendered.yaml"
+        manifest.write_text(release.api.run("helm", "template", release.name, CHART, *release.flags({"replicas": replicas}),
+                                            f"--set=existingSecret={release.name},backup.existingSecret={release.name}-backup", *selection))
+        release.api.run("kubectl", "apply", "--server-side", "--force-conflicts", "--field-manager=helm", "--filename", manifest)
+
+    for selection in (["--show-only=templates/scale-down.yaml"], []):
+        release.api.run("kubectl", "delete", "jobs", "--ignore-not-found", "--cascade=foreground", f"{release.name}-scale-down", f"{release.name}-rollback")
+        release.wait(lambda: not release.pods("scale-down"), "the earlier job is gone")
+        apply(3, *selection)
+        job = release.wait(lambda: next((pod for pod in release.pods("scale-down").values() if pod.object["status"]["phase"] == "Failed"), None),
+                           "the job refuses")
+        check("`replicas=4`" in read_text(job.log), read_text(job.log))
+    apply(4, "--no-hooks")
+    release.settle()
+
+
+def permission_to_scale_down_counts_only_once(release):
+    release.upgrade({"replicas": 3}, "--set=scaleDown.to=3")
+    permitted = release.revision()
+    release.api.run("kubectl", "scale", "statefulset", release.name, "--replicas=4")
+    release.values["replicas"] = 4
+    release.settle()
+    # Without any values, Helm repeats those of the last upgrade.
+    release.check_refusal(release.api.attempt("helm", "upgrade", release.name, CHART), "`replicas=4`", "scale-down")
+    release.check_refusal(release.try_upgrade({"replicas": 3}), "`replicas: 4`")
+    release.upgrade({})
+    release.check_refusal(release.api.attempt("helm", "rollback", release.name, permitted), "A rollback never", "rollback")
+    release.upgrade({})
+    release.check_data()
+    release.uninstall()
 
 
 # --- The group `zones`
@@ -289,16 +422,13 @@ def scaling_up_restarts_no_pod(release):
 
 def scaling_below_n_is_refused_and_changes_nothing(release):
     uids = release.uids()
-    check(release.try_upgrade({"replicas": 2})[0] != 0, "the upgrade fails")
-    job, = release.pods("scale-down").values()
-    check("nothing was changed" in read_text(job.log), read_text(job.log))
-    release.settle()
+    release.check_refusal(release.try_upgrade({"replicas": 2, "scaleDown.to": 2}), "nothing was changed", "scale-down")
     check_equal(release.uids(), uids, "the pods")
 
 
 def scaling_down_takes_one_step(release):
     with release.load():
-        release.upgrade({"replicas": 3})
+        release.upgrade({"replicas": 3}, "--set=scaleDown.to=3")
 
 
 def rollback_scales_up_again_on_the_old_volumes(release):
@@ -310,13 +440,13 @@ def rollback_scales_up_again_on_the_old_volumes(release):
 
 def interrupted_scale_down_can_be_repeated(release):
     release.execute("ringfort", "pause")
-    check(release.try_upgrade({"replicas": 3}, "--timeout=3s")[0] != 0, "the upgrade times out")
+    check(release.try_upgrade({"replicas": 3, "scaleDown.to": 3}, "--timeout=3s")[0] != 0, "the upgrade times out")
     release.wait(lambda: sum(member["state"] == "leaving" for member in release.members().values()) == 2, "two members are leaving")
     release.api.run("kubectl", "delete", "job", f"{release.name}-scale-down")
     release.execute("ringfort", "resume")
     release.wait(lambda: min(release.pod(number).starts for number in (3, 4)) >= 3, "the nodes have left, and were restarted twice")
     check_equal(len(release.members()), 3, "the members, while the pods of those that have left still exist")
-    release.upgrade({"replicas": 3})
+    release.upgrade({"replicas": 3}, "--set=scaleDown.to=3")
     release.check_data()
 
 
@@ -361,8 +491,7 @@ def create_secrets(release):
     run(["age-keygen", "-o", directory / "key"])
     for name, files in (("tls", ("ca.crt", "tls.crt", "tls.key")), ("backup-key", ("key",))):
         release.api.run("kubectl", "create", "secret", "generic", name, *(f"--from-file={directory / file}" for file in files))
-    release.api.call("POST", "/api/v1/namespaces/default/persistentvolumeclaims", {"metadata": {"name": "backup"}, "spec": {
-        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
+    create_claim(release, "backup")
     release.tls = ssl.create_default_context(cafile=directory / "ca.crt")
     release.tls.check_hostname = False
     release.tls.load_cert_chain(directory / "tls.crt", directory / "tls.key")
@@ -401,17 +530,20 @@ def restore_job_fills_a_second_release_of_two_pods(release):
     second.run_job("restore")
     second.acknowledged = release.acknowledged
     second.check_data()
+    second.upgrade({"backup.location": "/backup/second"})
+    check("is complete" in second.run_job("backup"), "the user of the backup works after a restore")
     second.uninstall()
 
 
 def pods_with_instances_leave_and_return(release):
     with release.load():
-        release.upgrade({"replicas": 3})
+        release.upgrade({"replicas": 3}, "--set=scaleDown.to=6")
         release.upgrade({"replicas": 4})
 
 
 def one_upgrade_lowers_replicas_and_instances(release):
-    release.upgrade({"replicas": 3, "instances": 1})
+    release.check_refusal(release.try_upgrade({"instances": 1}), "`instances=2`", "scale-down")
+    release.upgrade({"replicas": 3, "instances": 1}, "--set=scaleDown.to=3")
     release.check_data()
 
 
@@ -424,14 +556,18 @@ def client_certificates_can_be_required(release):
 
 
 def forced_scale_down_to_one_pod_is_reversible(release):
-    release.upgrade({"replicas": 1, "scaleDown.force": "true"})
+    release.upgrade({"replicas": 1, "scaleDown.force": "true"}, "--set=scaleDown.to=1")
     release.check_data()
     release.upgrade({"replicas": 3})
     release.check_data()
 
 
 GROUPS = {
-    "values": [bad_values_are_refused_with_their_names, thirty_pods_with_every_feature_pass_the_api_server],
+    "values": [bad_values_are_refused_with_their_names, thirty_pods_with_every_feature_pass_the_api_server,
+               network_policy_admits_only_those_who_need_a_port],
+    "scale": [chart_of_2_0_is_upgraded_with_its_values, backup_user_can_do_nothing_else,
+              restore_job_names_the_snapshot_before_an_accident, update_with_the_old_values_removes_no_member,
+              rendered_chart_removes_no_member, permission_to_scale_down_counts_only_once],
     "zones": [installation_forms_a_cluster_with_zones_as_racks, rolling_update_under_load_stops_one_pod_at_a_time,
               second_concurrent_eviction_is_refused, scaling_up_restarts_no_pod, scaling_down_takes_one_step,
               rollback_scales_up_again_on_the_old_volumes, scaling_below_n_is_refused_and_changes_nothing,

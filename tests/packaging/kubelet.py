@@ -96,7 +96,7 @@ class Pod:
 
     def start(self, space):
         check_equal([self.spec["securityContext"][key] for key in ("runAsUser", "fsGroup")], [USER, GROUP], "the pod's user")
-        check("command" not in self.template, "the container runs the image's program, and no shell")
+        command = [*self.template.get("command", ["ringfort"]), *self.template.get("args", [])]
         environment = self.environment()
         sources = {volume["name"]: self.volume(volume) for volume in self.spec.get("volumes", [])}
         volumes = [(sources[mount["name"]], mount["mountPath"], "ro" if mount.get("readOnly") else "rw")
@@ -104,8 +104,7 @@ class Pod:
         files = {"etc/hosts": f"127.0.0.1 localhost\n{self.address} {self.name}\n",
                  "etc/resolv.conf": f"nameserver {SWITCH}\nsearch {DOMAIN} svc.cluster.local cluster.local\noptions ndots:5\n"}
         self.container = Container(self.kubelet.image.child(self.kubelet.scratch / self.uid / f"root-{self.starts}"), space, self.log,
-                                   self.name, ["ringfort", *(expand(word, environment) for word in self.template["args"])],
-                                   environment, volumes, files)
+                                   self.name, [expand(word, environment) for word in command], environment, volumes, files)
         self.starts += 1
         self.report("Running", {"running": {"startedAt": timestamp()}})
 

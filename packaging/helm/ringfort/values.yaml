@@ -1,6 +1,6 @@
 # The settings of a Ringfort cluster. The guide is docs/operating/kubernetes.md.
 
-# The number of pods. Change it only with `helm upgrade`, which lets the last pods leave the cluster before it deletes them.
+# The number of pods. Change it only with `helm upgrade`. A lower number also needs scaleDown.to.
 replicas: 3
 # The number of members in each pod. Use one for every two cores.
 instances: 1
@@ -57,6 +57,13 @@ tls:
 service:
   type: ClusterIP
   annotations: {}
+networkPolicy:
+  # Admit only the nodes to the peer ports, and only the release's own pods and the following ones to the other ports.
+  enabled: false
+  # Who may use the Redis ports, as `from` entries of a NetworkPolicy. The default is every pod of the namespace.
+  clients: [{podSelector: {}}]
+  # Who may use the HTTP ports, which serve the metrics, the console and keys.
+  http: []
 clusterDomain: cluster.local
 # Listen on IPv6 as well as on IPv4. Set it if the primary addresses of pods are IPv6.
 ipv6: false
@@ -65,6 +72,8 @@ ipv6: false
 restartWaitSeconds: 300
 
 scaleDown:
+  # An upgrade removes members only if this is the number that remains: replicas times instances. Give it with --set.
+  to: 0
   # Allow fewer pods than the replication factor n.
   force: false
 
@@ -77,6 +86,11 @@ backup:
   schedule: "0 * * * *"
   verifySchedule: "30 3 * * 0"
   retain: 7d
+  # A backup or a verification is stopped after this time. The next backup continues where it has stopped.
+  deadlineSeconds: 21600
+  # A Secret for the user of those two jobs, with the keys `username`, `password`, and `users`, which is a line for the
+  # option users-file. By default, the chart generates one.
+  existingSecret: ""
   # A Secret with environment variables for the object store, such as AWS_ACCESS_KEY_ID.
   envSecretName: ""
   # A Secret with the output of age-keygen in the key `key`, which turns on encryption.

@@ -17,6 +17,20 @@
 {{ .Values.existingSecret | default (include "ringfort.name" .) }}
 {{- end }}
 
+{{- define "ringfort.backupSecret" -}}
+{{ .Values.backup.existingSecret | default (printf "%s-backup" (include "ringfort.name" .)) }}
+{{- end }}
+
+{{/* The permissions that `ringfort backup` needs. */}}
+{{- define "ringfort.backupRules" -}}
++rf.snapshot +rf.users +acl|list +rf.config|list
+{{- end }}
+
+{{/* Not empty if the nodes read the user of the backup from its Secret. */}}
+{{- define "ringfort.hasBackupUser" -}}
+{{ if and .Values.backup.location (not (hasKey .Values.config "users-file")) }}yes{{ end }}
+{{- end }}
+
 {{/* The names of all members, separated by commas. */}}
 {{- define "ringfort.members" -}}
 {{- $names := list }}
@@ -79,7 +93,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The variables with which a job logs in. */}}
+{{/* The variables with which a job logs in as the administrator. */}}
 {{- define "ringfort.clientEnv" -}}
 - name: RINGFORT_PASSWORD
   valueFrom:

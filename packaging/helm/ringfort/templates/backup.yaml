@@ -2,7 +2,7 @@
 {{- $host := include "ringfort.host" . }}
 {{- $jobs := dict
     "backup" (dict "schedule" $backup.schedule "args" (list "backup" "-h" $host "--retain" $backup.retain))
-    "verify" (dict "schedule" $backup.verifySchedule "args" (list "backup" "--verify"))
+    "verify" (dict "schedule" $backup.verifySchedule "args" (list "backup" "--verify" "-h" $host))
     "restore" (dict "schedule" "" "args" (concat (list "restore" "-h" $host) $backup.restoreArgs)) }}
 {{- range $kind, $job := empty $backup.location | ternary dict $jobs }}
 ---
@@ -19,6 +19,13 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      podFailurePolicy: # Another attempt would get the same usage error, or bury the list of what is missing.
+        rules:
+          - {action: FailJob, onExitCodes: {operator: In, values: [2, 3]}}
+      {{- if ne $kind "restore" }}
+      # A job that hangs would prevent all later ones. The default is repeated for `--reuse-values` from an older chart.
+      activeDeadlineSeconds: {{ $backup.deadlineSeconds | default 21600 | int }}
+      {{- end }}
       template:
         metadata:
           labels: {{- include "ringfort.releaseLabels" $ | nindent 12 }}
@@ -40,7 +47,15 @@ spec:
                 - {{ quote $backup.location }}
               env:
                 - {name: HOME, value: /tmp}
+                {{- if eq $kind "restore" }}
                 {{- include "ringfort.clientEnv" $ | nindent 16 }}
+                {{- else }}
+                - name: RINGFORT_USER
+                  valueFrom: {secretKeyRef: {name: {{ include "ringfort.backupSecret" $ }}, key: username}}
+                - name: RINGFORT_PASSWORD
+                  valueFrom: {secretKeyRef: {name: {{ include "ringfort.backupSecret" $ }}, key: password}}
+                {{- include "ringfort.tlsEnv" $ | nindent 16 }}
+                {{- end }}
               {{- with $backup.envSecretName }}
               envFrom: [{secretRef: {name: {{ . }}}}]
               {{- end }}

@@ -12,6 +12,15 @@
 {{- if gt (mul .Values.replicas .Values.instances) 1024 }}
   {{- fail "replicas times instances must be at most 1024" }}
 {{- end }}
+{{- $members := mul .Values.replicas .Values.instances }}
+{{- if and .Values.scaleDown.to (ne (int64 .Values.scaleDown.to) $members) }}
+  {{- fail (printf "scaleDown.to is %d, but replicas times instances is %d. If it remains from an earlier upgrade, delete it from your values, where it could remove members later" (int64 .Values.scaleDown.to) $members) }}
+{{- end }}
+{{- /* The job in scale-down.yaml refuses this too, but its reason is only in its log, and it needs the cluster to see all pods. */}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- if and (gt $running (int .Values.replicas)) (not .Values.scaleDown.to) }}
+  {{- fail (printf "%s has %d pods, but replicas is %d, so nothing was changed. To keep them, put `replicas: %d` into your values. To remove members, add `--set scaleDown.to=%d`" $name $running (int .Values.replicas) $running $members) }}
+{{- end }}
 {{- $own := list "node-name" "data-dir" "instances" "initial-members" "join" "replace" "rejoin-id" "secret-file" "requirepass"
     "requirepass-file" "client-listen" "cluster-listen" "peer-listen" "http-listen" "advertise-client" "advertise-cluster"
     "advertise-peer" "tls-cert-file" "tls-key-file" "tls-ca-cert-file" "tls-auth-clients" "tls-http" "weight" "rack" }}
@@ -29,4 +38,17 @@
 {{- end }}
 {{- if ne (hasPrefix "/" .Values.backup.location) (ne .Values.backup.claimName "") }}
   {{- fail "backup.claimName and a backup.location below /backup must be set together" }}
+{{- end }}
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if and $policy.enabled .Values.monitoring.podMonitor (not $policy.http) }}
+  {{- fail "the NetworkPolicy would keep Prometheus out: select its pods in `networkPolicy.http`" }}
+{{- end }}
+{{- if and .Values.backup.location (not .Values.backup.existingSecret) }}
+  {{- if hasKey .Values.config "users-file" }}
+    {{- fail (printf "the chart cannot add the user of the backup to config.users-file. Add the line `user NAME on >PASSWORD %s` to that file, and set `backup.existingSecret` to a Secret with the keys username and password" (include "ringfort.backupRules" .)) }}
+  {{- end }}
+  {{- /* A tool that only renders the chart sees no Secret. It would generate a password each time, which the nodes do not know. */}}
+  {{- if and .Values.existingSecret (not (lookup "v1" "Secret" .Release.Namespace .Values.existingSecret)) }}
+    {{- fail (printf "the Secret %s is not visible, so the chart could not keep a generated password for the backup either. Set `backup.existingSecret` to a Secret with the keys username, password and users, the last with the line `user NAME on >PASSWORD %s`" .Values.existingSecret (include "ringfort.backupRules" .)) }}
+  {{- end }}
 {{- end }}

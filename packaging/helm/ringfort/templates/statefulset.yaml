@@ -85,6 +85,9 @@ spec:
             - {name: RINGFORT_ALLOW_OPEN, value: http}
             - {name: RINGFORT_SECRET_FILE, value: /etc/ringfort/secrets/secret}
             - {name: RINGFORT_REQUIREPASS_FILE, value: /etc/ringfort/secrets/password}
+            {{- if include "ringfort.hasBackupUser" . }}
+            - {name: RINGFORT_USERS_FILE, value: /etc/ringfort/backup-user/users}
+            {{- end }}
             {{- if .Values.tls.secretName }}
             - {name: RINGFORT_TLS_CERT_FILE, value: /etc/ringfort/tls/tls.crt}
             - {name: RINGFORT_TLS_KEY_FILE, value: /etc/ringfort/tls/tls.key}
@@ -127,12 +130,18 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/ringfort}
             - {name: secrets, mountPath: /etc/ringfort/secrets, readOnly: true}
+            {{- if include "ringfort.hasBackupUser" . }}
+            - {name: backup-user, mountPath: /etc/ringfort/backup-user, readOnly: true}
+            {{- end }}
             {{- include "ringfort.tlsMount" . | nindent 12 }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
       volumes:
         - {name: secrets, secret: {secretName: {{ include "ringfort.secret" . }}, defaultMode: 0440}}
+        {{- if include "ringfort.hasBackupUser" . }}
+        - {name: backup-user, secret: {secretName: {{ include "ringfort.backupSecret" . }}, defaultMode: 0440}}
+        {{- end }}
         {{- include "ringfort.tlsVolume" . | nindent 8 }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
