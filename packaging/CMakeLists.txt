@@ -19,7 +19,7 @@ install(FILES systemd/sysusers.conf DESTINATION lib/sysusers.d RENAME ringfort.c
 install(FILES ${generated}/ringfort.1.gz ${generated}/ringfort-chaos.1.gz DESTINATION share/man/man1)
 install(FILES ${generated}/ringfort.bash DESTINATION share/bash-completion/completions RENAME ringfort)
 install(FILES ${generated}/ringfort.zsh DESTINATION share/zsh/vendor-completions RENAME _ringfort)
-install(FILES ${generated}/ringfort.conf DESTINATION share/ringfort)
+install(FILES ${generated}/ringfort.conf systemd/backup.conf DESTINATION share/ringfort)
 install(FILES prometheus/alerts.yml DESTINATION share/ringfort/prometheus)
 install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
 

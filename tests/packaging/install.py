@@ -8,12 +8,16 @@ import gzip
 import os
 import pathlib
 import re
+import shlex
+import shutil
 import socket
 import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Connection, check, check_equal, main, reserve_ports, run, run_claims, spawn, stop
+from cluster import Connection, check, check_equal, main, read_text, reserve_ports, run, run_claims, spawn, stop, wait_until
+
+CHART_HELPERS = pathlib.Path(__file__).resolve().parents[2] / "packaging/helm/ringfort/templates/_helpers.tpl"
 
 
 def install(prefix):
@@ -105,10 +109,48 @@ def node_reports_that_its_start_has_failed(prefix):
     check_equal(service.process.wait(120), 1, f"the exit status; the log:\n{service.log.read_text()}")
 
 
+def backup_unit_is_valid_and_as_confined_as_the_node(prefix):
+    def settings(name):
+        return {line for line in (prefix / "lib/systemd/system" / name).read_text().splitlines()
+                if re.match("(User|Cap|NoNew|Lock|Memory|Private|Protect|Restrict|SystemCall|UMask|LimitCORE)", line)}
+    check_equal(settings("ringfort.service") - settings("ringfort-backup.service"), set(), "restrictions that the backup lacks")
+    check_equal((prefix / "etc/ringfort/backup.conf").stat().st_mode & 0o777, 0o600, "the mode of the file with the passwords")
+    if shutil.which("systemd-analyze"):
+        run(["systemd-analyze", "verify", "--man=no", prefix / "lib/systemd/system/ringfort-backup.service"], 300)
+
+
+def backup_unit_works_with_the_documented_user(prefix):
+    unit = (prefix / "lib/systemd/system/ringfort-backup.service").read_text().replace("\\\n", " ")
+    text = (prefix / "etc/ringfort/backup.conf").read_text()
+    defaults = dict(re.findall(r"(BACKUP_\w+)=(\S+)", unit))
+    check_equal(dict(re.findall(r"^#(\w+)=(.+)", text, re.MULTILINE)), defaults, "the defaults in the file")
+    rules = re.search("ACL SETUSER backup on >PASSWORD (.*)", text)[1]
+    check(f"\n{rules}\n" in CHART_HELPERS.read_text(), "the user of the chart has the same permissions")
+    command = shlex.split(re.search("^ExecStart=(.*)", unit, re.MULTILINE)[1].replace("$$", "$"))
+    service = Service(prefix, "source", "--requirepass", "administrator")
+    service.receive_until("READY=1")
+    run(["age-keygen", "-o", prefix / "backup key"])
+    with Connection(service.port, 60) as connection:
+        connection.pipeline([("AUTH", "administrator"), ("SET", "a", "b"), f"ACL SETUSER backup on >hunter2 {rules}".split()])
+        for name, key in (("plain backup", ""), ("encrypted backup", prefix / "backup key")):
+            log = prefix / f"{name}.log"
+            process = spawn(command, log, env={**os.environ, **defaults, "BACKUP_PORT": str(service.port), "BACKUP_EVERY": "1s",
+                                               "BACKUP_LOCATION": str(prefix / name), "BACKUP_KEY_FILE": str(key),
+                                               "RINGFORT_USER": "backup", "RINGFORT_PASSWORD": "hunter2"})
+            wait_until(lambda log=log: read_text(log).count("is complete") >= 2, lambda log=log: f"two snapshots: {read_text(log)}", 120)
+            arguments = read_text(f"/proc/{process.pid}/cmdline")
+            check("hunter2" not in arguments and ("--key-file" in arguments) == bool(key), arguments)
+            check_equal(stop(process), 0, f"the exit status after SIGTERM: {read_text(log)}")
+        check_equal(connection.call("ACL", "LOG"), [], "the commands that were refused to the backup")
+    service.stop()
+
+
 def second_installation_keeps_the_configuration(prefix):
-    (prefix / "etc/ringfort/ringfort.conf").write_text("n = 5\n")
+    files = [prefix / "etc/ringfort" / name for name in ("ringfort.conf", "backup.conf")]
+    for file in files:
+        file.write_text("n = 5\n")
     install(prefix)
-    check_equal((prefix / "etc/ringfort/ringfort.conf").read_text(), "n = 5\n", "the configuration")
+    check_equal([file.read_text() for file in files], ["n = 5\n"] * 2, "the configuration")
 
 
 def body():
@@ -117,7 +159,8 @@ def body():
         run_claims([unit_names_the_installed_files, configuration_and_manual_list_every_option,
                     bash_completes_subcommands_flags_and_values, chaos_scripts_need_no_source_tree,
                     node_serves_when_it_reports_readiness, node_without_its_peers_reports_why_it_is_not_ready,
-                    node_reports_that_its_start_has_failed, second_installation_keeps_the_configuration], pathlib.Path(name))
+                    node_reports_that_its_start_has_failed, backup_unit_is_valid_and_as_confined_as_the_node,
+                    backup_unit_works_with_the_documented_user, second_installation_keeps_the_configuration], pathlib.Path(name))
 
 
 if __name__ == "__main__":

@@ -19,6 +19,7 @@ from machines import SYSTEM_PATH, Machine
 import containers
 from cluster import check, check_equal, main, run, run_claims, wait_until
 from guide import guide_completed
+from lab import Lab
 from nodes import FREEZERS
 from roots import Root, bare_debian
 
@@ -80,8 +81,9 @@ def package_installs_serves_upgrades_and_purges_in_a_bare_root(roots):
 
 def unit_manual_and_completion_pass_the_checks_of_their_tools(roots):
     root = roots.installed.child(roots.directory / "tools")
-    check_equal(root.run("systemd-analyze verify ringfort.service"), "", "the findings of systemd-analyze")
-    print(root.run(f"systemd-analyze security --offline=yes --threshold={EXPOSURE_MAX} ringfort.service").splitlines()[-1])
+    for unit in ("ringfort.service", "ringfort-backup.service"):
+        check_equal(root.run(f"systemd-analyze verify {unit}"), "", f"the findings of systemd-analyze in {unit}")
+        print(root.run(f"systemd-analyze security --offline=yes --threshold={EXPOSURE_MAX} {unit}").splitlines()[-1])
     for page in ("ringfort", "ringfort-chaos"):
         check_equal(root.run(f"man --warnings {page} >/dev/null"), "", f"the warnings about {page}(1)")
     script = ("autoload compinit; compinit -D; autoload $_comps[ringfort]; compadd() { print -l -- $@ }; "
@@ -150,13 +152,59 @@ def deployment_guide_works_with_apt_and_systemd(roots):
         check_unit(machines[0])
 
 
+def check_backup_unit(machine):
+    def shell(script):
+        return run(machine.command("sh", "-ec", script), 300).strip()
+
+    def show(name):
+        return shell(f"systemctl show --value --property {name} ringfort-backup")
+
+    def wait_for(text):
+        """Wait until the latest start of the unit has logged `text`."""
+        command = f"journalctl _SYSTEMD_INVOCATION_ID={show('InvocationID')}"
+        wait_until(lambda: text in shell(command), lambda: f"the unit logs '{text}': {shell('journalctl -u ringfort-backup')}", 180)
+
+    def restart(*settings):
+        shell(f"printf '%s\\n' {shlex.join(settings)} >>/etc/ringfort/backup.conf; systemctl restart ringfort-backup || true")
+
+    check_equal((show("UnitFileState"), show("ActiveState")), ("disabled", "inactive"), "the unit after the installation")
+    shell("systemctl start ringfort; redis-cli set a b; systemctl enable --now ringfort-backup")
+    wait_for("/var/backups/ringfort is complete: 1 keys")
+    pid = show("MainPID")
+    shell("dpkg --install /opt/ringfort.deb")
+    check(show("MainPID") not in (pid, "0"), "an upgrade restarts the backup")
+    wait_for("is complete")
+    restart("BACKUP_EVERY=often")
+    wait_until(lambda: show("ActiveState") == "failed", "an invalid setting ends the unit")
+    shell("install -d -o ringfort /srv/other /srv/store; touch /srv/other/file")
+    restart("BACKUP_EVERY=1s", "BACKUP_LOCATION=/srv/other")
+    wait_until(lambda: show("SubState") == "auto-restart", "the unit waits after a refusal")
+    shell("cd /etc/ringfort; age-keygen -o backup.key; chown ringfort backup.key")
+    restart("BACKUP_LOCATION=rclone:store:/srv/store", "RCLONE_CONFIG_STORE_TYPE=local", "BACKUP_KEY_FILE=/etc/ringfort/backup.key")
+    wait_for("is complete: 1 keys")
+    shell("cp /usr/bin/ringfort /opt/; apt-get purge -y ringfort")
+    check_equal(show("ActiveState"), "inactive", "the unit after a purge")
+    shell("grep /srv/store /etc/ringfort/backup.conf; /opt/ringfort backup --verify /var/backups/ringfort; "
+          "/opt/ringfort backup --verify --key-file /etc/ringfort/backup.key rclone::local:/srv/store")
+
+
+def backup_unit_works_with_systemd(roots):
+    with control_group() as group, contextlib.closing(Lab(1)) as lab:
+        machine = boot_systemd(roots.installed, group, lab.spaces[0], roots.directory / "backup")
+        try:
+            check_backup_unit(machine)
+        finally:
+            machine.power_off()
+
+
 def container_files_work(roots):
     image = containers.build_image(Root(roots.directory / "image", roots.bare.lower), roots.package)
     run_claims(containers.CLAIMS, image, roots.directory)
 
 
 CLAIMS = [package_installs_serves_upgrades_and_purges_in_a_bare_root, unit_manual_and_completion_pass_the_checks_of_their_tools,
-          chaos_scripts_run_without_the_source_tree, deployment_guide_works_with_apt_and_systemd, container_files_work]
+          chaos_scripts_run_without_the_source_tree, deployment_guide_works_with_apt_and_systemd, backup_unit_works_with_systemd,
+          container_files_work]
 
 
 def body():
