@@ -1,5 +1,6 @@
 #include "cli/backup.h"
 
+#include "base/redact.h"
 #include "base/time_units.h"
 #include "cli/backup/backup.h"
 #include "cli/backup/inspect.h"
@@ -66,7 +67,7 @@ static bool request_parse(struct request *request, const struct syntax *syntax, 
            flags_refuse(syntax->subcommand,
                         "--at needs a time such as 2026-01-31T12:00:00Z, '2026-01-31 12:00' in the "
                         "local zone, or seconds since 1970, not '%s'",
-                        request->at);
+                        redact(request->at, request->at, (char[REDACT_SIZE]){0}));
 }
 
 /* Set request->location. Return false after printing an error. request_close must follow. */

@@ -398,18 +398,22 @@ static bool parse_name(struct location *location)
     } else if (name[strcspn(name, ":/")] == ':' && strstr(name, "://") != NULL) {
         return location_report(location,
                                "the location must be a directory, s3://BUCKET/PATH or "
-                               "rclone:REMOTE:PATH, not '%s'",
-                               location->options.name);
+                               "rclone:REMOTE:PATH, not '%.*s://...'",
+                               (int)strcspn(name, ":"), name);
     }
     return location->remote == NULL || prepare_rclone(location, name[0] == 's');
 }
 
 static bool check_key(struct location *location)
 {
+    const char *path = location->options.key_path;
     struct buf output;
 
+    if (path != NULL && strstr(path, "AGE-SECRET-KEY-") != NULL) {
+        return location_report(location, "--key-file needs the name of a file, not the key itself");
+    }
     buf_init(&output, SIZE_MAX);
-    bool is_ok = location->options.key_path == NULL ||
+    bool is_ok = path == NULL ||
                  run_age(location, "--encrypt", "", (struct bytes){0}, &output) == LOCATION_OK ||
                  location_report(location, "--key-file needs the program age, and a file that "
                                            "age-keygen has written");

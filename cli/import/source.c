@@ -60,7 +60,7 @@ const char *source_parse_url(struct source *source, char *url, struct arena *are
         return "the URL must begin with redis:// or rediss://";
     }
     bool has_brackets = *at == '[';
-    size_t size = strcspn(at + has_brackets, has_brackets ? "]" : ":/");
+    size_t size = strcspn(at + has_brackets, has_brackets ? "]" : ":/?,");
     source->host = arena_printf(arena, "%.*s", (int)size, at + has_brackets);
     at += has_brackets + size;
     if (size == 0 || (has_brackets && *at++ != ']')) {
