@@ -193,8 +193,10 @@ static int compare_rank(const void *a, const void *b)
     return version_compare_rank(a, b);
 }
 
-struct version *value_siblings(const struct object *object, int64_t wall_ms, struct arena *arena,
-                               uint32_t *count)
+/* Return the strings of a key that are live at `wall_ms`, from the oldest to the newest, with
+ * memory from `arena`. There are none if no causal write is among them. */
+static struct version *value_siblings(const struct object *object, int64_t wall_ms,
+                                      struct arena *arena, uint32_t *count)
 {
     struct version *siblings = ARENA_ARRAY(arena, struct version, object->versions_count);
     bool is_causal = false;

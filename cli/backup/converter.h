@@ -4,11 +4,9 @@
 #pragma once
 
 #include "cli/bulk/progress.h"
+#include "cli/bulk/snapshot.h"
 #include "redis/rdb/file.h"
 #include "redis/types/generic/export.h"
-
-/* The key in database 0 that exists while a restore is unfinished. It is never converted. */
-#define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
 
 struct collection_id;
 struct converter;
@@ -66,10 +64,6 @@ MUST_CHECK bool converter_put(struct converter *converter, struct bytes key,
 MUST_CHECK bool converter_put_head(struct converter *converter, struct bytes key,
                                    const struct version *head);
 
-/* Return the strings of a key that are live at `wall_ms`, from the oldest to the newest, with
- * memory from `arena`. There are none if no causal write is among them. */
-struct version *value_siblings(const struct object *object, int64_t wall_ms, struct arena *arena,
-                               uint32_t *count);
 /* Count a value, and pass it to the reader. */
 MUST_CHECK bool value_reader_take(struct value_reader *reader, const struct value *value);
 /* Print what is missing, and return true, if there are gaps. */

@@ -101,11 +101,9 @@ static bool write_key(struct dump *dump, const struct key_parts *key, const stru
                       const struct version *shown)
 {
     bool is_head = version_is_head(shown);
-    uint32_t count;
 
-    (void)value_siblings(object, dump->result->wall_ms, &dump->arena, &count);
     dump->result->keys++;
-    if (count + is_head > 1) {
+    if (export_lacks_siblings(object, shown, dump->result->wall_ms)) {
         report_key(dump, key,
                    "only the newest sibling was written, because RDB has one value per key");
         dump->result->gaps.siblings_count++;

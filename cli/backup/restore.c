@@ -109,6 +109,26 @@ static void check_database(struct restore *restore, unsigned database)
     }
 }
 
+/* The backup may have grown since an earlier restore, or that one was from another backup. */
+static void refuse_other_snapshot(struct restore *restore, const char *identity)
+{
+    const struct layers *layers = restore->options->layers;
+    const char *advice = "Discard it with `FLUSHALL`";
+    char time[LAYER_TIME_SIZE];
+
+    for (size_t i = 0; i < layers->count; i++) {
+        if (strcmp(layers->items[i].file, identity) == 0) {
+            advice = arena_printf(&restore->arena,
+                                  "Finish it with `--at %s`, or discard it with FLUSHALL",
+                                  layer_format_time(layers->items[i].name.time_ms, time));
+        }
+    }
+    refuse(restore,
+           "the cluster is not empty: it holds an unfinished restore of another snapshot; nothing "
+           "was written. %s",
+           advice);
+}
+
 /* A whole restore needs an empty cluster, or one with an interrupted restore of this snapshot. */
 static void check_cluster(struct restore *restore)
 {
@@ -121,11 +141,7 @@ static void check_cluster(struct restore *restore)
         fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; "
                         "repeating it\n");
     } else if (has_marker && is_whole(restore)) {
-        refuse(restore,
-               "the cluster is not empty: it holds an unfinished restore of the snapshot %s; "
-               "nothing was written. Finish that one with --at, or discard it with `FLUSHALL`",
-               restore_printable((struct bytes){(const uint8_t *)marker->str, marker->len},
-                                 &restore->arena));
+        refuse_other_snapshot(restore, marker->str);
     }
     freeReplyObject(marker);
     for (unsigned i = 0;

@@ -31,6 +31,7 @@ enum probe {
 struct survey_database {
     uint64_t keys, expired, existing;
     uint64_t size, existing_size; /* Estimates of the logical size, in bytes. */
+    uint64_t existing_size_max;   /* Of one key, which exists twice while it is replaced. */
 };
 
 struct survey {
@@ -128,6 +129,8 @@ static void on_reply(void *context, struct bytes note, const redisReply *reply)
     }
     survey->databases[database].existing++;
     survey->databases[database].existing_size += size;
+    survey->databases[database].existing_size_max =
+        MAX(survey->databases[database].existing_size_max, size);
     if (!is_same(survey, probe, reply, &in) && ++survey->changed_count <= CHANGED_SHOWN_MAX) {
         loader_warn_key(survey->loader, database, key, "a client has written it");
     }
@@ -247,6 +250,8 @@ void survey_print(const struct survey *survey, const struct options *limits)
         uint64_t size = (survey->depth == SURVEY_COUNTS ? 0 : capacity->databases[i].used_bytes) +
                         database->size - database->existing_size;
         char name[32];
+        size +=
+            loader_existing(survey->loader) == EXISTING_REPLACED ? database->existing_size_max : 0;
         total_size += size;
         if (database->keys + database->expired == 0) {
             cache_size += policy != POLICY_NO_EVICTION && !policy_is_volatile(policy) ? size : 0;

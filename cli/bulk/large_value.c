@@ -323,6 +323,10 @@ void large_value_load(struct loader *loader, const struct rdb_record *record,
     buf_init(&upload.run, SIZE_MAX);
     arena_init(&upload.prefix_arena, 4096);
     send_command(&upload, delete, ARRAY_COUNT(delete));
+    /* An old value that nobody uses would make the key count twice against maxmemory. */
+    if (is_renamed && loader_existing(loader) == EXISTING_UNUSED) {
+        send_command(&upload, (struct bytes[]){BYTES_LITERAL("DEL"), record->key}, 2);
+    }
     upload.checks_existence = !rdb_object_has_field_ttls(record->type_byte) &&
                               !loader_is_quorum_database(loader, record->database);
     load_contents(&upload);

@@ -522,7 +522,14 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
         loader_report_key(loader, record->database, record->key, record->reason);
     } else if (record->database >= OPTIONS_DATABASES_COUNT) {
         loader_report_key(loader, record->database, record->key, "only databases 0 to 15 exist");
+    } else if (!options->is_increment && record->database == 0 &&
+               bytes_equal(record->key, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
+        loader_report(loader, "a restore into the source had not finished, so keys may be missing");
     } else {
+        if (record->lacks_siblings) {
+            loader_report_key(loader, record->database, record->key,
+                              "only the newest sibling is copied; a backup has all of them");
+        }
         if (options->on_expiry != NULL &&
             (record->expiry_ms != 0 || rdb_object_has_field_ttls(record->type_byte))) {
             options->on_expiry(options->context, record);

@@ -29,6 +29,8 @@ enum {
     TYPE_TEMPLATE_ID_STRINGS = 32,  /* id | values... */
 };
 
+#define LACKS_SIBLINGS "ringfort-lacks-siblings"
+
 /* An element of an array is a string, or with these tags a number of 8 bytes. */
 enum { ARRAY_INTEGER = 1, ARRAY_DOUBLE = 2 };
 
@@ -293,12 +295,13 @@ static void skip_value(struct rdb_file *file, struct rdb_record *record)
 
 /* ---- Items ---- */
 
-static void read_metadata(struct rdb_file *file)
+static void read_metadata(struct rdb_file *file, struct rdb_record *record)
 {
     struct bytes name = rdb_read_string(&file->input, &(struct rdb_text){0});
     struct bytes value = rdb_read_string(&file->input, &(struct rdb_text){0});
     int64_t database;
 
+    record->lacks_siblings |= bytes_equal(name, BYTES_LITERAL(LACKS_SIBLINGS));
     if (bytes_equal(name, BYTES_LITERAL("repl-stream-db")) && bytes_to_i64(value, &database) &&
         database >= 0) {
         file->stream_database = (uint64_t)database;
@@ -318,7 +321,7 @@ static bool read_setting(struct rdb_file *file, uint8_t opcode, struct rdb_recor
     } else if (opcode == OPCODE_DATABASE) {
         file->database = rdb_read_length(input);
     } else if (opcode == OPCODE_METADATA) {
-        read_metadata(file);
+        read_metadata(file, record);
     } else if (opcode == OPCODE_FREQUENCY) {
         (void)reader_u8(&input->reader);
     } else if (opcode == OPCODE_IDLE || opcode == OPCODE_SIZES || opcode == OPCODE_SLOT_INFO) {
@@ -460,6 +463,13 @@ void rdb_file_put_database(struct buf *out, uint64_t database)
 {
     buf_put_u8(out, OPCODE_DATABASE);
     rdb_put_length(out, database);
+}
+
+void rdb_file_put_lacks_siblings(struct buf *out)
+{
+    buf_put_u8(out, OPCODE_METADATA);
+    rdb_put_string(out, BYTES_LITERAL(LACKS_SIBLINGS));
+    rdb_put_string(out, BYTES_LITERAL("yes"));
 }
 
 void rdb_file_put_key(struct buf *out, struct bytes key, int64_t expiry_ms, uint8_t type_byte)

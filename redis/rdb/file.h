@@ -48,6 +48,7 @@ struct rdb_record {
     enum rdb_string_form form;
     uint64_t elements_count; /* Of a collection. */
     uint64_t decoded_size;   /* The bytes in those elements, or in the string. */
+    bool lacks_siblings;     /* The key had more values in its source. */
     const char *reason;      /* Why the record is unsupported. */
 };
 
@@ -86,6 +87,8 @@ size_t rdb_file_offset(const struct rdb_file *file);
 void rdb_file_put_header(struct buf *out, enum rdb_dialect dialect);
 /* Append the item that selects the database of the following keys. */
 void rdb_file_put_database(struct buf *out, uint64_t database);
+/* Append a field of metadata, which Redis ignores, that sets `lacks_siblings` of the next key. */
+void rdb_file_put_lacks_siblings(struct buf *out);
 /* Append a key up to its body. `expiry_ms` is in Unix ms, or 0 for none. */
 void rdb_file_put_key(struct buf *out, struct bytes key, int64_t expiry_ms, uint8_t type_byte);
 /* Append the end of the file. `crc` is the checksum of all earlier bytes of the file. */

@@ -2,18 +2,22 @@
 """A restore or an import notices what the target loses, and destroys nothing in it unasked."""
 
 import os
+import re
+import struct
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
+import rdb
 from backup import MARKER, proxy
-from cluster import (Cluster, Connection, arguments, check, check_equal, exit_of, main, read_text, run_claims, served, spawn,
+from cluster import (Cluster, Connection, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served, spawn,
                      start_redis, stop, wait_until)
 
 OPTIONS = {"partitions": 8, "request-timeout-ms": 8000}
 JOBS = 200
 LIBRARY = "#!lua name=shop\nredis.register_function('price', function() return %d end)"
 VALUES = [["HSET", "hash", "a", 1, "b", 2], ["RPUSH", "list", 1, 2], ["ZADD", "zset", 0.1, "a"], ["SADD", "set", 3, 1],
-          ["XADD", "stream", "1-1", "a", 1], ["RF.SET", "causal", "a"], ["SET", "text", "old"]]
+          ["XADD", "stream", "1-1", "a", 1], ["RF.SET", "causal", "a"], ["SET", "text", "old", "EX", 7200]]
 
 
 class World:
@@ -30,8 +34,8 @@ class World:
              ["CONFIG", "SET", "db.1.maxmemory-policy", "noeviction"])
         self.expect(0, "backup", "--export", self.rdb, self.backup, port=self.source_port)
 
-    def expect(self, status, *words, has=(), port=None):
-        got, output = exit_of([self.binary, words[0], "-p", str(port or self.port), *words[1:]], 200)
+    def expect(self, status, *words, has=(), port=None, prefix=()):
+        got, output = exit_of([*prefix, self.binary, words[0], "-p", str(port or self.port), *words[1:]], 200)
         check(got == status and all(text in output for text in has) and "Sanitizer" not in output, f"{words}: status {got}: {output}")
         return output
 
@@ -106,6 +110,7 @@ def copies_of_an_unfinished_restore_are_incomplete(world):
     for words in ["backup", other], ["backup", other], ["export", other + ".rdb"], ["export", "--from", other, other + ".rdb"]:
         world.expect(3, *words, has=["had not finished"])
     world.expect(3, "restore", "--keep", other, has=["had not finished"])
+    world.expect(3, "import", f"redis://127.0.0.1:{world.port}", has=["had not finished"])
 
 
 def a_repeated_restore_spares_the_writes_of_clients(world):
@@ -115,6 +120,46 @@ def a_repeated_restore_spares_the_writes_of_clients(world):
     world.expect(1, "restore", world.backup, has=['key "text"', 'key "hash"', "written 2 keys", "`--keep`"])
     world.expect(0, "restore", "--keep", world.backup)
     check_equal(send(world.target, ["GET", "text"], ["SCARD", "set"], ["EXISTS", MARKER]), [b"new", 2, 0], "the finished restore")
+
+
+def a_volatile_policy_spares_keys_without_a_ttl(world):
+    world.reset("db.1.maxmemory", "600kb", "maxmemory-policy", "volatile-lru")
+    send(world.target, ["SELECT", 1], *(["SET", i, "c" * 2000, "EX", 7200] for i in range(JOBS)), ["SELECT", 0])
+    before = world.target.info("stats")["evicted_keys"]
+    world.expect(0, "restore", "--db", "1", world.backup)
+    wait_until(lambda: world.target.info("stats")["evicted_keys"] != before, "other keys have made room")
+
+
+def a_wrong_clock_loses_no_key_silently(world):
+    """The clock of the subcommand is a day ahead, and then a day behind, as if the cluster's were ahead."""
+    path, brief = os.path.join(world.root, "skew"), os.path.join(world.root, "brief")
+    libraries = [*re.findall(r"=> (\S*libasan\.so\S*)", run(["ldd", world.binary])), arguments("skew").skew]
+    prefix = ["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join(libraries)}"]
+
+    def set_clock(days):
+        with open(path, "wb") as file:
+            file.write(struct.pack("q", days * 86400 * 10**9))
+
+    world.reset()
+    set_clock(1)
+    world.expect(0, "restore", world.backup, prefix=prefix)
+    check_equal(served(world.target, "GET", "text"), b"old", "the key with a TTL")
+    with open(brief, "wb") as file:
+        file.write(rdb.file(b"\xfc" + struct.pack("<q", int(served(world.target, "TIME")[0]) * 1000) + b"\x00" + rdb.string(b"k", b"v")))
+    set_clock(-1)
+    world.expect(3, "import", brief, prefix=prefix, has=["only by the target's clock"])
+
+
+def siblings_and_parts_are_not_lost_silently(world):
+    other = os.path.join(world.root, "large")
+    world.reset()
+    send(world.target, ["RF.SET", "cart", "a"], ["RF.SET", "cart", "b"], ["RPUSH", "queue", *["q" * 50000] * 60])
+    world.expect(3, "backup", "--export", other + ".rdb", other, has=['key "cart"'])
+    world.expect(3, "import", "--keep", f"redis://127.0.0.1:{world.port}", has=['key "cart": only the newest sibling', "Kept 2"])
+    world.reset()
+    world.expect(3, "restore", "--match", "queue", other, has=["while its parts were written"],
+                 port=proxy(world.port, {2: lambda: send(world.target, ["FLUSHALL"])}, b"RPUSH"))
+    check_equal(served(world.target, "KEYS", "*"), [], "no part of the value")
 
 
 def a_plan_changes_nothing(world):
@@ -186,10 +231,11 @@ def revoked_users_and_old_code_stay_away(world):
 
 
 def body():
-    with Cluster(arguments().ringfort, 1, OPTIONS) as source, Cluster(arguments().ringfort, 1, OPTIONS) as target:
+    with Cluster(arguments("skew").ringfort, 1, OPTIONS) as source, Cluster(arguments("skew").ringfort, 1, OPTIONS) as target:
         run_claims([eviction_is_reported_and_the_advice_works, eviction_is_found_without_info, eviction_in_another_database_is_no_loss,
                     a_flush_or_a_write_during_the_load_is_reported, copies_of_an_unfinished_restore_are_incomplete,
-                    a_repeated_restore_spares_the_writes_of_clients, a_plan_changes_nothing,
+                    a_repeated_restore_spares_the_writes_of_clients, a_volatile_policy_spares_keys_without_a_ttl,
+                    a_wrong_clock_loses_no_key_silently, siblings_and_parts_are_not_lost_silently, a_plan_changes_nothing,
                     settings_are_shown_and_applied_only_if_asked, an_export_replaces_only_an_rdb_file,
                     a_follower_notices_eviction_and_a_flush_in_redis, revoked_users_and_old_code_stay_away], World(source, target))
 
