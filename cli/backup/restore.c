@@ -410,13 +410,15 @@ static struct bytes latest_users(struct restore *restore)
 static void write_users(struct restore *restore)
 {
     const struct restore_options *options = restore->options;
-    struct restore_users_options users = {.mode = mode_of(restore, options->users),
-                                          .users = restore_point_users(restore->point),
-                                          .is_same_cluster = is_same_cluster(restore),
-                                          .own_name = options->client.user,
-                                          .is_plan = options->is_plan};
+    struct restore_users_options users = {
+        .mode = options->is_part ? mode_of(restore, options->users) : options->users,
+        .is_in_use = !is_whole(restore),
+        .users = restore_point_users(restore->point),
+        .is_same_cluster = is_same_cluster(restore),
+        .own_name = options->client.user,
+        .is_plan = options->is_plan};
 
-    if (users.mode == RESTORE_DEFAULT && !users.is_same_cluster) {
+    if (users.mode == RESTORE_DEFAULT && !users.is_same_cluster && !users.is_in_use) {
         users.latest_users = latest_users(restore);
     }
     restore->result->users = restore_users(restore->loader, &users);

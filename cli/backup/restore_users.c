@@ -137,6 +137,9 @@ static const char *reason_to_skip(const struct users *users, struct bytes name, 
     if (options->mode == RESTORE_MISSING) {
         return NULL;
     }
+    if (options->is_in_use) {
+        return "is left out, because only keys are restored without --users";
+    }
     if (options->is_same_cluster) {
         return "is not created, because it was deleted after the snapshot; "
                "`--no-keys --users missing` creates it with its old passwords";
@@ -160,6 +163,10 @@ static void restore_user(struct users *users, struct bytes line)
     bool is_plan = users->options->is_plan;
 
     if (has(&users->present, line) && !bytes_equal(name, BYTES_LITERAL("default"))) {
+        return;
+    }
+    if (users->options->is_in_use && users->options->mode == RESTORE_DEFAULT &&
+        (!users->is_listed || has(&users->present, name))) {
         return;
     }
     if (!users->is_listed && !bytes_equal(name, BYTES_LITERAL("default")) &&

@@ -24,6 +24,7 @@ struct restore_users_options {
     struct bytes latest_users; /* Those in the latest snapshot; empty if it cannot be read. */
     bool is_same_cluster;      /* The snapshot is from this cluster, or may be. */
     const char *own_name;      /* The user that runs the restore, or NULL. */
+    bool is_in_use;            /* By default, the users that the cluster lacks are only named. */
     bool is_plan;              /* Nothing is written. */
 };
 

@@ -177,7 +177,7 @@ def a_plan_changes_nothing(world):
     world.reset()
     send(world.target, ["SET", "text", "new"])
     world.expect(1, "restore", "--plan", world.backup, has=["not empty"])
-    world.expect(0, "restore", "--plan", "--replace", world.backup, has=["0 kept and 1 replaced"])
+    world.expect(0, "restore", "--plan", "--replace", world.backup, has=["0 kept and 1 replaced", "user shop is left out", "library shop is left out"])
     check_equal(send(world.target, ["KEYS", "*"], ["GET", "text"]), [[b"text"], b"new"], "the keys after a plan")
 
 
