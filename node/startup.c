@@ -242,6 +242,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         clock_skew_load(&node->clock_skew, value);
     } else if (is_named(name, LAST_BACKUP_RECORD)) {
         last_backup_load(&node->last_backup, value);
+    } else if (is_named(name, LAST_BACKUP_DAMAGE_RECORD)) {
+        last_backup_load_damage(&node->last_backup, value);
     } else if (is_named(name, USER_REPLICATION_RECORD)) {
         suspect_corruption(node, user_replication_load(&node->user_replication, value),
                            "the record of the users");

@@ -17,6 +17,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
         .has_report = true,
         .commit = durability_reported_commit(heartbeat->durability),
         .backup_ms = last_backup_wall_ms(heartbeat->last_backup),
+        .backup_damage = last_backup_damage_count(heartbeat->last_backup),
         .feature_level = heartbeat->topology->levels->required,
         .named_master = heartbeat->peers[heartbeat->members->self].named_master,
     };
@@ -109,6 +110,7 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
 
     peer_record_on_commit(heartbeat->records, member, ping->commit);
     (void)last_backup_learn(heartbeat->last_backup, ping->backup_ms);
+    last_backup_learn_damage(heartbeat->last_backup, ping->backup_damage);
     if (heartbeat->peers[member].named_master != ping->named_master) {
         heartbeat->peers[member].named_master = ping->named_master;
         node_env_mark(heartbeat->env, DIRTY_VIEW);

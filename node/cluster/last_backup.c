@@ -26,6 +26,25 @@ bool last_backup_learn(struct last_backup *backup, uint64_t wall_ms)
     return true;
 }
 
+void last_backup_load_damage(struct last_backup *backup, struct bytes record)
+{
+    backup->damage_count = record.size == sizeof(uint64_t) ? be64_at(record.data) : 0;
+}
+
+void last_backup_learn_damage(struct last_backup *backup, uint64_t count)
+{
+    if (count > backup->damage_count && backup->env->state == NODE_SERVING) {
+        backup->damage_count = count;
+        node_env_put_meta_u64(backup->env, BYTES_LITERAL(LAST_BACKUP_DAMAGE_RECORD), count);
+        node_env_mark(backup->env, DIRTY_HEARTBEAT);
+    }
+}
+
+uint64_t last_backup_damage_count(const struct last_backup *backup)
+{
+    return backup->damage_count;
+}
+
 uint64_t last_backup_wall_ms(const struct last_backup *backup)
 {
     return is_in_future(backup, backup->wall_ms) ? 0 : backup->wall_ms;

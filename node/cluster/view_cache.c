@@ -438,6 +438,7 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     view->disk_space = cache->disk_space->level;
     view->is_write_stalled = cache->disk_space->stall != WRITE_STALL_NONE;
     view->backup_ms = last_backup_wall_ms(cache->last_backup);
+    view->backup_damage = last_backup_damage_count(cache->last_backup);
     view->newest_epoch = quorum_newest_epoch(env->quorum);
     quorum_effective(env->quorum, &n, &r, &w);
     view->n = n;

@@ -153,7 +153,9 @@ CONTROL(4, PING, ping, on_ping, node, true,
     /* The feature level that the sender requires. It counts even without `has_report`. */
     FIELD_NUMBER(7, uint8_t, feature_level)
     /* 1 + the index of the member that the sender names to Sentinel clients; 0: none. */
-    FIELD_NUMBER(8, uint16_t, named_master))
+    FIELD_NUMBER(8, uint16_t, named_master)
+    /* A count that is odd while a backup is known to be damaged. */
+    FIELD_NUMBER(9, uint64_t, backup_damage))
 
 /* The answer to PING. It covers at most 16 of the sender's connections. */
 CONTROL(5, PONG, pong, on_pong, node, true,

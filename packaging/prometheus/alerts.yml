@@ -255,7 +255,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The latest backup of {{ $labels.job }} is older than backup-max-age-s."
+          summary: "The latest backup of {{ $labels.job }} is damaged, or older than backup-max-age-s."
           runbook: docs/operating/monitor.md#ringfortbackupoverdue
 
       - alert: RingfortBackupMissing

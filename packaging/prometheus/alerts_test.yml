@@ -431,7 +431,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
-              summary: "The latest backup of ringfort is older than backup-max-age-s."
+              summary: "The latest backup of ringfort is damaged, or older than backup-max-age-s."
               runbook: docs/operating/monitor.md#ringfortbackupoverdue
 
   - name: RingfortBackupMissing

@@ -95,6 +95,7 @@ struct cluster_view {
     uint64_t configuration;             /* The number of the configuration in effect. */
     uint64_t newest_epoch;              /* The highest epoch of any partition. */
     uint64_t backup_ms;                 /* The latest backup, in Unix ms; 0 if none is known. */
+    uint64_t backup_damage;             /* Odd while a backup is known to be damaged. */
     bool serving;
     enum users_state users;
     bool cannot_change_users; /* Too few members are live to store a change of users. */
@@ -296,6 +297,8 @@ struct clients_io {
     void (*compact)(void *context, bool starts);
     /* Rebuild the local replica of a partition. Return false if this node has none. */
     bool (*repair)(void *context, uint16_t partition);
+    /* Raise `backup_damage` of the view to at least `count`. */
+    void (*record_backup_damage)(void *context, uint64_t count);
     /* Record a complete backup as of `wall_ms`, in Unix ms. Return false if that is in the future
      * or the node is not serving. */
     bool (*record_backup)(void *context, uint64_t wall_ms);

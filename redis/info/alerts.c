@@ -349,7 +349,10 @@ static void check_backup(struct collector *to)
     int64_t age_ms = to->clients->now.wall_ms - (int64_t)to->view->backup_ms;
     char age[FORMAT_DURATION_SIZE];
 
-    if (to->view->backup_ms != 0 && age_max_ms != 0 && age_ms > age_max_ms) {
+    if (to->view->backup_damage % 2 == 1) {
+        add(to, ALERT_BACKUP_OVERDUE,
+            "a backup is damaged: run `ringfort backup --full`, unless a periodic backup does so");
+    } else if (to->view->backup_ms != 0 && age_max_ms != 0 && age_ms > age_max_ms) {
         format_duration((uint64_t)age_ms, age);
         add(to, ALERT_BACKUP_OVERDUE,
             arena_printf(to->arena,

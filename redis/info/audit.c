@@ -83,6 +83,7 @@ static bool is_covered(const struct command *command)
         "latency|history latency|latest module|list pfdebug pfselftest rf.config|list rf.hpurge "
         "rf.flushed|list rf.flushed|scan rf.flushed|summary "
         "rf.slowlog rf.snapshot|get rf.snapshot|members rf.snapshot|resume rf.snapshot|scan "
+        "rf.snapshot|damage rf.snapshot|keys "
         "rf.snapshot|hold rf.snapshot|log rf.verify role slowlog|get slowlog|len";
 
     return is_named(command, OTHERS) || (is_admin(command) && !is_named(command, HARMLESS) &&

@@ -1,9 +1,14 @@
 #include "redis/command/admin/snapshot.h"
 
 #include "config/address.h"
+#include "quorum/record/multikey_op.h"
 #include "quorum/snapshot/request.h"
+#include "redis/session/call.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
+
+/* A request cannot use up the damage count, which never decreases. */
+enum { DAMAGE_STEP_MAX = 1000 };
 
 enum run run_rf_snapshot_members(struct invocation *in)
 {
@@ -41,6 +46,50 @@ enum run run_rf_snapshot_complete(struct invocation *in)
         reply_ok(&in->reply);
     }
     return RUN_REPLIED;
+}
+
+enum run run_rf_snapshot_damage(struct invocation *in)
+{
+    const struct clients_io *io = &in->clients->io;
+    uint64_t present = clients_view(in->clients)->backup_damage;
+    int64_t count;
+
+    if (!bytes_to_i64(in->argv[2], &count) || count < 0 ||
+        (uint64_t)count > present + DAMAGE_STEP_MAX) {
+        reply_error_printf(&in->reply, "ERR the count must be from 0 to %d above the present one",
+                           DAMAGE_STEP_MAX);
+        return RUN_REPLIED;
+    }
+    io->record_backup_damage(io->context, (uint64_t)count);
+    reply_integer(&in->reply, MAX((int64_t)present, count));
+    return RUN_REPLIED;
+}
+
+static void on_counted(struct call *call, const void *answer)
+{
+    const struct count_result *result = answer;
+    struct reply reply = call_reply(call);
+
+    if (result->outcome != OUTCOME_DONE) {
+        reply_error(&reply, "TRYAGAIN some partitions cannot be counted");
+    } else {
+        reply_array(&reply, QUORUM_DATABASES);
+        for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+            reply_integer(&reply, (int64_t)result->keys[i]);
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_rf_snapshot_keys(struct invocation *in)
+{
+    const struct count_query count = {.timeout_ms = in->call->consistency.timeout_ms,
+                                      .regional = in->call->consistency.regional,
+                                      .takes_global = true};
+
+    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
+                    on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
+    return RUN_STARTED;
 }
 
 enum run run_rf_snapshot(struct invocation *in)

@@ -12,6 +12,13 @@ enum run run_rf_snapshot_members(struct invocation *in);
  * to the others in the background. Errors: -ERR for a time that is not positive or in the future.
  */
 enum run run_rf_snapshot_complete(struct invocation *in);
+/* RF.SNAPSHOT DAMAGE count: raise the damage count (node/cluster/last_backup.h) to at least
+ * `count`, and reply with it. Errors: -ERR for a count that is negative or far above the present
+ * one. */
+enum run run_rf_snapshot_damage(struct invocation *in);
+/* RF.SNAPSHOT KEYS: reply with what DBSIZE finds in each database, also in cluster mode. Errors:
+ * -TRYAGAIN if some partition cannot be counted. */
+enum run run_rf_snapshot_keys(struct invocation *in);
 /* RF.SNAPSHOT CREATE, RESUME, SCAN and GET, whose variant is an enum snapshot_action: reply
  * with a bulk string (quorum/snapshot/request.h). Errors: -LOADING, -BUSY with too many snapshots,
  * -TRYAGAIN without a snapshot, and -ERR for an unreadable store. */

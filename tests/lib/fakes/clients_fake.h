@@ -551,6 +551,12 @@ static inline const struct shell_stats *fake_io_shell(void *context)
     return &((struct fake *)context)->shell;
 }
 
+static inline void fake_io_record_backup_damage(void *context, uint64_t count)
+{
+    (void)context;
+    (void)count;
+}
+
 static inline bool fake_io_record_backup(void *context, uint64_t wall_ms)
 {
     return wall_ms <= (uint64_t)((struct fake *)context)->now.wall_ms;
@@ -834,6 +840,7 @@ static inline void fake_start(struct fake *fake)
         .compact = fake_io_compact,
         .scrub = fake_io_scrub,
         .repair = fake_io_repair,
+        .record_backup_damage = fake_io_record_backup_damage,
         .record_backup = fake_io_record_backup,
         .change = fake_io_change,
         .plan = fake_io_plan,
