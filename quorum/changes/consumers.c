@@ -721,6 +721,40 @@ static void on_due(void *context, uint64_t token, const void *answer)
     start_tasks(request);
 }
 
+static bool is_first_hold(struct bytes name)
+{
+    const struct bytes prefix = BYTES_LITERAL(CONSUMERS_FIRST_HOLD_PREFIX);
+
+    return name.size > prefix.size && memcmp(name.data + 1, prefix.data, prefix.size) == 0;
+}
+
+static void on_displaced(void *context, uint64_t token, const void *answer)
+{
+    struct changes_request *request = context;
+
+    (void)token;
+    note_failure(request, &((const struct changes_result *)answer)->failure);
+    end_stage(request);
+}
+
+/* Delete the hold that is least likely to be needed, and then end the stage. */
+static void displace_hold(struct changes_request *request, const struct poll_result *poll)
+{
+    struct cursor_summary oldest = {0};
+
+    for (uint32_t i = 0; i < poll->summaries_count; i++) {
+        const struct cursor_summary *next = &poll->summaries[i];
+        int preference = is_first_hold(next->name) - is_first_hold(oldest.name);
+        if (next->name.data[0] == CURSOR_OF_BACKUP &&
+            (preference > 0 || (preference == 0 && next->age_ms >= oldest.age_ms))) {
+            oldest = *next;
+        }
+    }
+    consumers_start(request->consumers,
+                    &(struct changes_query){CHANGES_DELETE, .name = oldest.name},
+                    (struct callback){on_displaced, request, 0});
+}
+
 static void on_summaries(void *context, uint64_t token, const void *answer)
 {
     struct changes_request *request = context;
@@ -744,6 +778,12 @@ static void on_summaries(void *context, uint64_t token, const void *answer)
         request->tasks = ARENA_ARRAY(&request->arena, struct task, poll->summaries_count);
         request->result.summaries_count = poll->summaries_count;
     } else if (alike_count >= CURSORS_MAX && !is_known) {
+        /* Concurrent requests displace the same hold, so the number can exceed the limit. */
+        if (request->query.action == CHANGES_HOLD && alike_count < 2 * CURSORS_MAX &&
+            poll->is_complete) {
+            displace_hold(request, poll);
+            return;
+        }
         request->result.refusal = CHANGES_TOO_MANY_NAMES;
     }
     end_stage(request);

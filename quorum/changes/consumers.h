@@ -18,13 +18,19 @@
  *     owner   Unix ms u64 | name of the user
  *
  * It is written before the cursors and deleted after them, and of several siblings the oldest
- * counts. While the consumer does not exist, it reserves the name only for a short time. */
+ * counts. While the consumer does not exist, it reserves the name only for a short time.
+ *
+ * Nothing tells the cluster that a backup has been abandoned. If CURSORS_MAX backups have holds, a
+ * new one therefore displaces the oldest, and preferably that of a backup's first snapshot. */
 #pragma once
 
 #include "base/callback.h"
 #include "base/list.h"
 #include "base/timers.h"
 #include "quorum/record/changes_query.h"
+
+/* The start of the name of a hold that a backup has for its first snapshot. */
+#define CONSUMERS_FIRST_HOLD_PREFIX "backup-first-"
 
 struct change_source;
 struct vnode_layer;
