@@ -63,10 +63,11 @@ static bool request_parse(struct request *request, const struct syntax *syntax, 
     request->path = arguments[0];
     request->at_ms = RESTORE_POINT_LATEST;
     signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
-    return request->at == NULL || times_parse_time(request->at, &request->at_ms) ||
+    return request->at == NULL || strcmp(request->at, "latest") == 0 ||
+           times_parse_time(request->at, &request->at_ms) ||
            flags_refuse(syntax->subcommand,
                         "--at needs a time such as 2026-01-31T12:00:00Z, '2026-01-31 12:00' in the "
-                        "local zone, or seconds since 1970, not '%s'",
+                        "local zone, seconds since 1970, or latest, not '%s'",
                         redact(request->at, request->at, (char[REDACT_SIZE]){0}));
 }
 
@@ -96,14 +97,19 @@ static bool request_load(struct request *request, const char *name)
     return true;
 }
 
-/* Tell a restore point, which may be NULL, what the request wants of it. Return it. */
-static struct restore_point *request_apply(struct request *request, struct restore_point *point)
+/* Open the snapshot that the request selects, and tell it what the request wants of it. Return NULL
+ * after printing an error. */
+static struct restore_point *request_choose(struct request *request, struct accident_scope scope)
 {
-    if (point != NULL) {
-        restore_point_select(point, &request->selection);
-        if (request->salvages) {
-            restore_point_salvage(point);
-        }
+    struct restore_point *point = restore_point_new(&request->layers, request->at_ms);
+
+    if (point == NULL || (request->at == NULL && !restore_point_check_accident(point, scope))) {
+        restore_point_free(point);
+        return NULL;
+    }
+    restore_point_select(point, &request->selection);
+    if (request->salvages) {
+        restore_point_salvage(point);
     }
     return point;
 }
@@ -183,6 +189,20 @@ static bool parse_duration(const char *flag, const char *text, int64_t *duration
                         text);
 }
 
+/* Raise the alert of the cluster whose backup is damaged, if the command line names one. */
+static void report_damage(const struct request *request)
+{
+    struct progress progress = {0};
+    struct cluster_snapshot *cluster = request->target.is_named || request->cluster.nodes != NULL
+                                           ? cluster_snapshot_new(&request->cluster, &progress)
+                                           : NULL;
+
+    if (cluster != NULL) {
+        (void)cluster_snapshot_report_damage(cluster);
+    }
+    cluster_snapshot_free(cluster);
+}
+
 int backup_main(int count, char **arguments)
 {
     struct request request = {0};
@@ -206,6 +226,7 @@ int backup_main(int count, char **arguments)
         {0}};
     const struct syntax syntax = {"backup",         flags, 1, 1, .missing = "LOCATION is missing",
                                   .takes_url = true};
+    struct inspect_findings findings = {0};
 
     if (!request_parse(&request, &syntax, count, arguments)) {
         return EXIT_USAGE;
@@ -229,18 +250,21 @@ int backup_main(int count, char **arguments)
     }
     bool is_ok = (reads ? request_load : request_open)(&request, request.path);
     if (is_ok && reads) {
-        is_ok =
-            (lists         ? inspect_list(&request.layers)
-             : shows_users ? inspect_users(&request.layers, request.at_ms)
-                           : inspect_verify(&request.layers, request.at_ms, &result.corrupt_keys));
+        is_ok = (lists         ? inspect_list(&request.layers)
+                 : shows_users ? inspect_users(&request.layers, request.at_ms)
+                               : inspect_verify(&request.layers, request.at_ms, &findings));
     } else if (is_ok) {
         catch_signals();
         options.cluster = request.cluster;
         options.location = request.location;
         is_ok = check_export_path("backup", options.export_path) && backup_run(&options);
     }
+    if (findings.has_damage) {
+        report_damage(&request);
+    }
     request_close(&request);
-    return is_ok ? report_gaps(&request, result.corrupt_keys, result.gaps) : 1;
+    return is_ok ? report_gaps(&request, findings.corrupt_keys + result.corrupt_keys, result.gaps)
+                 : 1;
 }
 
 static void print_restored(const struct restore_options *options,
@@ -262,10 +286,11 @@ static void print_restored(const struct restore_options *options,
 
 static int restore(struct request *request, const struct restore_options *options)
 {
+    const struct accident_scope scope = {.databases =
+                                             (uint16_t)~request->selection.skipped_databases,
+                                         .is_partial = options->existing != EXISTING_UNUSED};
     struct restore_point *point =
-        request_load(request, request->path)
-            ? request_apply(request, restore_point_new(&request->layers, request->at_ms))
-            : NULL;
+        request_load(request, request->path) ? request_choose(request, scope) : NULL;
     struct restore_result result;
     int status = 1;
 
@@ -274,6 +299,8 @@ static int restore(struct request *request, const struct restore_options *option
             print_restored(options, &result, restore_point_time_ms(point));
         }
         request->has_losses = report_losses(point);
+        /* A restore of a part may not have read the marker's partition. */
+        result.gaps.has_marker |= !options->omits_keys && restore_point_is_unfinished(point);
         status = report_gaps(request, result.corrupt_keys, result.gaps);
         status = result.has_failures ? EXIT_KEYS_REPORTED : status;
     }
@@ -380,7 +407,7 @@ static bool export_backup(struct request *request, const char *name,
 {
     struct restore_point *point =
         request_load(request, name)
-            ? request_apply(request, restore_point_new(&request->layers, request->at_ms))
+            ? request_choose(request, (struct accident_scope){.databases = UINT16_MAX})
             : NULL;
     bool is_ok = point != NULL && inspect_export(&request->layers, point, options, result);
 

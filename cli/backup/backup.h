@@ -5,7 +5,10 @@
  * snapshot is stored. A lost hold only costs time, because the reader then takes whole partitions.
  *
  * A new chain begins if the increments of the old one have outgrown its full snapshot, if it has
- * BACKUP_DEPTH_MAX layers, or if it lacks a file. */
+ * BACKUP_DEPTH_MAX layers, or if it is damaged. The listing shows a file that is missing or has
+ * another size. Other damage is found when the chain is read back (read_back.h): before it replaces
+ * an older chain, while the cluster's alert for a damaged backup is raised, and from time to time.
+ */
 #pragma once
 
 #include "cli/backup/cluster_snapshot.h"

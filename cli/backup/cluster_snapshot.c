@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <uv.h>
 
 enum {
@@ -715,6 +716,99 @@ bool cluster_snapshot_release_hold(struct cluster_snapshot *snapshot, const char
                                       bytes_of(name)};
 
     return command_any(snapshot, ARRAY_COUNT(arguments), arguments);
+}
+
+/* -- Counts. */
+
+/* Send a command to a source, and return its reply, which the caller frees. An error reply does not
+ * exclude the member. Return NULL if the member has failed. */
+static redisReply *member_ask(struct member *member, const char *command, uint64_t argument)
+{
+    member_drain(member);
+    redis_client_set_timeout(member->client, TAKE_TIMEOUT_MS);
+    redisReply *reply = redis_client_command(member->client, command, (unsigned long long)argument);
+    if (reply == NULL) {
+        member_exclude(member, redis_client_error(member->client));
+        member_disconnect(member);
+    }
+    return reply;
+}
+
+static struct member *reach_source(struct cluster_snapshot *snapshot)
+{
+    if (nearest_source(snapshot) == NULL) {
+        probe_all(snapshot);
+    }
+    return nearest_source(snapshot);
+}
+
+/* In cluster mode, INFO counts only the slots of one node. */
+static bool parse_keyspace(const char *info, uint64_t keys[QUORUM_DATABASES])
+{
+    char field[32];
+
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        int size = snprintf(field, sizeof(field), "\ndb%u:keys=", i);
+        const char *line = strstr(info, field);
+        keys[i] = line != NULL ? strtoull(line + size, NULL, 10) : 0;
+    }
+    /* The section is also empty if the count has failed. */
+    return strstr(info, "cluster_enabled:0") != NULL && strstr(info, ":keys=") != NULL;
+}
+
+bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot, uint64_t keys[QUORUM_DATABASES])
+{
+    struct member *member = reach_source(snapshot);
+    redisReply *reply = member != NULL ? member_ask(member, "RF.SNAPSHOT KEYS", 0) : NULL;
+    bool is_counted = reply != NULL && reply->elements == QUORUM_DATABASES;
+
+    for (unsigned i = 0; i < QUORUM_DATABASES && is_counted; i++) {
+        keys[i] = (uint64_t)MAX(reply->element[i]->integer, 0LL);
+    }
+    if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+        strncmp(reply->str, "ERR unknown", 11) == 0) { /* The member runs release 2.0. */
+        freeReplyObject(reply);
+        reply = member_ask(member, "INFO cluster keyspace", 0);
+        is_counted = reply != NULL && reply->str != NULL && parse_keyspace(reply->str, keys);
+    }
+    freeReplyObject(reply);
+    return is_counted;
+}
+
+uint64_t cluster_snapshot_damage_count(struct cluster_snapshot *snapshot, uint64_t count)
+{
+    struct member *nearest = reach_source(snapshot);
+    uint64_t highest = 0;
+    bool is_answered = false;
+
+    /* The members pass the count on, so the first one that has such a count suffices. */
+    for (unsigned i = 0; nearest != NULL && i < snapshot->members_count && !is_answered; i++) {
+        struct member *member =
+            &snapshot
+                 ->members[((size_t)(nearest - snapshot->members) + i) % snapshot->members_count];
+        redisReply *reply =
+            member->is_source ? member_ask(member, "RF.SNAPSHOT DAMAGE %llu", count) : NULL;
+        is_answered = reply != NULL && reply->type == REDIS_REPLY_INTEGER;
+        highest = is_answered ? (uint64_t)reply->integer : 0;
+        freeReplyObject(reply);
+    }
+    return highest;
+}
+
+uint64_t cluster_snapshot_report_damage(struct cluster_snapshot *snapshot)
+{
+    probe_all(snapshot);
+    uint64_t present = cluster_snapshot_damage_count(snapshot, 0);
+    uint64_t count = cluster_snapshot_damage_count(snapshot, (present + 1) | 1);
+
+    if (count == 0) {
+        progress_clear(snapshot->progress);
+        fprintf(stderr,
+                "ringfort %s: warning: no member has raised the alert for a damaged backup; that "
+                "needs release 2.1, and permission for RF.SNAPSHOT\n",
+                snapshot->options.subcommand);
+    }
+    return count;
 }
 
 /* -- The time of the backup. */

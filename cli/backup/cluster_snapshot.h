@@ -11,6 +11,7 @@
 
 #include "cli/bulk/progress.h"
 #include "node/io/redis_client.h"
+#include "quorum/record/key.h"
 #include "quorum/snapshot/reader.h"
 
 #include <signal.h>
@@ -66,6 +67,15 @@ MUST_CHECK bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, s
 /* Append the settings that CONFIG SET has made to the list `out` (settings.h). Print a warning if
  * no member tells them. */
 void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct buf *out);
+/* Count the keys that each database has now, without reading them. Return false, without a message,
+ * if that is impossible. */
+MUST_CHECK bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot,
+                                            uint64_t keys[QUORUM_DATABASES]);
+/* Raise the cluster's damage count (node/cluster/last_backup.h) to at least `count`, and return it.
+ * The result is 0 if no member has one, as in release 2.0. */
+uint64_t cluster_snapshot_damage_count(struct cluster_snapshot *snapshot, uint64_t count);
+/* Raise the cluster's alert for a damaged backup, or print a warning. Return the damage count. */
+uint64_t cluster_snapshot_report_damage(struct cluster_snapshot *snapshot);
 /* Tell the members that were read that the backup of the snapshot, which is from `wall_ms` in Unix
  * ms, is complete. Print a warning if none accepts that. This releases the snapshot. */
 void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms);

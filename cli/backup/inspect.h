@@ -7,15 +7,22 @@
 #include "cli/backup/dump.h"
 #include "cli/backup/restore_point.h"
 
+struct inspect_findings {
+    bool has_damage; /* A file is damaged or missing. */
+    uint64_t
+        corrupt_keys; /* The corrupt collections of the selected snapshot, which are printed. */
+};
+
 /* Print one line for each snapshot. */
 MUST_CHECK bool inspect_list(const struct layers *layers);
 /* Print the users of a snapshot. */
 MUST_CHECK bool inspect_users(const struct layers *layers, int64_t at_ms);
 /* Check that every snapshot has all its layers and files, and compare them with their checksums.
- * Then decode every value of the selected snapshot, and print a summary. `*corrupt_keys` receives
- * the number of its corrupt collections, which are printed. After a failure, load the list again,
- * and start over if snapshots have expired meanwhile. */
-MUST_CHECK bool inspect_verify(struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys);
+ * Mark the damaged layers if the location is writable. Then decode every value of the selected
+ * snapshot, and print a summary. After a failure, load the list again, and start over if snapshots
+ * have expired meanwhile. */
+MUST_CHECK bool inspect_verify(struct layers *layers, int64_t at_ms,
+                               struct inspect_findings *findings);
 /* Write a snapshot to an RDB file, like dump_cluster. Of options->cluster, only `subcommand` and
  * `is_interrupted` are used. */
 MUST_CHECK bool inspect_export(const struct layers *layers, struct restore_point *point,

@@ -32,7 +32,9 @@ struct layer_writer {
     size_t file_size;
     struct layer_name name;
     struct manifest manifest;
-    struct buf segments; /* Those of the partitions that have ended in this layer. */
+    const struct layer_summary *summary;
+    uint64_t size_offset; /* The size of the chain, less location_stored_size. */
+    struct buf segments;  /* Those of the partitions that have ended in this layer. */
     bool has_partitions;
     uint8_t *has_libraries;  /* By partition, in any layer of the run. */
     struct partition **open; /* By partition. */
@@ -54,6 +56,8 @@ struct layer_writer *layer_writer_new(const struct layer_writer_options *options
         .file_size = options->file_size,
         .name = options->name,
         .manifest = *base,
+        .summary = options->summary,
+        .size_offset = options->base_size - location_stored_size(options->location),
         .open = mem_alloc_zero(base->partitions_count, sizeof(*writer->open))};
     arena_init(&writer->arena, 16 * 1024);
     buf_init(&writer->segments, SIZE_MAX);
@@ -259,6 +263,19 @@ bool layer_writer_end(struct layer_writer *writer, uint16_t partition, struct by
     return true;
 }
 
+/* Return the field with the summary of the layer whose data files have just been stored. */
+static struct bytes encode_summary(struct layer_writer *writer)
+{
+    struct layer_summary summary = *writer->summary;
+
+    summary.id = writer->name.id;
+    summary.files_count = writer->manifest.files_count;
+    summary.chain_size = writer->size_offset + location_stored_size(writer->location) + 1;
+    buf_clear(&writer->record);
+    layer_summary_encode(&summary, &writer->record);
+    return arena_copy_bytes(&writer->arena, buf_bytes(&writer->record));
+}
+
 bool layer_writer_commit(struct layer_writer *writer, bool is_complete)
 {
     struct manifest *manifest = &writer->manifest;
@@ -275,6 +292,9 @@ bool layer_writer_commit(struct layer_writer *writer, bool is_complete)
     writer->name.is_complete = is_complete;
     manifest->fields[MANIFEST_TAG_LIBRARIES] =
         (struct bytes){writer->has_libraries, manifest->partitions_count};
+    if (writer->summary != NULL) {
+        manifest->fields[MANIFEST_TAG_SUMMARY] = encode_summary(writer);
+    }
     manifest->segments = (void *)writer->segments.data;
     manifest->segments_count = writer->segments.size / sizeof(*manifest->segments);
     if (!manifest_put(writer->location, &writer->name, manifest) ||

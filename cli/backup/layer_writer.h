@@ -24,6 +24,9 @@ struct layer_writer_options {
      * base. All of it is copied, except the bytes of `users` and `fields`. */
     const struct manifest *manifest;
     size_t file_size; /* The size in bytes at which a file is stored. */
+    /* If not NULL, each commit stores this summary as it is then, with the layer's id and sizes. */
+    const struct layer_summary *summary;
+    uint64_t base_size; /* The `chain_size` of the base. */
 };
 
 /* Return a writer that has stored nothing yet. */

@@ -89,6 +89,15 @@ const char *layer_data_name(const struct layer_name *name, uint64_t number,
     return out;
 }
 
+static const char *mark_name(const struct layer_name *name, char out[LAYER_NAME_SIZE])
+{
+    char time[LAYER_TIME_SIZE];
+
+    snprintf(out, LAYER_NAME_SIZE, "%s-%012" PRIx64 "-%04x.damaged",
+             format_time(name->time_ms, true, time), run_of(name->id), (uint16_t)name->id);
+    return out;
+}
+
 /* Return true if a file belongs to a run, and set the time and the first id of that run. */
 static bool parse_run(const char *file, struct layer_name *name)
 {
@@ -212,6 +221,7 @@ static void add_sums(const struct layers *layers, size_t index, struct layer *la
 {
     const struct layer *base = layer->base != NULL ? layer->base : &(struct layer){0};
     uint64_t size = 0, count = 0;
+    char mark[LAYER_NAME_SIZE];
     size_t at = index;
 
     while ((uint16_t)layer->name.id == 0 && at > 0 && is_same_run(layers, at - 1, index)) {
@@ -223,6 +233,9 @@ static void add_sums(const struct layers *layers, size_t index, struct layer *la
         size += is_data(layers->files[at].name) ? layers->files[at].size : 0;
         count += is_data(layers->files[at].name);
     }
+    layer->root = layer->base != NULL ? base->root : layer;
+    layer->is_damaged = base->is_damaged || layers_have_file(layers, mark_name(&layer->name, mark));
+    layer->chain_size = base->chain_size + size + layer->manifest_size;
     layer->is_broken = base->is_broken || (layer->base == NULL && layer->name.base_id != 0);
     layer->is_increment = base->is_increment || base->name.is_complete || layer->is_broken;
     layer->size = (base->name.is_complete ? 0 : base->size) + size + layers->files[index].size;
@@ -296,6 +309,7 @@ static void find_candidates(struct layers *layers, struct buf *candidates)
                 .file = own != NULL ? own->name : arena_printf(&layers->arena, "%s", file),
                 .copy = copy != NULL ? copy->name : NULL,
                 .lacks_file = own == NULL,
+                .manifest_size = (own != NULL ? own->size : 0) + (copy != NULL ? copy->size : 0),
                 .needs_mac = name.time_ms >= authenticated_ms};
             buf_put(candidates, &(struct candidate){layer, .index = i}, sizeof(struct candidate));
         }
@@ -455,6 +469,29 @@ const struct layer *layers_at(const struct layers *layers, int64_t at_ms)
     return NULL;
 }
 
+const struct layer *layers_find(const struct layers *layers, uint64_t id)
+{
+    for (size_t i = layers->count; i-- > 0;) {
+        if (layers->items[i].name.id == id) {
+            return &layers->items[i];
+        }
+    }
+    return NULL;
+}
+
+const struct layer *layers_tip(const struct layers *layers)
+{
+    const struct layer *tip = NULL, *complete_root = layers->items;
+
+    for (size_t i = 0; i < layers->count; i++) {
+        if (layers->items[i].root >= complete_root) {
+            tip = &layers->items[i];
+            complete_root = tip->name.is_complete ? tip->root : complete_root;
+        }
+    }
+    return tip;
+}
+
 bool layers_lack(const struct layers *layers, int64_t time_ms)
 {
     const struct layer *found = layers_at(layers, time_ms);
@@ -483,15 +520,12 @@ bool layers_create(struct layers *layers)
 bool layers_confirm(struct layers *layers, const struct layer_name *name, int64_t base_ms,
                     uint64_t files_count)
 {
-    const struct layer *layer = NULL;
     char file[LAYER_NAME_SIZE];
 
     if (!layers_load(layers)) {
         return false;
     }
-    for (size_t i = 0; i < layers->count; i++) {
-        layer = layers->items[i].name.id == name->id ? &layers->items[i] : layer;
-    }
+    const struct layer *layer = layers_find(layers, name->id);
     if (layer == NULL || layer->is_broken || layer->files_count < files_count ||
         base_ms < layers->expired_ms) {
         (void)location_report(layers->location,
@@ -504,6 +538,26 @@ bool layers_confirm(struct layers *layers, const struct layer_name *name, int64_
     }
     layers->last_ms = MAX(layers->last_ms, name->time_ms);
     return write_latest(layers);
+}
+
+void layers_mark(const struct layers *layers, const struct layer *layer, bool is_damaged)
+{
+    struct location *location = layers->location;
+    char name[LAYER_NAME_SIZE];
+
+    if (layers_have_file(layers, mark_name(&layer->name, name)) == is_damaged) {
+        return;
+    }
+    location_cancel(location);
+    if (!location_begin_marking(location)) {
+        return;
+    }
+    if (!is_damaged) {
+        (void)!location_delete(location, &(const char *){name}, 1);
+    } else if (location_put(location, name, BYTES_LITERAL("damaged\n"))) {
+        (void)!location_sync(location);
+    }
+    location_cancel(location);
 }
 
 /* Append the names of the expired files to an array. */
@@ -530,6 +584,38 @@ static const struct layer *first_kept(const struct layers *layers, int64_t from_
     return first != NULL && !first->is_broken ? first : NULL;
 }
 
+/* Return the value of EXPIRED that keeps `first`, and every chain that has begun after its own. */
+static int64_t expiry_for(const struct layers *layers, const struct layer *first)
+{
+    const struct layer *layer = first->root;
+
+    while (layer < first && layer->root <= first->root) {
+        layer++;
+    }
+    return MAX(layers->expired_ms, layer->name.time_ms);
+}
+
+const struct layer *layers_replacement(const struct layers *layers, int64_t from_ms)
+{
+    const struct layer *first = first_kept(layers, from_ms), *last = first;
+    struct layers after = *layers;
+    struct map needed_runs;
+    bool deletes = false;
+
+    if (first == NULL) {
+        return NULL;
+    }
+    after.expired_ms = expiry_for(layers, first);
+    find_needed_runs(&after, &needed_runs);
+    for (size_t i = 0; i < layers->count; i++) {
+        const struct layer *layer = &layers->items[i];
+        deletes = deletes || has_expired(&after, &needed_runs, &layer->name);
+        last = layer->root == first->root && layer->name.is_complete ? layer : last;
+    }
+    map_release(&needed_runs);
+    return deletes ? last : NULL;
+}
+
 bool layers_expire(struct layers *layers, int64_t from_ms)
 {
     const struct layer *first = first_kept(layers, from_ms);
@@ -538,7 +624,10 @@ bool layers_expire(struct layers *layers, int64_t from_ms)
     if (first == NULL) {
         return true;
     }
-    layers->expired_ms = MAX(layers->expired_ms, first->name.time_ms);
+    /* On a remote, files without a manifest may be those of a full snapshot that is being taken. */
+    if (location_is_local(layers->location) || layers_replacement(layers, from_ms) != NULL) {
+        layers->expired_ms = expiry_for(layers, first);
+    }
     buf_init(&names, SIZE_MAX);
     find_expired_files(layers, &names);
     /* A full disk has no room for LATEST, and the lock of a directory excludes other writers. */

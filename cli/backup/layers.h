@@ -9,10 +9,12 @@
  *     TIME-RUN-STEP-BASE.partial   the manifest of a layer (manifest.h), written after its data
  *     TIME-RUN-STEP-BASE.snapshot  the manifest of a complete layer
  *     TIME-RUN-STEP-BASE.copy      a copy of it, written before it; also .partial-copy
+ *     TIME-RUN-STEP.damaged        says that the layer was found damaged; only the name is read
  *     LATEST                       "ringfort-backup 2 LAST EXPIRED CHECKSUM"
  *
- * TIME is that of the snapshot, and is later than that of the base's run. RUN is random. RUN and
- * STEP form the id of a layer, and BASE is an id or zero. All but LATEST end in .age if encrypted.
+ * TIME is that of the snapshot, but is raised above those of all earlier runs (inventory.h). RUN is
+ * random. RUN and STEP form the id of a layer, and BASE is an id or zero. The names of data files
+ * and manifests end in .age if encrypted.
  *
  * LAST is the time of the latest complete layer, so that its loss is noticed. A run before the time
  * EXPIRED no longer counts, unless a later layer builds on it, so its files can be deleted in any
@@ -45,11 +47,15 @@ struct layer {
     bool lacks_file;  /* Only the copy exists. */
     bool needs_mac;   /* It is not older than the first authenticated layer. */
     const struct layer *base;
-    bool is_broken;    /* A layer of its chain is missing. */
-    bool is_increment; /* An earlier layer of its chain is complete. */
-    uint64_t size;     /* The bytes stored since the previous complete layer of its chain. */
+    const struct layer *root; /* The oldest layer of its chain that exists. */
+    bool is_damaged;          /* It or a layer below it is marked as damaged. */
+    bool is_broken;           /* A layer of its chain is missing. */
+    bool is_increment;        /* An earlier layer of its chain is complete. */
+    uint64_t size;            /* The bytes stored since the previous complete layer of its chain. */
     /* The sums over the layer and those below it. The sizes are those of the data files. */
     uint64_t depth, files_count, full_size, increments_size;
+    uint64_t chain_size;    /* This sum includes the manifests and their copies. */
+    uint64_t manifest_size; /* With the copy. */
 };
 
 struct layers {
@@ -82,6 +88,15 @@ bool layers_have_file(const struct layers *layers, const char *name);
 const char *layers_foreign_file(const struct layers *layers);
 /* Return the last complete layer at or before `at_ms`, in Unix ms, or NULL. */
 const struct layer *layers_at(const struct layers *layers, int64_t at_ms);
+/* Return the layer with this id, or NULL. */
+const struct layer *layers_find(const struct layers *layers, uint64_t id);
+/* Return the layer that the next one builds on, or NULL: the newest one whose chain no complete
+ * chain has superseded. Increments that another writer adds during a full snapshot have later times
+ * than that snapshot, and are passed over. */
+const struct layer *layers_tip(const struct layers *layers);
+/* Return the last snapshot of the chain that takes the place of those that layers_expire would
+ * delete, or NULL if it would delete no layer. */
+const struct layer *layers_replacement(const struct layers *layers, int64_t from_ms);
 /* Return true if the complete layer of this time is missing, although it has not expired and is not
  * older than all files. */
 bool layers_lack(const struct layers *layers, int64_t time_ms);
@@ -98,7 +113,11 @@ MUST_CHECK bool layers_create(struct layers *layers);
  * This loads the list. */
 MUST_CHECK bool layers_confirm(struct layers *layers, const struct layer_name *name,
                                int64_t base_ms, uint64_t files_count);
-/* Delete the files that no restore to the time `from_ms` or later needs. This loads the list. */
+/* Mark a layer as damaged, or remove its mark. A failure is only printed. The list shows the change
+ * once it is loaded again. */
+void layers_mark(const struct layers *layers, const struct layer *layer, bool is_damaged);
+/* Delete the files that no snapshot with a TIME of `from_ms` or later needs. This loads the list.
+ */
 MUST_CHECK bool layers_expire(struct layers *layers, int64_t from_ms);
 
 /* Write the name of a layer's manifest to `out`, and return it. */

@@ -51,6 +51,7 @@ struct location {
     int directory;    /* Open and locked while a directory is written, and otherwise -1. */
     bool has_failed;
     struct buf mac_keys; /* LOCATION_MAC_SIZE bytes for each identity in the key file. */
+    uint64_t stored_size;
     struct transfer *transfers[TRANSFERS_MAX]; /* Oldest first; either all puts or all gets. */
     unsigned transfers_count;
     void (*on_wait)(void *context);
@@ -452,7 +453,29 @@ void location_free(struct location *location)
 
 /* ---- Writing ---- */
 
-bool location_begin_writing(struct location *location)
+/* Wait for the lock of the directory. A periodic backup may release it only for a moment, which
+ * polling would miss. */
+static bool await_lock(const struct location *location)
+{
+    static const int SIGNALS[] = {SIGINT, SIGTERM};
+    struct sigaction saved[ARRAY_COUNT(SIGNALS)];
+
+    for (size_t i = 0; i < ARRAY_COUNT(SIGNALS); i++) {
+        (void)sigaction(SIGNALS[i], NULL, &saved[i]);
+        struct sigaction interrupting = saved[i];
+        interrupting.sa_flags &= ~SA_RESTART;
+        (void)sigaction(SIGNALS[i], &interrupting, NULL);
+    }
+    (void)location_report(location, "waiting for another backup that is writing to %s",
+                          location->options.name);
+    bool is_locked = flock(location->directory, LOCK_EX) == 0;
+    for (size_t i = 0; i < ARRAY_COUNT(SIGNALS); i++) {
+        (void)sigaction(SIGNALS[i], &saved[i], NULL);
+    }
+    return is_locked;
+}
+
+static bool begin_writing(struct location *location, bool waits)
 {
     const char *name = location->path;
 
@@ -467,7 +490,8 @@ bool location_begin_writing(struct location *location)
     if (location->directory < 0) {
         return fail(location, "use", "", strerror(errno));
     }
-    if (flock(location->directory, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+    if (flock(location->directory, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK &&
+        !(waits && await_lock(location))) {
         return location_report(location, "another backup is writing to %s", location->options.name);
     }
     int parent = is_created ? openat(location->directory, "..", O_RDONLY | O_CLOEXEC) : -1;
@@ -477,6 +501,30 @@ bool location_begin_writing(struct location *location)
         (void)close(parent);
     }
     return is_ok;
+}
+
+bool location_begin_writing(struct location *location)
+{
+    return begin_writing(location, false /* waits */);
+}
+
+bool location_await_writing(struct location *location)
+{
+    return begin_writing(location, true /* waits */);
+}
+
+bool location_begin_marking(struct location *location)
+{
+    if (location->remote != NULL || location->directory >= 0) {
+        return true;
+    }
+    location->directory = open(location->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return location->directory >= 0 || fail(location, "use", "", strerror(errno));
+}
+
+uint64_t location_stored_size(const struct location *location)
+{
+    return location->stored_size;
 }
 
 void location_end_writing(struct location *location)
@@ -537,6 +585,7 @@ bool location_put(struct location *location, const char *name, struct bytes cont
          run_age(location, "--encrypt", name, contents, &encrypted) != LOCATION_OK) ||
         !(location->remote != NULL ? put_in_remote : put_in_directory)(
             location, name, is_encrypted(name) ? buf_bytes(&encrypted) : contents);
+    location->stored_size += is_encrypted(name) ? encrypted.size : contents.size;
     buf_release(&encrypted);
     return !location->has_failed;
 }

@@ -82,6 +82,10 @@ bool location_is_authentic(const struct location *location, struct bytes message
 
 /* Prepare for writing. A directory is created if necessary, and locked against other writers. */
 MUST_CHECK bool location_begin_writing(struct location *location);
+/* Like location_begin_writing, but wait for the lock. SIGINT and SIGTERM end the wait. */
+MUST_CHECK bool location_await_writing(struct location *location);
+/* Prepare for writing files that need no lock, unless that has been done. */
+MUST_CHECK bool location_begin_marking(struct location *location);
 /* Abandon the files that are still being stored, and unlock a directory. */
 void location_end_writing(struct location *location);
 /* Try to create the bucket of a remote. A failure is not reported, because the bucket may exist
@@ -90,6 +94,8 @@ void location_create_bucket(struct location *location);
 /* Begin to store a file, which replaces any of that name. Wait while too many are in progress.
  * Return false if this file or an earlier one has failed. */
 MUST_CHECK bool location_put(struct location *location, const char *name, struct bytes contents);
+/* Return the bytes that all calls of location_put have added, as a listing counts them. */
+uint64_t location_stored_size(const struct location *location);
 /* Wait until all files of location_put are durable. Return false if one has failed. */
 MUST_CHECK bool location_sync(struct location *location);
 /* Delete files, in any order. */

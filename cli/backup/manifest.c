@@ -346,3 +346,86 @@ bool manifest_check_files(struct location *location, const struct layer *layer,
     arena_release(&arena);
     return is_intact;
 }
+
+/* ---- Summaries ---- */
+
+enum { FLAG_RESTORING = 1, FLAG_COUNTED = 2 };
+
+#define TIME_MS_MAX INT64_C(253402300799999) /* The end of the year 9999. */
+#define KEYS_MAX (UINT64_C(1) << 52)         /* Sums and small multiples do not overflow. */
+
+void layer_summary_encode(const struct layer_summary *summary, struct buf *out)
+{
+    unsigned databases = 0;
+
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        databases |= summary->keys[i] > 0 ? 1U << i : 0;
+    }
+    buf_put_be64(out, summary->id);
+    buf_put_varint(out, (uint64_t)summary->time_ms);
+    buf_put_varint(out, summary->files_count);
+    buf_put_varint(out, summary->chain_size);
+    buf_put_varint(out, (summary->is_restoring ? FLAG_RESTORING : 0U) |
+                            (summary->is_counted ? FLAG_COUNTED : 0U));
+    buf_put_varint(out, summary->flushed);
+    buf_put_varint(out, databases);
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        if (summary->keys[i] > 0) {
+            buf_put_varint(out, summary->keys[i]);
+        }
+    }
+}
+
+bool layer_summary_decode(struct reader *in, struct layer_summary *summary)
+{
+    *summary = (struct layer_summary){.id = reader_be64(in)};
+    summary->time_ms = (int64_t)reader_varint(in);
+    summary->files_count = reader_varint(in);
+    summary->chain_size = reader_varint(in);
+    uint64_t flags = reader_varint(in);
+    summary->is_restoring = (flags & FLAG_RESTORING) != 0;
+    summary->is_counted = (flags & FLAG_COUNTED) != 0;
+    summary->flushed = (uint16_t)reader_varint(in);
+    uint64_t databases = reader_varint(in);
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        summary->keys[i] = (databases >> i & 1) != 0 ? reader_varint(in) : 0;
+        in->failed |= summary->keys[i] > KEYS_MAX;
+    }
+    return !in->failed && summary->time_ms >= 0 && summary->time_ms <= TIME_MS_MAX;
+}
+
+uint64_t layer_summary_keys(const struct layer_summary *summary, uint16_t databases)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        sum += (databases >> i & 1) != 0 ? summary->keys[i] : 0;
+    }
+    return sum;
+}
+
+bool layer_summary_matches(const struct layer_summary *summary, const struct layer *layer)
+{
+    uint64_t size = layer->chain_size - layer->manifest_size + 1;
+
+    /* A run may have stored further files after a partial layer. */
+    if (layer->files_count > summary->files_count) {
+        return size >= summary->chain_size;
+    }
+    return layer->files_count == summary->files_count &&
+           (summary->chain_size == 0 || size == summary->chain_size);
+}
+
+bool manifest_summary(const struct manifest *manifest, struct layer_summary *summary)
+{
+    struct reader in = reader_of(manifest->fields[MANIFEST_TAG_SUMMARY]);
+
+    return layer_summary_decode(&in, summary);
+}
+
+struct bytes manifest_earlier_summaries(const struct manifest *manifest)
+{
+    const struct bytes field = manifest->fields[MANIFEST_TAG_EARLIER_SUMMARIES];
+
+    return field.size <= MANIFEST_SUMMARIES_SIZE_MAX ? field : (struct bytes){0};
+}

@@ -6,6 +6,8 @@
  *     partition   replaced | cursor
  *     segment     stream | file | offset | size | XXH3-64 of those bytes
  *     field       tag | byte string
+ *     summary     id u64 | time | files | size | flags | flushed | databases | keys of each of
+ * those
  *
  * Numbers without a width are varints, and byte strings have a varint length. A reader refuses a
  * feature level that it does not support. Every field is optional: a reader ignores the tags that
@@ -17,14 +19,21 @@
 #pragma once
 
 #include "cli/backup/layers.h"
+#include "quorum/record/key.h"
 
-enum { MANIFEST_CLUSTER_ID_SIZE = 16, MANIFEST_DIGEST_SIZE = 16 };
+enum {
+    MANIFEST_CLUSTER_ID_SIZE = 16,
+    MANIFEST_DIGEST_SIZE = 16,
+    MANIFEST_SUMMARIES_SIZE_MAX = 8192
+};
 
 /* The records of a partition form two streams, so that heads can be read before all pages. */
 enum manifest_stream { MANIFEST_KEYS, MANIFEST_PAGES, MANIFEST_STREAMS_COUNT };
 
 /* The tags of the optional fields. */
 enum manifest_tag {
+    MANIFEST_TAG_SUMMARY = 1,
+    MANIFEST_TAG_EARLIER_SUMMARIES = 2, /* Those of the layers that were written just before. */
     /* manifest_put writes the next three itself. */
     MANIFEST_TAG_HAS_COPY = 10, /* One byte. The file was written twice (layers.h). */
     MANIFEST_TAG_DIGESTS = 11,  /* Those of the segments, in order. */
@@ -33,6 +42,19 @@ enum manifest_tag {
     MANIFEST_TAG_LIBRARIES = 13,
     MANIFEST_TAG_SETTINGS = 15, /* settings.h */
     MANIFEST_TAGS_COUNT = 20,
+};
+
+/* What a layer holds together with those below it. */
+struct layer_summary {
+    uint64_t id;
+    int64_t time_ms;      /* When the snapshot was taken, in Unix ms. */
+    uint64_t files_count; /* As in struct manifest. */
+    uint64_t
+        chain_size;   /* The stored bytes of the chain without this manifest, plus 1; 0: unknown. */
+    uint16_t flushed; /* Bit i: database i was flushed since the previous snapshot. */
+    bool is_restoring; /* The cluster had the marker of an unfinished restore. */
+    bool is_counted;   /* `keys` is known. */
+    uint64_t keys[QUORUM_DATABASES];
 };
 
 struct manifest_partition {
@@ -84,3 +106,17 @@ MUST_CHECK enum location_result manifest_get(struct location *location, const st
  * from manifest_get, and the damage that it has not printed is printed. */
 MUST_CHECK bool manifest_check_files(struct location *location, const struct layer *layer,
                                      const struct manifest *manifest);
+/* Get the summary of a manifest. Return false if it has none. */
+MUST_CHECK bool manifest_summary(const struct manifest *manifest, struct layer_summary *summary);
+/* Return the encoded summaries of earlier layers, borrowed from a manifest. */
+struct bytes manifest_earlier_summaries(const struct manifest *manifest);
+
+/* Append the encoding of a summary. */
+void layer_summary_encode(const struct layer_summary *summary, struct buf *out);
+/* Read the next summary. Return false at the end, or if it is malformed. */
+MUST_CHECK bool layer_summary_decode(struct reader *in, struct layer_summary *summary);
+/* Return the sum of the keys in a set of databases. */
+uint64_t layer_summary_keys(const struct layer_summary *summary, uint16_t databases);
+/* Return true unless the listing shows that the chain of a layer has lost a file, or that the size
+ * of one has changed. */
+bool layer_summary_matches(const struct layer_summary *summary, const struct layer *layer);

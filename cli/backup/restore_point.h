@@ -3,6 +3,7 @@
  * A function that fails prints the reason. */
 #pragma once
 
+#include "cli/backup/accident.h"
 #include "cli/backup/converter.h"
 #include "cli/backup/layers.h"
 #include "cli/backup/selection.h"
@@ -27,6 +28,11 @@ void restore_point_select(struct restore_point *point, const struct selection *s
 void restore_point_salvage(struct restore_point *point);
 /* Return the time of the snapshot, in Unix ms. */
 int64_t restore_point_time_ms(const struct restore_point *point);
+/* Return true if the manifest says that the snapshot was taken during an unfinished restore. */
+bool restore_point_is_unfinished(const struct restore_point *point);
+/* Apply accident_check to a restore point that is the latest. */
+MUST_CHECK bool restore_point_check_accident(struct restore_point *point,
+                                             struct accident_scope scope);
 /* Return a text that no other snapshot has. */
 const char *restore_point_identity(const struct restore_point *point);
 /* Return the feature level that the cluster had. */

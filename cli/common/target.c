@@ -56,7 +56,7 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
 {
     struct redis_client_options *options = &target->options;
     const char *password_file = variable("RINGFORT_PASSWORD_FILE");
-    uint64_t port = TARGET_DEFAULT_PORT;
+    uint64_t port = 0;
     const struct flag flags[] = {
         {"-h", .text = &target->host},
         {"-p", .integer = &port, .min = 1, .max = UINT16_MAX},
@@ -72,9 +72,8 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
         {0},
     };
 
-    *target = (struct target){.subcommand = syntax->subcommand,
-                              .host = "127.0.0.1",
-                              .options = options_from_environment()};
+    *target =
+        (struct target){.subcommand = syntax->subcommand, .options = options_from_environment()};
     /* A subcommand that runs nodes has no -h and -p. */
     if (!flags_parse(syntax, syntax->takes_node_options ? flags + 2 : flags, count, arguments)) {
         return false;
@@ -85,7 +84,9 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
                             "and needs --cert; see ringfort help %s",
                             target->subcommand);
     }
-    target->port = (int)port;
+    target->is_named = target->host != NULL || port != 0;
+    target->host = target->host != NULL ? target->host : "127.0.0.1";
+    target->port = port != 0 ? (int)port : TARGET_DEFAULT_PORT;
     options->uses_tls = options->uses_tls || options->tls.ca_file != NULL ||
                         options->tls.cert_file != NULL || options->tls.is_insecure ||
                         options->server_name != NULL;

@@ -12,6 +12,7 @@ struct target {
     const char *subcommand; /* Its name, for error messages. */
     const char *host;
     int port;
+    bool is_named; /* -h or -p was given. */
     struct redis_client_options options;
     char password[OPTIONS_TEXT_MAX]; /* From --password-file; `options` may point to it. */
 };

@@ -37,7 +37,7 @@ def tool(cluster, subcommand, *words):
 
 def snapshots(cluster, directory):
     """Return the time, the kind and the size of each snapshot."""
-    return [(time, kind, int(size)) for time, kind, size, _ in map(str.split, run(tool(cluster, "backup", "--list", directory)).splitlines())]
+    return [(time, kind, int(size)) for time, kind, size, *_ in map(str.split, run(tool(cluster, "backup", "--list", directory)).splitlines())]
 
 
 def contents_of(path):
@@ -92,7 +92,7 @@ def the_loss_or_damage_of_any_file_is_found(cluster, directory):
                 data = bytearray(file.read())
                 data[random.randrange(len(data))] ^= 1
                 os.remove(file.name) if removes else os.pwrite(file.fileno(), data, 0)
-            check_fails(tool(cluster, "backup", "--verify", copy), "missing" if removes and "snapshot" in name else name)
+            check_fails(tool(cluster, "backup", "--verify", copy), "missing" if removes and name.endswith(("snapshot", "partial")) else name)
     for lost in "*.data", "*.snapshot":
         shutil.rmtree(copy)
         shutil.copytree(directory, copy)
@@ -224,7 +224,7 @@ def a_snapshot_from_the_future_is_reported(cluster, directory):
     for name in glob.glob("2*", root_dir=directory):
         os.rename(os.path.join(directory, name), os.path.join(directory, "2400" + name[4:]))
     check("from the future" in run(tool(cluster, "backup", "--last", "--retain", "1ms", directory)), "the warning")
-    check_equal(len(snapshots(cluster, directory)), 2, "the snapshots")
+    check_equal([time < "2400" for time, _, _ in snapshots(cluster, directory)], [True, True], "the snapshots have their own times")
 
 
 def another_cluster_is_refused(cluster, directory):

@@ -127,7 +127,8 @@ static bool add_run(unsigned number, const struct layer *base, bool may_stop)
     const struct layer_name name = {number, (uint64_t)number << LAYER_STEP_BITS,
                                     .base_id = base != NULL ? base->name.id : 0};
     struct layer_writer *writer = layer_writer_new(&(struct layer_writer_options){
-        world.location, name, &(struct manifest){.partitions_count = PARTITIONS}, FILE_SIZE});
+        world.location, name, &(struct manifest){.partitions_count = PARTITIONS},
+        .file_size = FILE_SIZE});
 
     for (unsigned i = 0; i < KEYS; i++) {
         if (one_in(6)) {
@@ -275,7 +276,8 @@ TEST(a_large_record_goes_to_temporary_space_unless_it_is_replaced)
         const struct layer_name name = {(int64_t)number, number << LAYER_STEP_BITS,
                                         .base_id = (number - 1) << LAYER_STEP_BITS};
         struct layer_writer *writer = layer_writer_new(&(struct layer_writer_options){
-            world.location, name, &(struct manifest){.partitions_count = 1}, FILE_SIZE});
+            world.location, name, &(struct manifest){.partitions_count = 1},
+            .file_size = FILE_SIZE});
         struct version version = {.dot = {1, 1},
                                   .kind = VERSION_VALUE,
                                   .payload = {payload.data, number == 1 ? payload.size : 1}};

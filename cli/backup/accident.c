@@ -1,0 +1,191 @@
+/* cli/backup/accident.c - keeps a restore from taking a snapshot that shows an accident. */
+#include "cli/backup/accident.h"
+
+#include "base/time_units.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    DROP_MS = MS_PER_HOUR,
+    /* These limits concern snapshots of release 2.0, which have no summaries. */
+    READS_MAX = 2000,
+    COUNTS_MAX = 16,
+};
+
+/* A snapshot whose keys have been counted. */
+struct counted {
+    int64_t time_ms;
+    const struct layer_summary *summary;
+    uint16_t flushed; /* Since the previous counted one. */
+};
+
+/* Count those snapshots without counts that may precede an accident. */
+static void count_suspects(struct inventory *inventory, const struct inventory_entry *entries,
+                           size_t count)
+{
+    const struct layer_summary *next = inventory_count(inventory, entries[count - 1].layer);
+    unsigned counts_left = COUNTS_MAX;
+
+    for (size_t i = count - 1; i-- > 0 && counts_left > 0;) {
+        const struct layer *layer = entries[i].layer, *later = entries[i + 1].layer;
+        bool is_suspect = next->flushed != 0 || next->is_restoring ||
+                          (next->is_counted && layer_summary_keys(next, UINT16_MAX) == 0) ||
+                          (!later->is_increment && later->full_size < layer->full_size / 2);
+        next = inventory_summary(inventory, layer);
+        if (is_suspect && !next->is_counted) {
+            next = inventory_count(inventory, layer);
+            counts_left--;
+        }
+    }
+}
+
+static uint64_t keys_of(const struct counted *snapshot, uint16_t databases)
+{
+    return layer_summary_keys(snapshot->summary, databases);
+}
+
+static bool is_near(const struct counted *a, const struct counted *b)
+{
+    return llabs(a->time_ms - b->time_ms) <= DROP_MS;
+}
+
+static bool precedes_drop(const struct counted *snapshot, const struct counted *last,
+                          uint16_t databases)
+{
+    for (const struct counted *later = snapshot + 1;
+         later <= last && (later == snapshot + 1 || is_near(snapshot, later)); later++) {
+        if (2 * keys_of(later, databases) < keys_of(snapshot, databases)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A snapshot may have been taken while the keys were being deleted or flushed. Return the one from
+ * which the steep decline to `snapshot` has begun. */
+static const struct counted *start_of_decline(const struct counted *first,
+                                              const struct counted *snapshot, uint16_t databases)
+{
+    const struct counted *start = snapshot;
+
+    if ((snapshot[1].flushed & ~snapshot->flushed & databases) != 0) {
+        return snapshot;
+    }
+    while (start > first && is_near(start - 1, snapshot) && !start[-1].summary->is_restoring &&
+           9 * keys_of(start - 1, databases) > 10 * keys_of(start, databases)) {
+        start--;
+    }
+    return start;
+}
+
+/* Return the latest snapshot up to `last` that shows no accident in these databases, or `last` if
+ * all were taken during restores. */
+static const struct counted *last_good(const struct counted *first, const struct counted *last,
+                                       uint16_t databases)
+{
+    const struct counted *good = last->summary->is_restoring ? NULL : last;
+
+    for (const struct counted *earlier = last; earlier > first;) {
+        if ((--earlier)->summary->is_restoring) {
+            continue;
+        }
+        if (good == NULL) {
+            good = earlier;
+        } else if (keys_of(earlier, databases) > 2 * keys_of(good, databases) &&
+                   precedes_drop(earlier, good, databases)) {
+            good = earlier = start_of_decline(first, earlier, databases);
+        }
+    }
+    return good != NULL ? good : last;
+}
+
+static bool refuse(struct location *location, const struct counted *last,
+                   const struct counted *good, uint16_t databases)
+{
+    char time[LAYER_TIME_SIZE], place[32] = "";
+
+    if (databases != UINT16_MAX) {
+        snprintf(place, sizeof(place), " in database %d", __builtin_ctz(databases));
+    }
+    (void)location_report(
+        location, "the latest snapshot in %s %s, and has %" PRIu64 " keys%s; nothing was written",
+        location_options(location)->name,
+        last->summary->is_restoring ? "was taken during an unfinished restore"
+                                    : "follows the loss of most keys",
+        keys_of(last, databases), place);
+    (void)location_report(
+        location, "`--at %s` selects the last snapshot before that, which has %" PRIu64 " keys%s",
+        layer_format_time(good->time_ms, time), keys_of(good, databases), place);
+    return location_report(location, "`--at latest` selects the latest one nevertheless, and "
+                                     "`ringfort backup --list` shows all");
+}
+
+static void note_flush(struct location *location, const struct counted *first,
+                       const struct counted *last, uint16_t databases)
+{
+    char time[LAYER_TIME_SIZE];
+
+    for (const struct counted *snapshot = last; snapshot > first; snapshot--) {
+        uint64_t keys = keys_of(snapshot - 1, snapshot->flushed & databases);
+        if (keys > 0) {
+            (void)location_report(location,
+                                  "note: %" PRIu64
+                                  " keys were flushed before this snapshot; the one that --at %s "
+                                  "selects still has them",
+                                  keys, layer_format_time(snapshot[-1].time_ms, time));
+            return;
+        }
+    }
+}
+
+static bool judge(struct location *location, const struct counted *first,
+                  const struct counted *last, struct accident_scope scope)
+{
+    const struct counted *good = last;
+    uint16_t affected = 0;
+
+    /* Of accidents in several databases, the most recent one is probably the reason to restore. */
+    for (unsigned i = 0; i < (scope.is_partial ? QUORUM_DATABASES : 1U); i++) {
+        uint16_t databases = scope.databases & (scope.is_partial ? 1U << i : UINT16_MAX);
+        const struct counted *found = databases != 0 ? last_good(first, last, databases) : last;
+        if (found != last && (affected == 0 || found > good)) {
+            good = found;
+            affected = databases;
+        }
+    }
+    if (affected != 0) {
+        return refuse(location, last, good, affected);
+    }
+    note_flush(location, first, last, scope.databases);
+    return true;
+}
+
+bool accident_check(const struct layers *layers, struct inventory *inventory,
+                    struct accident_scope scope)
+{
+    size_t count, counted_count = 0;
+    const struct inventory_entry *entries = inventory_entries(inventory, &count);
+    uint16_t flushed = 0;
+
+    if (count == 0) {
+        return true;
+    }
+    inventory_load(inventory, READS_MAX);
+    count_suspects(inventory, entries, count);
+    struct counted *counted = mem_alloc_zero(count, sizeof(*counted));
+    for (size_t i = 0; i < count; i++) {
+        const struct layer_summary *summary = inventory_summary(inventory, entries[i].layer);
+        flushed |= summary->flushed;
+        if (summary->is_counted) {
+            counted[counted_count++] = (struct counted){entries[i].time_ms, summary, flushed};
+            flushed = 0;
+        }
+    }
+    /* A snapshot that cannot be counted is damaged, which the restore then reports. */
+    bool is_good = !inventory_summary(inventory, entries[count - 1].layer)->is_counted ||
+                   judge(layers->location, counted, &counted[counted_count - 1], scope);
+    mem_free(counted);
+    return is_good;
+}

@@ -1,0 +1,175 @@
+#!/usr/bin/env python3
+"""Damaged chains and retention, the snapshots of accidents, and the holds of backups."""
+
+import fcntl
+import glob
+import os
+import random
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from backup import check_fails
+from backup_increments import refuse_writes, tool, write
+from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, spawn, wait_until
+
+
+def fill(cluster, database, count):
+    write(cluster, (database, "MSET", *(x for i in range(count) for x in (i, random.randbytes(50)))))
+
+
+def rows(cluster, directory):
+    return [line.split(maxsplit=6) for line in run(tool(cluster, "backup", "--list", directory)).splitlines() if line[0].isdigit()]
+
+
+def is_alerted(cluster):
+    return b"a backup is damaged" in write(cluster, (0, "RF.STATUS"))
+
+
+def flip(path):
+    with open(path, "r+b") as file:
+        file.seek(os.path.getsize(path) // 2)
+        byte = file.read(1)[0]
+        os.pwrite(file.fileno(), bytes([byte ^ 1]), file.tell() - 1)
+
+
+def two_chains(cluster, directory):
+    """Return the files of the second chain, which has an increment."""
+    write(cluster, (0, "FLUSHALL"))
+    fill(cluster, 0, 200)
+    run(tool(cluster, "backup", directory))
+    older = set(glob.glob(directory + "/*"))
+    run(tool(cluster, "backup", "--full", directory))
+    for _ in range(3):
+        fill(cluster, 0, 5)
+        run(tool(cluster, "backup", directory))
+    return sorted(set(glob.glob(directory + "/*")) - older)
+
+
+def no_snapshot_builds_on_a_file_of_another_size(cluster, root):
+    for number, (suffix, index, change) in enumerate([(".data", 0, -1), (".data", -1, 1), (".snapshot", 1, -1)]):
+        directory = f"{root}/size{number}"
+        path = [name for name in two_chains(cluster, directory) if name.endswith(suffix)][index]
+        os.truncate(path, os.path.getsize(path) + change)
+        check_equal(rows(cluster, directory)[-1][-1], "damaged", "the note in the list")
+        check("so this one is full" in run(tool(cluster, "backup", directory)), path)
+        check(not is_alerted(cluster), "the full snapshot has ended the alert")
+
+
+def a_damaged_chain_replaces_no_other(cluster, root):
+    for number, (suffix, index) in enumerate([(".data", 0), (".data", 1), (".snapshot", 0)]):
+        directory = f"{root}/flip{number}"
+        flip([name for name in two_chains(cluster, directory) if name.endswith(suffix)][index])
+        first = rows(cluster, directory)[0][0]
+        command = tool(cluster, "backup", "--retain", "1ms", directory)
+        if number == 0:
+            check("is damaged" in run(command, check_status=False, preexec_fn=refuse_writes), "a full directory is read back too")
+        check_fails(command, "the next snapshot will be full")
+        check(is_alerted(cluster), "the alert is raised")
+        check_equal(rows(cluster, directory)[0][0], first, "the oldest snapshot")
+        check("200 keys, 0 function" in run(command) and not is_alerted(cluster), "a full snapshot ends the alert")
+        run(command)
+        check_equal([row[1] for row in rows(cluster, directory)], ["full", "increment"], "the snapshots that remain")
+        run(tool(cluster, "backup", "--verify", directory))
+
+
+def damage_in_the_only_chain_is_found(cluster, root):
+    directory = root + "/only"
+    run(tool(cluster, "backup", directory))
+    flip(glob.glob(directory + "/*.data")[0])
+    check_fails(tool(cluster, "backup", directory), "the next snapshot will be full")
+    run(tool(cluster, "backup", directory))
+
+
+def a_failed_verification_reaches_the_next_snapshot(cluster, root):
+    directory = root + "/marked"
+    flip(two_chains(cluster, directory)[0])
+    check_fails([cluster.binary, "backup", "--verify", directory], "is damaged")
+    check(not is_alerted(cluster), "a cluster that is not named is left alone")
+    check("so this one is full" in run(tool(cluster, "backup", directory)), "the mark has an effect")
+
+    directory = root + "/unmarked"
+    flip(two_chains(cluster, directory)[0])
+    check("is damaged" in run(tool(cluster, "backup", "--verify", directory), check_status=False, preexec_fn=refuse_writes), "--verify")
+    check(is_alerted(cluster) and not glob.glob(directory + "/*.damaged"), "only the cluster knows")
+    check_fails(tool(cluster, "backup", directory), "the next snapshot will be full")
+    check(is_alerted(cluster), "the increment has not ended the alert")
+    run(tool(cluster, "backup", directory))
+    check(not is_alerted(cluster), "the full snapshot has")
+
+
+def a_full_snapshot_waits_for_the_lock(cluster, root):
+    directory, log = root + "/only", root + "/full.log"
+    lock = os.open(directory, os.O_RDONLY)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    process = spawn(tool(cluster, "backup", "--full", directory), log)
+    wait_until(lambda: "waiting for another backup" in read_text(log), lambda: read_text(log), 60)
+    os.close(lock)
+    check_equal(process.wait(120), 0, "the exit status")
+
+
+def advice(command):
+    status, output = exit_of(command, 120)
+    check(status == 1 and "nothing was written" in output, output)
+    return re.search(r"`--at (\S+)`", output)[1]
+
+
+def the_snapshot_of_an_accident_is_refused(cluster, root):
+    directory = root + "/accident"
+
+    def after(*commands, words=()):
+        write(cluster, *commands)
+        return re.search(r"as of (\S+)", run(tool(cluster, "backup", *words, directory), check_status=False))[1]
+
+    after((0, "FLUSHALL"))
+    run(tool(cluster, "restore", directory))
+    fill(cluster, 0, 300)
+    fill(cluster, 3, 10)
+    before_flushdb = after((0, "DEL", 0, "absent"))
+    good = after((3, "FLUSHDB"))
+    check(before_flushdb in run([cluster.binary, "export", "--from", directory, root + "/dump.rdb"]), "a note names the earlier snapshot")
+    run(tool(cluster, "restore", "--db", "0", directory))
+    for words in ["--db", "3"], ["--keep"], ["--match", "1*"]:
+        check_equal(advice(tool(cluster, "restore", *words, directory)), before_flushdb, f"the advice for {words}")
+    after((0, "FLUSHALL"), (0, "SET", "new", 1), words=["--full"])
+    after((0, "SET", "newer", 1))
+    check_equal(advice([cluster.binary, "export", "--from", directory, root + "/dump.rdb"]), good, "the advice of export")
+    fill(cluster, 0, 200)
+    unfinished = after((0, "SET", "ringfort:restore-in-progress", 1))
+    check_equal([row[4:] for row in rows(cluster, directory)],
+                [["0", "keys"], ["309", "keys"], ["299", "keys", "after FLUSHDB of database 3"], ["1", "keys", "after FLUSHALL"],
+                 ["2", "keys"], ["202", "keys", "during an unfinished restore"]], "the list")
+    write(cluster, (0, "FLUSHALL"))
+    check_equal(advice(tool(cluster, "restore", directory)), good, "the advice after an unfinished restore")
+    for at, status, count in (good, 0, 299), (unfinished, 3, 202), ("latest", 3, 202):
+        write(cluster, (0, "FLUSHALL"))
+        check_equal((exit_of(tool(cluster, "restore", "--at", at, directory), 120)[0], write(cluster, (0, "DBSIZE"))), (status, count), at)
+
+
+def ever_new_locations_leave_holds_for_others(cluster, root):
+    def holds():
+        return {row[0].decode() for row in write(cluster, (0, "RF.CHANGES", "LIST"))}
+
+    write(cluster, *((0, "RF.SNAPSHOT", "RELEASE", name) for name in holds()))
+    for _ in range(2):
+        run(tool(cluster, "backup", root + "/steady"))
+    (steady,) = holds()
+    for day in range(3):
+        run(tool(cluster, "backup", f"{root}/2026-01-0{day}"))
+    (shared,) = holds() - {steady}
+    others = [f"other-{number}" for number in range(64)]
+    write(cluster, *((0, "RF.SNAPSHOT", "HOLD", name) for name in others[:63]))
+    check_equal(holds(), {steady, *others[:63]}, f"the holds after {shared} has been displaced")
+    write(cluster, (0, "RF.SNAPSHOT", "HOLD", others[63]))
+    check_equal(holds(), set(others), "the holds after the oldest has been displaced")
+
+
+def body():
+    with Cluster(arguments().ringfort, 1, {"partitions": 4, "request-timeout-ms": 8000}) as cluster:
+        run_claims([no_snapshot_builds_on_a_file_of_another_size, a_damaged_chain_replaces_no_other, damage_in_the_only_chain_is_found,
+                    a_failed_verification_reaches_the_next_snapshot, a_full_snapshot_waits_for_the_lock,
+                    the_snapshot_of_an_accident_is_refused, ever_new_locations_leave_holds_for_others], cluster, cluster.root)
+
+
+if __name__ == "__main__":
+    main(body)
