@@ -2,6 +2,7 @@
 
 #include "cli/common/member_list.h"
 #include "cli/common/target.h"
+#include "cli/undo_flush.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
 #include "ring/host.h"
@@ -349,7 +350,10 @@ static int run_on_nodes(const struct request *request, struct arena *arena)
                  : is_list && !request->force && !request->plan_only
                      ? check_remaining(request, redis, names)
                      : 0;
-    status = status == 0 ? poll_nodes(request, redis, names) : status;
+    if (status == 0) {
+        undo_flush_warn_of_departure(&request->target, names.items, names.count);
+        status = poll_nodes(request, redis, names);
+    }
     redis_client_free(redis);
     return status;
 }

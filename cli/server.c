@@ -2,6 +2,8 @@
 
 #include "cli/common/target.h"
 #include "cli/service.h"
+#include "cli/undo_flush.h"
+#include "config/address.h"
 #include "config/instances.h"
 #include "node/io/ballast.h"
 #include "node/io/config_file.h"
@@ -87,6 +89,26 @@ static int print_plan(const struct target *target, const struct options *options
     return is_ok ? 0 : 1;
 }
 
+/* The member that this node replaces takes its kept flushes with it. */
+static void warn_of_replacement(const struct target *target, const struct options *options)
+{
+    struct target member = *target;
+    const char *rest = options->join, *name = options->replace;
+    char address[OPTIONS_TEXT_MAX], host[128];
+    uint16_t port;
+
+    if (name[0] == '\0' || !address_list_next(&rest, address) ||
+        !address_parse(address, host, &port)) {
+        return;
+    }
+    member.host = host;
+    member.port = port;
+    member.options = redis_client_options_of_node(&target->options, options);
+    if (target_is_up(&member)) {
+        undo_flush_warn_of_departure(&member, &name, 1);
+    }
+}
+
 static int run_node(const struct target *target, struct options *options)
 {
     int status;
@@ -113,6 +135,9 @@ static int run(struct syntax syntax, const char *const *operands, int count, cha
     if (target_parse(&target, &syntax, &count, arguments) &&
         load_options(&target, options, instance, operands, count, arguments)) {
         bool is_service = options->instances > 1 && instance == NULL;
+        if (instance == NULL) {
+            warn_of_replacement(&target, options);
+        }
         status = plan_only    ? print_plan(&target, options)
                  : is_service ? service_run(options, syntax.subcommand, given_count, given)
                               : run_node(&target, options);

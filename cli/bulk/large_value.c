@@ -267,7 +267,7 @@ static bool keep_existing(struct loader *loader, const struct rdb_record *record
     bool is_kept = reply != NULL && reply->integer != 0;
 
     if (is_kept) {
-        loader_keep_key(loader);
+        loader_keep_key(loader, (unsigned)record->database, record->key);
     }
     freeReplyObject(reply);
     return is_kept;
@@ -286,7 +286,7 @@ static void rename_key(struct upload *upload)
     loader_batch_add(&batch, argv, ARRAY_COUNT(argv));
     redisReply *reply = loader_transact(upload->loader, (unsigned)record->database, &batch);
     if (reply != NULL && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0) {
-        loader_keep_key(upload->loader);
+        loader_keep_key(upload->loader, (unsigned)record->database, upload->name);
     } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
                (record->expiry_ms == 0 ||
                 record->expiry_ms > progress_unix_ms() + loader_clock_lead_ms(upload->loader))) {

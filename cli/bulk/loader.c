@@ -20,6 +20,7 @@
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/random.h>
 
 enum {
@@ -217,9 +218,12 @@ bool loader_hides_parts(const struct loader *loader)
     return loader->options.hides_parts || loader->options.existing != EXISTING_UNUSED;
 }
 
-void loader_keep_key(struct loader *loader)
+void loader_keep_key(struct loader *loader, unsigned database, struct bytes key)
 {
     loader->kept_count++;
+    if (loader->options.on_kept != NULL) {
+        loader->options.on_kept(loader->options.context, database, key);
+    }
 }
 
 uint64_t loader_kept_count(const struct loader *loader)
@@ -512,12 +516,25 @@ static bool has_kept_key(const struct loader *loader, const struct request *requ
                                              : reply->type == REDIS_REPLY_NIL);
 }
 
+/* Return argv[1] of a queued command. Three lines of the encoding precede its size. */
+static struct bytes first_argument(const struct request *request)
+{
+    const char *at = (const char *)request->text;
+    char *end;
+
+    for (int line = 0; line < 3; line++) {
+        at = strchr(at, '\n') + 1;
+    }
+    size_t size = strtoul(at + 1, &end, 10);
+    return (struct bytes){(const uint8_t *)end + 2, size};
+}
+
 static void on_reply(struct loader *loader, struct link *link, redisReply *reply)
 {
     struct request *request = CONTAINER_OF(link->requests.next, struct request, item);
 
     if (has_kept_key(loader, request, reply)) {
-        loader_keep_key(loader);
+        loader_keep_key(loader, request->database, first_argument(request));
     } else if (reply->type == REDIS_REPLY_ERROR) {
         on_error(loader, link, request, reply->str);
     } else if (request->is_probe) {

@@ -44,6 +44,9 @@ struct loader_options {
     void *context;
     enum existing_keys existing;
     bool hides_parts; /* Even with EXISTING_UNUSED, no key is ever visible partly written. */
+    /* If not NULL, this function receives each key that is counted as kept. It must not use the
+     * loader. */
+    void (*on_kept)(void *context, unsigned database, struct bytes key);
 };
 
 /* Receives the reply to loader_ask, which can be an error, with the note that was given. */
@@ -186,7 +189,7 @@ enum existing_keys loader_existing(const struct loader *loader);
 /* Return true if a value that is written in parts must get its name last. */
 bool loader_hides_parts(const struct loader *loader);
 /* Count a key that was kept. The loader itself counts those that refuse SET NX or RESTORE. */
-void loader_keep_key(struct loader *loader);
+void loader_keep_key(struct loader *loader, unsigned database, struct bytes key);
 /* Return the number of keys that were kept. */
 uint64_t loader_kept_count(const struct loader *loader);
 /* Return the number of failures that were reported. */

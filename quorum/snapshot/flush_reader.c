@@ -1,7 +1,9 @@
 #include "quorum/snapshot/flush_reader.h"
 
 #include "base/hash.h"
+#include "base/map.h"
 #include "base/mutant.h"
+#include "quorum/record/flush_record.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
 
@@ -11,6 +13,7 @@ enum {
     ARENA_BLOCK_SIZE = 16 * 1024,
     CLUSTER_FLUSH_MS = 10000, /* A client in cluster mode flushes all nodes within this time. */
     LABEL_MEMBER_MASK = 0xffff,
+    GONE_MAX = 4096, /* Of the commands of which nothing is kept, only the newest are listed. */
 };
 
 struct flush_source {
@@ -20,11 +23,13 @@ struct flush_source {
     uint32_t next_partition; /* Of the list that is being read. */
 };
 
-/* One member's kept flush. */
+/* One member's kept flush. If no member has one of a recorded partition, a failed copy with the
+ * number 0 stands in for it. */
 struct flush_copy {
     struct kept_flush kept;
     unsigned source;
     bool is_failed;
+    bool is_recorded;
     uint32_t flush; /* The index of its struct listed_flush. */
 };
 
@@ -166,6 +171,163 @@ static int compare_u64(uint64_t a, uint64_t b)
     return (a > b) - (a < b);
 }
 
+/* -- The records of flushes. */
+
+static struct bytes read_field(struct reader *in)
+{
+    return reader_bytes(in, (size_t)reader_varint(in));
+}
+
+/* Return `key` followed by `size` more bytes, from `arena`. */
+static struct bytes extend(struct arena *arena, struct bytes key, const char *bytes, size_t size)
+{
+    struct buf longer = arena_buf(arena, key.size + size);
+
+    buf_put_bytes(&longer, key);
+    buf_put(&longer, bytes, size);
+    return buf_bytes(&longer);
+}
+
+static void request_records(struct flush_reader *reader, unsigned source, struct bytes from,
+                            struct arena *arena)
+{
+    const struct bytes to = key_at_database(arena, flush_record_slot(), FLUSH_RECORDS_DATABASE + 1);
+
+    reader->io.send(reader->io.context, source,
+                    &(struct kept_request){KEPT_SCAN, .from = from, .to = to});
+}
+
+/* Append each struct flush_record of a source, whose first request has been sent. */
+static void receive_records(struct flush_reader *reader, unsigned source, struct arena *arena,
+                            struct buf *records)
+{
+    struct bytes body;
+
+    for (bool has_more = true;
+         has_more && reader->io.receive(reader->io.context, source, arena, &body);) {
+        struct reader in = reader_of(body);
+        struct bytes key = {NULL, 0};
+        has_more = reader_u8(&in) != 0;
+        while (reader_left(&in) > 0 && !in.failed) {
+            struct object object;
+            struct flush_record record;
+            key = read_field(&in);
+            const struct bytes stored = read_field(&in);
+            const struct version *top =
+                !in.failed && object_decode(stored, key, arena, &object) == OK ? object_top(&object)
+                                                                               : NULL;
+            if (top != NULL && flush_record_decode(top->payload, &record)) {
+                buf_put(records, &record, sizeof(record));
+            }
+        }
+        has_more = has_more && key.size > 0 && !in.failed;
+        if (has_more) {
+            request_records(reader, source, extend(arena, key, "", 1), arena);
+        }
+    }
+}
+
+static int compare_records(const void *first, const void *second)
+{
+    const struct flush_record *a = first, *b = second;
+
+    return a->timestamp != b->timestamp ? compare_u64(b->timestamp, a->timestamp)
+                                        : compare_u64(a->label, b->label);
+}
+
+/* Append the struct flush_record of all sources, the newest first. They point into `arena`. */
+static void read_records(struct flush_reader *reader, struct arena *arena, struct buf *records)
+{
+    const struct bytes from = key_at_database(arena, flush_record_slot(), FLUSH_RECORDS_DATABASE);
+
+    for (unsigned i = 0; i < reader->sources_count; i++) {
+        request_records(reader, i, from, arena);
+    }
+    for (unsigned i = 0; i < reader->sources_count; i++) {
+        receive_records(reader, i, arena, records);
+    }
+    if (records->size > 0) {
+        qsort(records->data, records->size / sizeof(struct flush_record),
+              sizeof(struct flush_record), compare_records);
+    }
+}
+
+/* Return the key under which a set has a command's partition, or with SLOTS_COUNT the command. */
+static uint64_t hash_of(uint64_t label, uint32_t partition)
+{
+    uint8_t name[8];
+
+    be64_set(name, label);
+    return hash_seeded((struct bytes){name, sizeof(name)}, partition);
+}
+
+/* Append a failed copy for each partition of the record that is not in the set `kept`. */
+static void add_missing(const struct flush_reader *reader, const struct flush_record *record,
+                        const struct map *kept, struct buf *copies)
+{
+    for (uint32_t p = 0; p < reader->partitions_count && p / 8 < record->partitions.size; p++) {
+        if ((record->partitions.data[p / 8] >> p % 8 & 1) != 0 &&
+            map_get(kept, hash_of(record->label, p)) == NULL) {
+            const struct flush_copy copy = {.kept = {.partition = (uint16_t)p,
+                                                     .wall_ms = (int64_t)(record->timestamp >> 16),
+                                                     .range = {.timestamp = record->timestamp,
+                                                               .label = record->label,
+                                                               .database = record->database}},
+                                            .is_failed = true};
+            buf_put(copies, &copy, sizeof(copy));
+        }
+    }
+}
+
+/* Complete `copies`, an array of struct flush_copy, with what the records say. */
+static void apply_records(struct flush_reader *reader, const struct flush_record *records,
+                          size_t count, struct buf *copies)
+{
+    struct map kept = {0}, recorded = {0};
+    unsigned gone_count = 0;
+
+    for (size_t at = 0; at < copies->size; at += sizeof(struct flush_copy)) {
+        const struct flush_copy *copy = (const void *)(copies->data + at);
+        (void)map_set(&kept, hash_of(copy->kept.range.label, copy->kept.partition), reader);
+        (void)map_set(&kept, hash_of(copy->kept.range.label, SLOTS_COUNT), reader);
+    }
+    for (const struct flush_record *record = records; record < records + count; record++) {
+        uint64_t command = hash_of(record->label, SLOTS_COUNT);
+        if (record->label == 0 && record->database < QUORUM_DATABASES) {
+            int64_t *latest_ms = &reader->transaction_ms[record->database];
+            *latest_ms = MAX(*latest_ms, (int64_t)(record->timestamp >> 16));
+        } else if (map_set(&recorded, command, reader) == NULL &&
+                   (map_get(&kept, command) != NULL || gone_count++ < GONE_MAX)) {
+            add_missing(reader, record, &kept, copies);
+        }
+    }
+    for (size_t at = 0; at < copies->size; at += sizeof(struct flush_copy)) {
+        struct flush_copy *copy = (void *)(copies->data + at);
+        copy->is_recorded =
+            map_get(&recorded, hash_of(copy->kept.range.label, SLOTS_COUNT)) != NULL;
+    }
+    map_release(&kept);
+    map_release(&recorded);
+}
+
+static void add_records(struct flush_reader *reader, struct buf *copies)
+{
+    struct arena arena;
+    struct buf records;
+
+    arena_init(&arena, ARENA_BLOCK_SIZE);
+    buf_init(&records, SIZE_MAX);
+    read_records(reader, &arena, &records);
+    if (records.size > 0) {
+        apply_records(reader, (const void *)records.data,
+                      records.size / sizeof(struct flush_record), copies);
+    }
+    buf_release(&records);
+    arena_release(&arena);
+}
+
+/* -- Flushes and their parts. */
+
 /* The result is 0 for two copies of one part. */
 static int compare_parts_of(const struct kept_flush *a, const struct kept_flush *b)
 {
@@ -285,13 +447,13 @@ static uint64_t count_keys(const struct flush_part *part)
     return keys_count;
 }
 
-/* A partition that had nothing to flush looks like one whose replicas have all failed, or have all
- * given the flush up. Return true if there are enough such members. */
-static bool may_lack_parts(const struct flush_reader *reader, const struct listed_flush *flush)
+/* Return true if so many members have failed, have gone or have given the flush up that they could
+ * be all replicas of a partition. */
+static bool lacks_replica_set(const struct flush_reader *reader, const struct listed_flush *flush)
 {
-    enum { NAMED = 1, HAS_COPY = 2 };
+    enum { NAMED = 1, LISTED = 2, HAS_COPY = 4 };
     uint8_t *members = mem_alloc_zero(QUORUM_MEMBER_NONE + 1, 1);
-    unsigned absent_count = 0, replicas_count = REPLICA_SET_MAX;
+    unsigned failed_count = 0, gone_count = 0, empty_count = 0, replicas_count = REPLICA_SET_MAX;
 
     for (uint32_t p = flush->first_part; p < flush->first_part + flush->parts_count; p++) {
         for (unsigned i = 0; i < reader->parts[p].count; i++) {
@@ -304,11 +466,34 @@ static bool may_lack_parts(const struct flush_reader *reader, const struct liste
         }
     }
     for (unsigned i = 0; i < reader->sources_count; i++) {
-        absent_count +=
-            !reader->sources[i].is_listed || members[reader->sources[i].member] == NAMED;
+        failed_count += !reader->sources[i].is_listed;
+        members[reader->sources[i].member] |= reader->sources[i].is_listed ? LISTED : 0;
+    }
+    for (unsigned member = 0; member <= QUORUM_MEMBER_NONE; member++) {
+        gone_count += members[member] == NAMED;
+        empty_count += members[member] == (NAMED | LISTED);
     }
     mem_free(members);
-    return absent_count >= replicas_count;
+    return empty_count + MAX(failed_count, gone_count) >= replicas_count;
+}
+
+/* Release 2.0 writes no records, so only the members show whether its flushes may lack parts. */
+static bool may_lack_parts(const struct flush_reader *reader, const struct listed_flush *flush)
+{
+    const struct flush_part *parts = &reader->parts[flush->first_part];
+    uint32_t partitions_count = 0;
+    bool lacks_record = false, expects_record = false;
+
+    for (uint32_t p = 0; p < flush->parts_count; p++) {
+        const struct flush_copy *copy = parts[p].copies;
+        partitions_count += p == 0 || parts[p - 1].copies->kept.partition != copy->kept.partition;
+        if (!copy->is_recorded) {
+            lacks_record = true;
+            expects_record = expects_record || flush_record_is_expected(copy->kept.range.label);
+        }
+    }
+    return lacks_record && partitions_count < reader->partitions_count &&
+           (expects_record || lacks_replica_set(reader, flush));
 }
 
 static void list_flushes(struct flush_reader *reader)
@@ -336,6 +521,7 @@ static void list_flushes(struct flush_reader *reader)
         flush->lacking_count += !suffice(reader, part, is_not_failed);
         for (unsigned i = 0; i < part->count; i++) {
             flush->stored_size += part->copies[i].kept.stored_size;
+            flush->is_kept = flush->is_kept || part->copies[i].kept.number != 0;
         }
     }
     for (uint32_t i = 0; i < reader->flushes_count; i++) {
@@ -353,6 +539,7 @@ void flush_reader_init(struct flush_reader *reader, unsigned sources_count, stru
         .sources = mem_alloc_zero(sources_count + 1, sizeof(*reader->sources))};
     buf_init(&copies, SIZE_MAX);
     list_sources(reader, &copies);
+    add_records(reader, &copies);
     reader->copies_count = (uint32_t)(copies.size / sizeof(*reader->copies));
     reader->copies = mem_alloc_zero(reader->copies_count + 1, sizeof(*reader->copies));
     if (copies.size > 0) {
@@ -376,6 +563,20 @@ void flush_reader_release(struct flush_reader *reader)
 uint16_t flush_reader_partition(const struct flush_reader *reader, uint32_t part)
 {
     return reader->parts[part].copies[0].kept.partition;
+}
+
+bool flush_reader_is_kept_by(const struct flush_reader *reader, const struct listed_flush *flush,
+                             unsigned source)
+{
+    for (uint32_t p = flush->first_part; p < flush->first_part + flush->parts_count; p++) {
+        for (unsigned i = 0; i < reader->parts[p].count; i++) {
+            const struct flush_copy *copy = &reader->parts[p].copies[i];
+            if (copy->source == source && !copy->is_failed) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 /* Return the first copy of `partition` or of a later one. */
@@ -517,24 +718,9 @@ struct cursor {
     bool is_corrupt;                /* One of that key's entries cannot be decoded. */
 };
 
-static struct bytes read_field(struct reader *in)
-{
-    return reader_bytes(in, (size_t)reader_varint(in));
-}
-
 static struct bytes key_of(const struct cursor *cursor)
 {
     return (struct bytes){cursor->entry_key.data, cursor->entry_key.size - KEPT_SUFFIX_SIZE};
-}
-
-/* Return `key` followed by `size` more bytes, from `arena`. */
-static struct bytes extend(struct arena *arena, struct bytes key, const char *bytes, size_t size)
-{
-    struct buf longer = arena_buf(arena, key.size + size);
-
-    buf_put_bytes(&longer, key);
-    buf_put(&longer, bytes, size);
-    return buf_bytes(&longer);
 }
 
 /* Request the entries after the current one. */

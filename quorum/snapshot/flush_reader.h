@@ -11,10 +11,14 @@
  *  8. What an earlier flush has deleted on any copy stays deleted, and versions that are later
  *     than the flush do not count.
  *
+ * A partition without any copy was empty, unless the record of the flush (record/flush_record.h)
+ * names it. It is then a part that cannot be read.
+ *
  * The reader runs in a client, where its I/O functions may block. It keeps all descriptions in
  * memory, and one batch for each replica. Pure. */
 #pragma once
 
+#include "quorum/record/key.h"
 #include "quorum/vnode/kept_flush.h"
 
 /* Pipelined access to the members, with the contract of struct snapshot_io. */
@@ -34,7 +38,9 @@ struct listed_flush {
     /* The partitions in which it has deleted something are the parts from `first_part` on. */
     uint32_t first_part, parts_count;
     uint32_t lacking_count; /* The parts of which too few replicas have a copy. */
-    /* So many members have failed or lack the flush that further partitions may be missing. */
+    bool is_kept;           /* Some member has a copy of some part. */
+    /* The flush has no record, so the partitions without a part are not known to have been empty.
+     */
     bool may_lack_parts;
 };
 
@@ -56,6 +62,8 @@ struct flush_reader {
     struct flush_part *parts;
     struct listed_flush *flushes; /* The newest first. */
     uint32_t flushes_count;
+    /* By database: when a transaction has last flushed it, in Unix ms, or 0. */
+    int64_t transaction_ms[QUORUM_DATABASES];
 };
 
 enum flush_read {
@@ -83,6 +91,9 @@ void flush_reader_init(struct flush_reader *reader, unsigned sources_count, stru
 void flush_reader_release(struct flush_reader *reader);
 /* Return the partition of a part. */
 uint16_t flush_reader_partition(const struct flush_reader *reader, uint32_t part);
+/* Return true if a source has a copy of some part of `flush`. */
+bool flush_reader_is_kept_by(const struct flush_reader *reader, const struct listed_flush *flush,
+                             unsigned source);
 /* Ask the members again for the state of the listed flushes, and for their disk space. */
 void flush_reader_refresh(struct flush_reader *reader);
 /* Return true if too few replicas of a part had finished their sweep when they were last asked. */

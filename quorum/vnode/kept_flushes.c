@@ -7,6 +7,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
+#include "quorum/record/flush_record.h"
 #include "quorum/record/page.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -913,9 +914,13 @@ static void start_scan(struct kept_flushes *kept, const struct kept_request *req
         refuse(waiter, "ERR the end of the range must follow its start");
         return;
     }
-    kept->read_until_ns =
-        kept->env->now.ns +
-        MIN(options_flush_undo_s(kept->env->config), (uint32_t)READ_LEASE_S) * NS_PER_MS * 1000;
+    /* A client that only lists the flushes reads their records too. */
+    if (request->number != 0 || request->from.size < 3 ||
+        request->from.data[2] != FLUSH_RECORDS_DATABASE) {
+        kept->read_until_ns =
+            kept->env->now.ns +
+            MIN(options_flush_undo_s(kept->env->config), (uint32_t)READ_LEASE_S) * NS_PER_MS * 1000;
+    }
     if (request->number != 0) {
         range.from = kept_entry_key(&kept->env->step, request->number, request->from);
         range.to = kept_entry_key(&kept->env->step, request->number, request->to);

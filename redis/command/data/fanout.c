@@ -171,6 +171,7 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     ASSERT(fanout->in_flight > 0);
     fanout->in_flight--;
     part->outcome = result->outcome;
+    part->written = call->writes && result->dot.counter != 0 ? result->timestamp : 0;
     part->found = result->found;
     part->type = result->type;
     count_timeout(call, result);

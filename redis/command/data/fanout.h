@@ -21,6 +21,7 @@ struct fanout_part {
     struct bytes key;   /* The stored key. */
     struct bytes value; /* The value to write (MSET), or the value read (MGET). */
     enum outcome outcome;
+    uint64_t written; /* The timestamp of the version that a write has made; 0: none. */
     bool found;
     uint8_t type; /* The enum value_type that was found. Only a string is kept in `value`. */
 };

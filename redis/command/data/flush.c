@@ -1,23 +1,24 @@
 #include "redis/command/data/flush.h"
 
+#include "quorum/record/flush_record.h"
 #include "redis/command/data/fanout.h"
 #include "redis/command/data/key_scan.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/consistency.h"
 #include "redis/session/invocation.h"
+#include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/session/routing.h"
 #include "ring/slot.h"
 
 /* Reply with OK, with the first error if nothing was deleted, or with counts after a partial
  * flush. */
-static void on_end_flush(struct call *call)
+static void reply_to_flush(struct call *call)
 {
     struct fanout *fanout = call->state;
     uint32_t done = 0;
     uint32_t unknown = 0;
 
-    tracking_on_flush(call->clients);
     struct reply reply = call_reply(call);
     for (uint32_t i = 0; i < fanout->parts_count; i++) {
         done += fanout->parts[i].outcome == OUTCOME_DONE;
@@ -37,14 +38,72 @@ static void on_end_flush(struct call *call)
     call_finish(call);
 }
 
+/* The flush has taken effect even if its record has failed. An undo then says that it cannot tell
+ * which partitions were empty. */
+static void on_recorded(struct call *call, const void *result)
+{
+    (void)result;
+    reply_to_flush(call);
+}
+
+/* Describe the parts that may have deleted something. Return false if there are none, or if the
+ * partition of the record has just failed, so that the client would wait for it again. */
+static bool describe(struct call *call, struct flush_record *record)
+{
+    struct fanout *fanout = call->state;
+    const struct place *place = clients_view(call->clients)->place;
+    uint32_t partitions_count = place == NULL ? 0 : place->partitions_count;
+    uint8_t *bits = arena_alloc_zero(&fanout->arena, partitions_count / 8 + 1);
+
+    *record = (struct flush_record){.partitions = {bits, 0}};
+    for (uint32_t i = 0; i < fanout->next; i++) {
+        const struct fanout_part *part = &fanout->parts[i];
+        uint32_t partition = slot_partition(key_slot(part->key), partitions_count);
+        if (part->outcome != OUTCOME_DONE &&
+            partition == slot_partition(flush_record_slot(), partitions_count)) {
+            return false;
+        }
+        if (part->written != 0 || part->outcome == OUTCOME_UNCERTAIN) {
+            bits[partition / 8] |= (uint8_t)(1U << partition % 8);
+            record->partitions.size = MAX(record->partitions.size, (size_t)partition / 8 + 1);
+            record->label = be64_at(part->value.data);
+            record->database = key_database(part->key);
+            record->timestamp = MAX(record->timestamp, part->written);
+        }
+    }
+    if (record->timestamp == 0) {
+        record->timestamp = (uint64_t)call->clients->now.wall_ms << 16;
+    }
+    return record->partitions.size > 0;
+}
+
+static void on_end_flush(struct call *call)
+{
+    struct fanout *fanout = call->state;
+    uint32_t undo_s = options_flush_undo_s(call->clients->options);
+    struct flush_record record;
+
+    tracking_on_flush(call->clients);
+    if (undo_s == 0 || !describe(call, &record)) {
+        reply_to_flush(call);
+        return;
+    }
+    struct op op = operation_for_key(call, OP_SET, flush_record_key(&record, &fanout->arena));
+    op.one_round = true; /* The key is new. */
+    op.value = flush_record_encode(&record, &fanout->arena);
+    op.expiry_ms = flush_record_expiry_ms(call->clients->now.wall_ms, undo_s);
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_OPERATION, .op = &op}, on_recorded,
+                    NULL /* busy */);
+}
+
 /* Return the label of this command's range tombstones (quorum/vnode/range_tombstone.h). */
 static struct bytes make_label(const struct invocation *in, struct arena *arena)
 {
     bool is_whole = in->session->listener_mode == LISTENER_STANDALONE;
     struct buf label = arena_buf(arena, sizeof(uint64_t));
+    uint16_t member = (uint16_t)(is_whole ? 0 : clients_view(in->clients)->self + 1);
 
-    buf_put_be64(&label, 1ULL << 63 | in->clients->now.ns << 16 |
-                             (is_whole ? 0 : clients_view(in->clients)->self + 1));
+    buf_put_be64(&label, flush_record_label(in->clients->now.ns, member));
     return buf_bytes(&label);
 }
 

@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "quorum/record/flush_record.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -162,6 +163,26 @@ static void scan_crowded_position(struct call *call)
     }
 }
 
+/* The flush is not kept, and `ringfort undo-flush` must not take an earlier one for it. A node
+ * whose disk has no space for the record keeps no flush, and must still be able to delete. */
+static void record_flush(struct call *call)
+{
+    struct key_scan *scan = call->state;
+    struct txn_view *view = nested_of(call)->overlay.view;
+    uint32_t undo_s = options_flush_undo_s(call->clients->options);
+    int64_t now_ms = txn_view_now_ms(view);
+    const struct flush_record record = {.database = scan->database,
+                                        .timestamp = (uint64_t)now_ms << 16};
+    const struct bytes key = flush_record_key(&record, &scan->arena);
+
+    if (undo_s > 0 && txn_view_has_space(view, key, DISK_SPACE_OK)) {
+        (void)txn_view_put(
+            view, key,
+            &(struct txn_value){.bytes = flush_record_encode(&record, &scan->arena),
+                                .expiry_ms = flush_record_expiry_ms(now_ms, undo_s)});
+    }
+}
+
 static void delete_keys(struct call *call, const struct list_result *result)
 {
     struct key_scan *scan = call->state;
@@ -174,6 +195,9 @@ static void delete_keys(struct call *call, const struct list_result *result)
     for (uint32_t i = 0; i < result->keys_count; i++) {
         (void)txn_view_delete(nested_of(call)->overlay.view,
                               key_encode(&scan->arena, scan->database, result->keys[i]));
+    }
+    if (result->keys_count > 0) {
+        record_flush(call);
     }
 }
 

@@ -9,6 +9,7 @@ import random
 import re
 import shutil
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Connection, DemoNode, Error, Node, arguments, check, check_equal, count, exit_of, main,
@@ -49,6 +50,12 @@ def check_contents(node, expected):
 def undo(cluster, *more):
     node = next(node for node in cluster if node.is_running())
     return run([cluster.binary, "undo-flush", "-p", str(node.port), *more], 120)
+
+
+def undo_fails(cluster, status, text, *more):
+    got, output = exit_of([cluster.binary, "undo-flush", "-p", str(cluster[0].port), *more], 120)
+    check(got == status and text in output, f"status {got}: {output}")
+    return output
 
 
 def figure(node, name):
@@ -97,13 +104,35 @@ def every_type_returns_after_a_crash_of_all_nodes(cluster):
     for node in cluster:
         node.kill()
     restart(cluster, cluster.nodes)
-    check(f"Restored {len(expected) - 3} keys; 2 existed" in undo(cluster), "the counts")
+    output = undo_fails(cluster, 3, f"Restored {len(expected) - 3} keys; 2 existed")
+    check_equal(sorted(re.findall(r'key "(.*)": not restored', output)), ["key:1", "n1"], "the keys that are named")
     check_contents(cluster[2], expected)
     with cluster[0].connect() as connection:
         check("milk" in repr(connection.call("RF.GET", "cart")), "the older sibling")
         check(connection.call("HTTL", "small", "FIELDS", 1, "a")[0] > 0, "the TTL of a field")
         check_equal(len(connection.call("XINFO", "GROUPS", "stream")), 1, "consumer groups")
-    check("Restored 0 keys" in undo(cluster), "a repeated undo changes nothing")
+    write(cluster[0], [("DEL", "key:1")])
+    write(cluster[0], [("DEL", "n1")], QUORUM_DATABASE)
+    check("Restored 2 keys" in undo(cluster), "a repeated undo finds that the other keys have their values")
+
+
+def keys_that_exist_again_are_named_and_go_into_another_database(cluster):
+    start_afresh(cluster)
+    keys = [("HSET", "hash", "a", 1), ("RPUSH", "list", 1, 2), ("ZADD", "zset", 1, "a"), ("XADD", "stream", "1-1", "a", 1),
+            ("SETBIT", "bitmap", 65 << 20, 1), *[("SET", i, 1) for i in range(100)]]
+    write(cluster[0], keys)
+    expected = {(2, key): value for (_, key), value in contents(cluster[0]).items()}
+    write(cluster[0], [("FLUSHALL",), ("HSET", "hash", "a", 2), ("RPUSH", "list", 2, 1), ("ZADD", "zset", 2, "a"),
+                       ("XADD", "stream", "1-1", "a", 2), ("SETBIT", "bitmap", (65 << 20) + 1, 1), *[("SET", i, 2) for i in range(100)]])
+    check_equal(undo_fails(cluster, 3, "`--db 0 --into 15 ").count("not restored:"), 100, "the keys that are named")
+    check_equal(undo_fails(cluster, 3, "105 keys", "--verbose").count("not restored:"), 105, "the keys with --verbose")
+    expected.update(contents(cluster[0]))
+    undo(cluster, "--into", "2")
+    check_contents(cluster[0], expected)
+    write(cluster[0], [("DEL", "bitmap"), ("SELECT", 2), ("DEL", "bitmap"), ("FLUSHALL",)])
+    undo_fails(cluster, 1, "several databases", "--into", "3")
+    undo(cluster, "--db", "2")
+    check_contents(cluster[0], {key: value for key, value in expected.items() if key[0] == 2 and key[1] != b"bitmap"})
 
 
 def pages_in_a_partition_without_keys_return(cluster):
@@ -160,9 +189,12 @@ def a_flush_that_is_alone_in_its_multi_is_undone(cluster):
 
 def a_flush_in_a_script_is_reported_as_not_kept(cluster):
     start_afresh(cluster)
+    write(cluster[0], [("SET", "earlier", "v"), ("FLUSHDB",)])
+    time.sleep(0.01)  # The times of flushes are compared in milliseconds.
     write(cluster[0], [("SET", "scripted", "v"), ("EVAL", "return redis.call('FLUSHDB')", 0)])
-    status, output = exit_of([cluster.binary, "undo-flush", "-p", str(cluster[0].port)])
-    check(status == 1 and "a flush in a script" in output, output)
+    output = undo_fails(cluster, 1, "a flush in a script")
+    check_contents(cluster[0], {})
+    check("Restored 1 keys" in undo(cluster, re.search(r"its id, `(\w+)`", output)[1]), "the earlier flush is undone by its id")
 
 
 def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
@@ -201,6 +233,28 @@ def a_flush_can_be_undone_after_a_join(cluster):
     check_contents(node, expected)
 
 
+def a_partition_whose_copies_are_gone_is_not_taken_for_an_empty_one(cluster):
+    write(cluster[0], [("FLUSHALL",), *[("SET", f"key:{i}", i) for i in range(200)], ("FLUSHALL",)])
+    plan = run([cluster.binary, "leave", "-p", str(cluster[0].port), "--plan", "n2"])
+    check("discards kept copies of the FLUSHALL" in plan and "(200 keys), and leaves enough" in plan, plan)
+    with cluster[0].connect() as connection:
+        replicas = connection.explain("key:0")
+    for node in cluster:
+        if node.name in replicas:
+            write(node, [("RF.FLUSHED", "DISCARD")])
+    check("incomplete" in undo(cluster, "--list").splitlines()[1], "the list marks the flush")
+    undo_fails(cluster, 3, "partitions are missing")
+    write(cluster[0], [("FLUSHALL",), ("SET", "key:0", 1), ("FLUSHALL",)])
+    check("Restored 1 keys" in undo(cluster), "a flush of one key is complete")
+    write(cluster[0], [("FLUSHALL",)])
+    for node in cluster:
+        if node.name in replicas:
+            write(node, [("RF.FLUSHED", "DISCARD")])
+    undo_fails(cluster, 3, "the keys of 1 partitions are missing")
+    check_contents(cluster[0], {})
+    write(cluster[0], [*[("SET", f"key:{i}", i) for i in range(200)], ("FLUSHALL",)])
+
+
 def compaction_and_a_short_disk_end_the_undo(cluster):
     run([cluster.binary, "compact", "-p", str(cluster[0].port)])
     check_equal(figure(cluster[0], "flush_undo_bytes"), 0, "the space after `ringfort compact`")
@@ -210,8 +264,7 @@ def compaction_and_a_short_disk_end_the_undo(cluster):
     for node in cluster:
         write(node, [("CONFIG", "SET", "disk-reserve", RESERVE_MAX)])
     wait_until(lambda: not any(figure(node, "flush_undo_bytes") for node in cluster), "the space is given up")
-    status, output = exit_of([cluster.binary, "undo-flush", "-p", str(cluster[0].port)])
-    check(status == 1 and "no flushed keys are kept" in output, output)
+    undo_fails(cluster, 3, "no flushed keys are kept")
 
 
 def a_node_that_waits_for_its_peers_is_named_and_survives(cluster):
@@ -235,6 +288,7 @@ def body():
     with Cluster(arguments().ringfort, 4, {"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
         run_claims([
             every_type_returns_after_a_crash_of_all_nodes,
+            keys_that_exist_again_are_named_and_go_into_another_database,
             a_flush_in_a_script_is_reported_as_not_kept,
             pages_in_a_partition_without_keys_return,
             a_node_that_was_down_revives_nothing,
@@ -242,6 +296,7 @@ def body():
             a_flush_that_is_alone_in_its_multi_is_undone,
             a_test_suite_keeps_little_and_spares_the_first_flush,
             a_flush_can_be_undone_after_a_join,
+            a_partition_whose_copies_are_gone_is_not_taken_for_an_empty_one,
             compaction_and_a_short_disk_end_the_undo,
             a_node_that_waits_for_its_peers_is_named_and_survives,
         ], cluster)

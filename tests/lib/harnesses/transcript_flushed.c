@@ -109,10 +109,13 @@ void print_flushed(struct world *world)
     }
     for (uint32_t i = 0; i < undo.reader.flushes_count; i++) {
         const struct listed_flush *flush = &undo.reader.flushes[i];
-        print_line(world, "flush %u of %u, from the newest, has deleted:", i + 1,
-                   undo.reader.flushes_count);
-        for (uint32_t part = flush->first_part; part < flush->first_part + flush->parts_count;
-             part++) {
+        print_line(world, "flush %u of %u, from the newest, %s", i + 1, undo.reader.flushes_count,
+                   flush->is_kept ? "has deleted:" : "is no longer kept");
+        if (flush->may_lack_parts) {
+            print_line(world, "  further partitions may be missing");
+        }
+        for (uint32_t part = flush->first_part;
+             flush->is_kept && part < flush->first_part + flush->parts_count; part++) {
             if (flush_reader_scan(&undo.reader, part, (struct flush_visitor){print_key, &undo}) !=
                 FLUSH_READ_DONE) {
                 print_line(world, "  partition %u has too few copies",
