@@ -14,7 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BLOCK_MS = 1000, VALUE_SIZE_MAX = 64 << 20, OUTPUT_SIZE = 256 << 10, EXIT_USAGE = 2 };
+enum { BLOCK_MS = 1000, VALUE_SIZE_MAX = 64 << 20, OUTPUT_SIZE = 256 << 10 };
+enum { EXIT_USAGE = 2, EXIT_INCOMPLETE = 3 };
 
 struct changes {
     struct target target;
@@ -24,6 +25,8 @@ struct changes {
     struct consumer *consumer;
     struct progress progress;
     struct buf lines;
+    bool is_incomplete; /* Something is missing from the output, and has been reported. */
+    bool is_rolled_back;
     int error; /* The errno of the first failed write. */
     /* The range of slots that the next change may extend, with a copy of its reason. */
     bool has_range;
@@ -106,6 +109,10 @@ static void visit(void *context, const struct change *change)
     } else {
         line_put(&changes->lines, change);
     }
+    if (change->error != NULL && !changes->is_incomplete) {
+        changes->is_incomplete = true;
+        (void)flags_refuse("changes", "warning: the lines with \"error\" lack their values");
+    }
     if (changes->lines.size >= OUTPUT_SIZE) {
         write_lines(changes);
     }
@@ -139,21 +146,33 @@ static bool print_changes(struct changes *changes)
             return false;
         }
     }
-    return true;
+    return !changes->stops_when_idle || batch.pending_count == 0 ||
+           flags_refuse("changes", "interrupted before the consumer had caught up");
 }
 
 static bool consume(struct changes *changes)
 {
-    bool is_new, has_existed;
+    bool is_new, has_existed, was_known = consumer_has_position(changes->consumer);
 
     if (!consumer_create(changes->consumer, changes->starts_now, &is_new)) {
+        changes->is_rolled_back = consumer_is_rolled_back(changes->consumer);
         return false;
     }
     fprintf(stderr, "%s the consumer %s.\n", is_new ? "Created" : "Resuming", changes->name);
+    if (is_new && was_known && changes->starts_now) {
+        changes->is_incomplete = true;
+        (void)flags_refuse(
+            "changes",
+            "the cluster had lost the consumer, so the changes since its last run are "
+            "missing. To get all keys, run `ringfort changes --delete %s`, and start "
+            "again without --now",
+            changes->name);
+    }
     if (has_unfinished_line()) {
         buf_put_u8(&changes->lines, '\n');
     }
     bool is_done = print_changes(changes);
+    changes->is_rolled_back = consumer_is_rolled_back(changes->consumer);
     return (changes->temporary_name[0] == '\0' ||
             consumer_delete(changes->consumer, &has_existed)) &&
            is_done;
@@ -226,14 +245,16 @@ int changes_main(int count, char **arguments)
     if (!parse_arguments(&changes, count, arguments)) {
         return EXIT_USAGE;
     }
-    changes.consumer = consumer_new(&(struct consumer_options){.subcommand = "changes",
-                                                               .name = changes.name,
-                                                               .host = changes.target.host,
-                                                               .port = changes.target.port,
-                                                               .client = &changes.target.options,
-                                                               .value_size_max = VALUE_SIZE_MAX,
-                                                               .progress = &changes.progress,
-                                                               .is_interrupted = &is_interrupted});
+    changes.consumer =
+        consumer_new(&(struct consumer_options){.subcommand = "changes",
+                                                .name = changes.name,
+                                                .host = changes.target.host,
+                                                .port = changes.target.port,
+                                                .client = &changes.target.options,
+                                                .saves_position = changes.temporary_name[0] == '\0',
+                                                .value_size_max = VALUE_SIZE_MAX,
+                                                .progress = &changes.progress,
+                                                .is_interrupted = &is_interrupted});
     (void)sigaction(SIGINT, &action, NULL);
     (void)sigaction(SIGTERM, &action, NULL);
     /* A shell repeats SIGHUP when its terminal closes. Under nohup, the signal stays ignored. */
@@ -248,5 +269,14 @@ int changes_main(int count, char **arguments)
                                                                   : consume(&changes));
     buf_release(&changes.lines);
     consumer_free(changes.consumer);
+    if (changes.is_rolled_back && changes.temporary_name[0] == '\0') {
+        (void)flags_refuse("changes",
+                           "to get all keys, run `ringfort changes --delete %s`, and start again "
+                           "without --now",
+                           changes.name);
+    }
+    if (changes.is_rolled_back || (is_done && changes.is_incomplete)) {
+        return EXIT_INCOMPLETE;
+    }
     return is_done ? EXIT_SUCCESS : EXIT_FAILURE;
 }

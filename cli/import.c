@@ -20,7 +20,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { POLL_MS = 100, SOURCE_TIMEOUT_MS = 10 * 1000 };
+enum { POLL_MS = 100, SOURCE_TIMEOUT_MS = 10 * 1000, PROBED_KEYS = 1000 };
 enum { EXIT_USAGE = 2, EXIT_KEYS_REPORTED = 3 };
 
 struct import {
@@ -30,7 +30,7 @@ struct import {
     const char *name; /* For messages: the file, or the server's host and port. */
     const char *temporary_directory;
     const char *consumer_name; /* NULL for the default. */
-    bool is_server, follows, keeps;
+    bool is_server, follows, keeps, overwrites;
     char password[OPTIONS_TEXT_MAX];
     struct arena arena;
     struct loader *loader;
@@ -93,6 +93,7 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
     const struct flag flags[] = {
         {"--follow", .is_set = &import->follows},
         {"--keep", .is_set = &import->keeps},
+        {"--overwrite", .is_set = &import->overwrites},
         {"--name", .text = &import->consumer_name},
         {"--source-user", .text = &options->user},
         {"--source-password-file", .text = &password_file},
@@ -227,6 +228,36 @@ static void on_expiry(void *context, const struct rdb_record *record)
     expiries_set_fields(context, key, record->type_byte, record->body);
 }
 
+static bool has_keys(struct loader *loader)
+{
+    bool has_any = false;
+
+    for (unsigned database = 0; database < OPTIONS_DATABASES_COUNT && !has_any; database++) {
+        redisReply *size = loader_require(loader, database, &BYTES_LITERAL("DBSIZE"), 1);
+        has_any = size != NULL && size->integer > 0;
+        freeReplyObject(size);
+    }
+    return has_any;
+}
+
+/* An import that is started again after the cut-over would replace newer values, and follow the
+ * flush of the old server. The primaries of a Redis Cluster share a target, and no flush of theirs
+ * is followed, so only their own keys count. */
+static bool may_follow(struct import *import, struct snapshot *snapshot)
+{
+    bool is_standalone = source_link_status(import->link)->is_standalone;
+
+    if (is_standalone ? has_keys(import->loader)
+                      : snapshot_has_existing_key(snapshot, import->loader, PROBED_KEYS)) {
+        loader_stop(import->loader,
+                    "the cluster %s, and following could destroy them; nothing was written. Empty "
+                    "the cluster for an exact copy. If the source's keys are to replace those of "
+                    "the cluster, add `--overwrite`",
+                    is_standalone ? "has keys" : "already has keys of this source");
+    }
+    return loader_tick(import->loader);
+}
+
 /* Return true if the target suits the import. Otherwise stop the loader. */
 static bool check_target(struct import *import)
 {
@@ -279,6 +310,9 @@ static bool load_snapshot(struct import *import, struct snapshot *snapshot)
     if (problem != NULL) {
         loader_stop(import->loader, "cannot import %s%s: %s; nothing was written",
                     import->is_server ? "the snapshot of " : "", import->name, problem);
+        return false;
+    }
+    if (import->follows && !import->overwrites && !may_follow(import, snapshot)) {
         return false;
     }
     if (!check_target(import) || !snapshot_load(snapshot, import->loader, &options, &counts) ||
@@ -347,6 +381,7 @@ static int follow_ringfort(struct import *import)
                                                 .port = import->target.port,
                                                 .client = &import->target.options,
                                                 .name = import->consumer_name,
+                                                .overwrites = import->overwrites,
                                                 .temporary_directory = import->temporary_directory,
                                                 .is_interrupted = &is_interrupted});
     if (result == FOLLOWER_INCOMPLETE) {

@@ -173,6 +173,27 @@ const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader)
     return is_valid ? NULL : snapshot->error;
 }
 
+bool snapshot_has_existing_key(struct snapshot *snapshot, struct loader *loader, unsigned count)
+{
+    struct rdb_record record;
+    struct rdb_file file;
+    bool exists = false;
+
+    rdb_file_init(&file, snapshot->bytes);
+    while (!exists && count > 0 && rdb_file_next(&file, &record)) {
+        if (record.kind == RDB_RECORD_KEY && record.database < OPTIONS_DATABASES_COUNT &&
+            record.key.size <= KEY_USER_MAX) {
+            const struct bytes argv[] = {BYTES_LITERAL("EXISTS"), record.key};
+            redisReply *reply = loader_require(loader, (unsigned)record.database, argv, 2);
+            exists = reply != NULL && reply->integer != 0;
+            count = reply != NULL ? count - 1 : 0;
+            freeReplyObject(reply);
+        }
+    }
+    rdb_file_release(&file);
+    return exists;
+}
+
 /* ---- Loading ---- */
 
 /* The caller of snapshot_add shows its own progress. */

@@ -50,6 +50,9 @@ void snapshot_free(struct snapshot *snapshot);
 /* Check the structure of every value and the checksum. `loader` shows the progress and may be NULL.
  * Return NULL, or a text such as "it is damaged: ...", which the snapshot owns. */
 const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader);
+/* Return true if one of the first `count` keys of a verified file exists in the loader's cluster.
+ */
+bool snapshot_has_existing_key(struct snapshot *snapshot, struct loader *loader, unsigned count);
 /* Return the database in which the source's replication stream continues after a verified file. */
 uint64_t snapshot_stream_database(const struct snapshot *snapshot);
 /* Write all keys and libraries, wait for the replies, and add to `counts`. Whatever is unsupported

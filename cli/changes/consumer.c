@@ -3,12 +3,14 @@
 #include "base/arena.h"
 #include "cli/bulk/nodes.h"
 #include "cli/bulk/progress.h"
+#include "cli/changes/position.h"
 #include "node/io/process.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
 #include "redis/resp/spec.h"
 #include "ring/slot.h"
 
+#include <errno.h>
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 
@@ -30,6 +32,9 @@ struct consumer {
     unsigned node;               /* The node of the connection, or the one to try next. */
     struct buf token;            /* Of the last batch, until it is acknowledged. */
     uint64_t refreshed_ms;       /* When the list of nodes was last renewed. */
+    struct position position;
+    struct buf acknowledged; /* The last token that was acknowledged; may be empty. */
+    bool has_position, has_warned, is_rolled_back;
 };
 
 /* Commands that are sent and repeated together. */
@@ -154,26 +159,66 @@ static bool open_connection(struct consumer *consumer)
 
 enum attempt { ATTEMPT_DONE, ATTEMPT_FAILED, ATTEMPT_DENIED };
 
+/* Close the connection, whose request has got `reply` or none. */
+static void fail_connection(struct consumer *consumer, const redisReply *reply)
+{
+    nodes_fail(&consumer->nodes, consumer->node,
+               reply == NULL ? redis_client_error(consumer->client) : reply->str);
+    redis_client_free(consumer->client);
+    consumer->client = NULL;
+    consumer->node++;
+}
+
+static bool is_temporary(const redisReply *reply)
+{
+    return reply == NULL || has_code(reply, "TRYAGAIN UNCERTAIN BUSY LOADING");
+}
+
+/* A cluster can only go back in time while no connection is open. A node of release 2.0 lacks the
+ * subcommand, and the next request reports any other error. */
+static enum attempt verify(struct consumer *consumer)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("RF.CHANGES"), BYTES_LITERAL("VERIFY"),
+                                 bytes_of(consumer->options.name),
+                                 buf_bytes(&consumer->acknowledged)};
+    enum attempt result = ATTEMPT_DONE;
+
+    if (consumer->acknowledged.size == 0) {
+        return ATTEMPT_DONE;
+    }
+    redis_client_append(consumer->client, ARRAY_COUNT(argv), argv);
+    redisReply *reply = redis_client_read_reply(consumer->client);
+    if (is_temporary(reply) || has_code(reply, "ROLLBACK")) {
+        consumer->is_rolled_back = !is_temporary(reply);
+        result = consumer->is_rolled_back ? ATTEMPT_DENIED : ATTEMPT_FAILED;
+        fail_connection(consumer, reply);
+    }
+    freeReplyObject(reply);
+    return result;
+}
+
 /* Send the commands once. The cause of a failure is in consumer->nodes.error. */
 static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline, int timeout_ms)
 {
-    if (consumer->client == NULL && !open_connection(consumer)) {
+    bool is_new = consumer->client == NULL;
+
+    if (is_new && !open_connection(consumer)) {
         return ATTEMPT_FAILED;
     }
     redis_client_set_timeout(consumer->client, timeout_ms);
+    enum attempt result = is_new ? verify(consumer) : ATTEMPT_DONE;
+    if (result != ATTEMPT_DONE) {
+        return result;
+    }
     redis_client_append_raw(consumer->client, buf_bytes(&pipeline->text));
     for (size_t i = 0; i < pipeline->is_select.size; i++) {
         redisReply *reply = redis_client_read_reply(consumer->client);
         bool is_select = pipeline->is_select.data[i];
-        bool is_temporary = reply == NULL || has_code(reply, "TRYAGAIN UNCERTAIN BUSY LOADING");
-        if (is_temporary || (is_select && reply->type == REDIS_REPLY_ERROR)) {
-            nodes_fail(&consumer->nodes, consumer->node,
-                       reply == NULL ? redis_client_error(consumer->client) : reply->str);
+        if (is_temporary(reply) || (is_select && reply->type == REDIS_REPLY_ERROR)) {
+            result = is_temporary(reply) ? ATTEMPT_FAILED : ATTEMPT_DENIED;
+            fail_connection(consumer, reply);
             freeReplyObject(reply);
-            redis_client_free(consumer->client);
-            consumer->client = NULL;
-            consumer->node++;
-            return is_temporary ? ATTEMPT_FAILED : ATTEMPT_DENIED;
+            return result;
         }
         if (is_select) {
             freeReplyObject(reply);
@@ -196,6 +241,11 @@ static bool pipeline_run(struct consumer *consumer, struct pipeline *pipeline)
         }
         pipeline_free_replies(pipeline);
         late_count += *consumer->options.is_interrupted != 0;
+        if (consumer->is_rolled_back) {
+            return refuse(consumer, "the cluster has gone back in time",
+                          "it has lost writes that this consumer has received, as after a restore "
+                          "of all volumes, and cannot name their keys");
+        }
         if (result == ATTEMPT_DENIED || late_count == INTERRUPTED_ATTEMPTS) {
             return refuse(consumer, "cannot read the changes", consumer->nodes.error);
         }
@@ -245,11 +295,16 @@ struct consumer *consumer_new(const struct consumer_options *options)
     consumer->client_options = *options->client;
     consumer->client_options.timeout_ms = TIMEOUT_MIN_MS;
     buf_init(&consumer->token, TOKEN_SIZE_MAX);
+    buf_init(&consumer->acknowledged, SIZE_MAX);
     if (!nodes_init(&consumer->nodes, options->host, options->port, &consumer->client_options) ||
         !nodes_require_ringfort(&consumer->nodes)) {
         (void)refuse(consumer, "cannot read the changes", consumer->nodes.error);
         consumer_free(consumer);
         return NULL;
+    }
+    if (options->saves_position) {
+        position_init(&consumer->position, consumer->nodes.data_id, options->name);
+        consumer->has_position = position_load(&consumer->position, &consumer->acknowledged);
     }
     return consumer;
 }
@@ -259,6 +314,7 @@ void consumer_free(struct consumer *consumer)
     if (consumer != NULL) {
         redis_client_free(consumer->client);
         buf_release(&consumer->token);
+        buf_release(&consumer->acknowledged);
         mem_free(consumer);
     }
 }
@@ -277,6 +333,47 @@ const char *consumer_node(const struct consumer *consumer, int *port)
     return entry->host;
 }
 
+bool consumer_is_rolled_back(const struct consumer *consumer)
+{
+    return consumer->is_rolled_back;
+}
+
+bool consumer_has_position(const struct consumer *consumer)
+{
+    return consumer->has_position;
+}
+
+static void set_position(struct consumer *consumer, struct bytes token)
+{
+    buf_clear(&consumer->acknowledged);
+    buf_put_bytes(&consumer->acknowledged, token);
+    if (!consumer->options.saves_position) {
+        return;
+    }
+    consumer->has_position = true;
+    if (!position_save(&consumer->position, token) && !consumer->has_warned) {
+        consumer->has_warned = true;
+        (void)refuse(
+            consumer,
+            "warning: the position cannot be saved in XDG_STATE_HOME or ~/.local/state, so "
+            "a later run will not notice if the cluster has gone back in time",
+            strerror(errno));
+    }
+}
+
+/* A read that is not acknowledged is repeated later. */
+bool consumer_exists(struct consumer *consumer, bool *exists)
+{
+    const struct bytes count[] = {BYTES_LITERAL("COUNT"), BYTES_LITERAL("1")};
+    redisReply *reply = call_changes(consumer, "READ", count, ARRAY_COUNT(count));
+
+    *exists = reply != NULL && !has_code(reply, "NOCONSUMER NOPERM");
+    bool is_done = reply != NULL &&
+                   (!*exists || expect(consumer, "RF.CHANGES READ", reply, REDIS_REPLY_ARRAY));
+    freeReplyObject(reply);
+    return is_done;
+}
+
 bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new)
 {
     const struct bytes now = BYTES_LITERAL("NOW");
@@ -285,17 +382,26 @@ bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new)
     *is_new = reply != NULL && !has_code(reply, "BUSYCONSUMER");
     bool is_done = reply != NULL &&
                    (!*is_new || expect(consumer, "RF.CHANGES CREATE", reply, REDIS_REPLY_STATUS));
+    if (is_done && (*is_new || !consumer->has_position)) {
+        set_position(consumer, (struct bytes){NULL, 0});
+    }
     freeReplyObject(reply);
     return is_done;
 }
 
 bool consumer_delete(struct consumer *consumer, bool *has_existed)
 {
+    buf_clear(&consumer->acknowledged);
+    consumer->is_rolled_back = false;
     redisReply *reply = call_changes(consumer, "DELETE", NULL, 0);
     bool is_done =
         reply != NULL && expect(consumer, "RF.CHANGES DELETE", reply, REDIS_REPLY_INTEGER);
 
     *has_existed = is_done && reply->integer != 0;
+    if (is_done) {
+        position_delete(&consumer->position);
+        consumer->has_position = false;
+    }
     freeReplyObject(reply);
     return is_done;
 }
@@ -309,6 +415,9 @@ bool consumer_acknowledge(struct consumer *consumer)
     }
     redisReply *reply = call_changes(consumer, "ACK", &token, 1);
     bool is_done = reply != NULL && expect(consumer, "RF.CHANGES ACK", reply, REDIS_REPLY_STATUS);
+    if (is_done) {
+        set_position(consumer, token);
+    }
     freeReplyObject(reply);
     buf_clear(&consumer->token);
     return is_done;
@@ -325,6 +434,22 @@ redisReply *consumer_call(struct consumer *consumer, const char *command, const 
         return NULL;
     }
     return reply;
+}
+
+bool consumer_count_keys(struct consumer *consumer, unsigned database, uint64_t *count)
+{
+    struct pipeline pipeline = pipeline_new();
+    char digits[RDB_INTEGER_TEXT_SIZE];
+
+    pipeline_add(&pipeline,
+                 (struct bytes[]){BYTES_LITERAL("SELECT"), rdb_format_integer(database, digits)},
+                 2);
+    pipeline_add(&pipeline, (struct bytes[]){BYTES_LITERAL("DBSIZE")}, 1);
+    bool is_done = pipeline_run(consumer, &pipeline) &&
+                   expect(consumer, "DBSIZE", pipeline_reply(&pipeline, 0), REDIS_REPLY_INTEGER);
+    *count = is_done ? (uint64_t)pipeline_reply(&pipeline, 0)->integer : 0;
+    pipeline_release(&pipeline);
+    return is_done;
 }
 
 bool consumer_read_expiries(struct consumer *consumer, unsigned database, const struct bytes *keys,

@@ -2,7 +2,8 @@
  *
  * The consumer fetches the values that the stream only names. It repeats a request through the next
  * node after a temporary error or a failed connection, for as long as it is not interrupted. The
- * cursor is in the cluster, so the consumer has no state that must survive the process. */
+ * cursor is in the cluster. On each new connection, the consumer verifies with its last token
+ * (position.h) that the cluster has not gone back in time. */
 #pragma once
 
 #include "node/io/redis_client.h"
@@ -55,6 +56,7 @@ struct consumer_options {
     const char *host;       /* A node, which supplies the addresses of the others. */
     int port;
     const struct redis_client_options *client;
+    bool saves_position;                         /* The last token outlives the process. */
     size_t value_size_max;                       /* A larger value is not fetched. */
     struct progress *progress;                   /* It is cleared before each message. */
     const volatile sig_atomic_t *is_interrupted; /* Once it is set, few requests are repeated. */
@@ -70,13 +72,21 @@ const char *consumer_cluster_id(const struct consumer *consumer);
 /* Return the host of the node that was used last, which the consumer owns, and set `*port`. */
 const char *consumer_node(const struct consumer *consumer, int *port);
 
+/* Return whether a request has failed because the cluster has gone back in time. */
+bool consumer_is_rolled_back(const struct consumer *consumer);
+/* Return whether a saved position shows that the cursor has existed. Creating the cursor saves one,
+ * and deleting it removes that. */
+bool consumer_has_position(const struct consumer *consumer);
+
 /* The functions below return false or NULL after printing an error that a retry cannot cure, or
  * that has lasted beyond an interruption. */
 
+/* Set `*exists` to whether the cursor exists and the user may read it. */
+MUST_CHECK bool consumer_exists(struct consumer *consumer, bool *exists);
 /* Create the cursor unless it exists, and set `*is_new` accordingly. A new cursor delivers all
  * keys first, unless it `starts_now`. */
 MUST_CHECK bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new);
-/* Delete the cursor, and set `*has_existed`. */
+/* Delete the cursor, even if the cluster has gone back in time, and set `*has_existed`. */
 MUST_CHECK bool consumer_delete(struct consumer *consumer, bool *has_existed);
 /* Visit one batch in order. If there is none, wait up to `block_ms` for it. */
 MUST_CHECK bool consumer_read(struct consumer *consumer, unsigned block_ms,
@@ -86,6 +96,8 @@ MUST_CHECK bool consumer_acknowledge(struct consumer *consumer);
 /* Read what PEXPIRETIME returns for `count` keys into `times`. */
 MUST_CHECK bool consumer_read_expiries(struct consumer *consumer, unsigned database,
                                        const struct bytes *keys, size_t count, int64_t *times);
+/* Set `*count` to the number of keys in a database. */
+MUST_CHECK bool consumer_count_keys(struct consumer *consumer, unsigned database, uint64_t *count);
 /* Run a command without keys, whose reply must have the hiredis type `type`. The caller frees it.
  */
 struct redisReply *consumer_call(struct consumer *consumer, const char *command,

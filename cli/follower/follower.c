@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/map.h"
 #include "cli/changes/consumer.h"
+#include "cli/follower/cut_over.h"
 #include "cli/follower/key_file.h"
 #include "cli/follower/large_keys.h"
 #include "cli/follower/stale_keys.h"
@@ -11,6 +12,7 @@
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 enum {
     LARGE_SIZE = 2 << 20,   /* A larger value is left to large_keys.h. */
@@ -19,6 +21,7 @@ enum {
     TURN_MS = 50,           /* The least time that a round gets between two batches. */
     BLOCK_MS = 250,
     DRAIN_MS = 10 * 1000, /* For how long changes may keep arriving after an interruption. */
+    FEW_KEYS = 10,        /* A database that shrinks by fewer keys does not count as emptied. */
 };
 
 /* What the changes of the current batch have left to do. */
@@ -33,6 +36,7 @@ struct batch {
 struct follower {
     struct follower_options options;
     char name[WORK_LIST_NAME_MAX + 1];
+    char mark_name[WORK_LIST_NAME_MAX + 1]; /* Of the consumer in the target: see cut_over.h. */
     struct loader *loader, *large_loader;
     struct consumer *consumer;
     struct work_list work_list;
@@ -40,8 +44,11 @@ struct follower {
     struct large_keys *large;
     struct key_file file;
     struct batch batch;
-    uint16_t used_databases; /* Those of the target that may have keys. */
-    struct buf functions;    /* The libraries that the target was last given, as FUNCTION DUMP. */
+    uint16_t used_databases;    /* Those of the target that may have keys. */
+    uint16_t guarded_databases; /* Those that no reset may empty until the run has caught up. */
+    bool is_exact;              /* The target must lose what the source lacks, even if it is new. */
+    uint64_t keys_counts[QUORUM_DATABASES]; /* Of the target, at the start. */
+    struct buf functions; /* The libraries that the target was last given, as FUNCTION DUMP. */
 
     struct consumer_batch last; /* The result of the last read. */
     uint64_t changes_count;
@@ -144,6 +151,14 @@ static void on_key(struct follower *follower, const struct change *change)
 
 /* ---- Resets ---- */
 
+static void refuse(struct follower *follower, const char *reason)
+{
+    loader_stop(follower->loader,
+                "%s. Following could destroy data in the target, so the import has stopped. If the "
+                "source's keys are to replace those of the target, add `--overwrite`",
+                reason);
+}
+
 /* A new consumer has written nothing yet, and leaves the target's other keys alone. */
 static void on_reset(struct follower *follower, const struct change *change)
 {
@@ -152,8 +167,17 @@ static void on_reset(struct follower *follower, const struct change *change)
         return;
     }
     for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
-        if ((change->database == CHANGE_ALL_DATABASES || change->database == (int)database) &&
-            (follower->used_databases >> database & 1) != 0) {
+        if (change->database != CHANGE_ALL_DATABASES && change->database != (int)database) {
+            continue;
+        }
+        if ((follower->guarded_databases >> database & 1) != 0) {
+            refuse(follower,
+                   strcmp(change->reason, "flush") == 0
+                       ? "the source has been flushed since the last run"
+                       : "the source no longer knows what has changed since the last run");
+            return;
+        }
+        if ((follower->used_databases >> database & 1) != 0) {
             large_keys_invalidate(follower->large, database);
             stale_keys_add(&follower->stale, database,
                            (struct stale_slots){change->first_slot, change->last_slot,
@@ -171,10 +195,11 @@ static bool copy_functions(struct follower *follower)
     if (dump == NULL) {
         return false;
     }
-    const struct bytes argv[] = {BYTES_LITERAL("FUNCTION"),
-                                 BYTES_LITERAL("RESTORE"),
-                                 {(const uint8_t *)dump->str, dump->len},
-                                 bytes_of(follower->batch.is_new ? "REPLACE" : "FLUSH")};
+    const struct bytes argv[] = {
+        BYTES_LITERAL("FUNCTION"),
+        BYTES_LITERAL("RESTORE"),
+        {(const uint8_t *)dump->str, dump->len},
+        bytes_of(follower->batch.is_new && !follower->is_exact ? "REPLACE" : "FLUSH")};
     if (!bytes_equal(argv[2], buf_bytes(&follower->functions))) {
         const char *error = loader_check_arguments(follower->loader, argv, ARRAY_COUNT(argv));
         redisReply *reply =
@@ -257,6 +282,9 @@ static void take_turn(struct follower *follower, bool may_block)
                   end_batch(follower) && note_failures(follower) &&
                   consumer_acknowledge(follower->consumer);
     }
+    if (is_done && follower->last.pending_count == 0) {
+        follower->guarded_databases = 0;
+    }
     /* A flush would remove the other entries of the work list. */
     bool may_flush = large_keys_count(follower->large) == 0 && !is_incomplete(follower);
     follower->has_failed =
@@ -337,7 +365,8 @@ static void follow(struct follower *follower)
 
 /* ---- Starting ---- */
 
-/* Set `used_databases`. Redis may have fewer databases, so they are not selected one by one. */
+/* Count the keys of the target. Redis may have fewer databases, so they are not selected one by
+ * one. */
 static void find_used_databases(struct follower *follower)
 {
     struct loader *loader = follower->loader;
@@ -347,10 +376,15 @@ static void find_used_databases(struct follower *follower)
 
     for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
         redisReply *count = keyspace != NULL ? NULL : loader_require(loader, database, &size, 1);
-        char field[8], value[8];
+        char field[8], value[32];
         snprintf(field, sizeof(field), "db%u", database);
-        if (source_info_field(keyspace, field, value, sizeof(value)) ||
-            (count != NULL && count->integer > 0)) {
+        if (source_info_field(keyspace, field, value, sizeof(value))) {
+            follower->keys_counts[database] =
+                strtoull(value + strcspn(value, "0123456789"), NULL, 10);
+        } else if (count != NULL) {
+            follower->keys_counts[database] = (uint64_t)count->integer;
+        }
+        if (follower->keys_counts[database] > 0) {
             follower->used_databases |= (uint16_t)(1U << database);
         }
         freeReplyObject(count);
@@ -372,26 +406,121 @@ static void on_work_list_entry(void *context, struct work_list_entry entry)
     }
 }
 
+static struct consumer_options mark_of(struct follower *follower)
+{
+    return (struct consumer_options){.subcommand = "import",
+                                     .name = follower->mark_name,
+                                     .host = follower->options.host,
+                                     .port = follower->options.port,
+                                     .client = follower->options.client,
+                                     .progress = loader_progress(follower->loader),
+                                     .is_interrupted = follower->options.is_interrupted};
+}
+
+/* A source that was emptied key by key sends no reset, so only its size shows that. */
+static bool check_sizes(struct follower *follower)
+{
+    uint64_t counts[QUORUM_DATABASES], total = 0;
+    char reason[128];
+
+    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
+        if (!consumer_count_keys(follower->consumer, database, &counts[database])) {
+            return false;
+        }
+        total += counts[database];
+    }
+    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
+        uint64_t ours = follower->keys_counts[database], theirs = counts[database];
+        if (2 * theirs < ours && (total == 0 || ours - theirs >= FEW_KEYS)) {
+            snprintf(reason, sizeof(reason),
+                     "database %u has %" PRIu64 " keys in the target, and only %" PRIu64
+                     " in the source",
+                     database, ours, theirs);
+            refuse(follower, reason);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Return true if nothing shows that resuming would destroy data of the target, which has keys. */
+static bool may_resume(struct follower *follower)
+{
+    const struct consumer_options mark = mark_of(follower);
+    bool exists, is_written = false;
+
+    if (!consumer_exists(follower->consumer, &exists)) {
+        return false;
+    }
+    if (!exists) {
+        refuse(follower, "the target is not empty, and the source has no consumer for it");
+        return false;
+    }
+    if (!loader_is_redis(follower->loader) && !cut_over_check(&mark, &is_written)) {
+        return false;
+    }
+    if (is_written) {
+        refuse(follower, "the target has been written to since the last run caught up and stopped");
+        return false;
+    }
+    if (!consumer_has_position(follower->consumer)) {
+        fprintf(stderr, "ringfort import: warning: this machine has no position from an earlier "
+                        "run, so it cannot tell whether the source has gone back in time\n");
+    }
+    follower->guarded_databases = follower->used_databases;
+    return check_sizes(follower);
+}
+
+/* If the source has lost the position that an earlier run had, any key of the target may be stale.
+ */
+static bool prepare_to_overwrite(struct follower *follower)
+{
+    bool exists;
+
+    if (!consumer_exists(follower->consumer, &exists) &&
+        !consumer_is_rolled_back(follower->consumer)) {
+        return false;
+    }
+    follower->is_exact = !exists && consumer_has_position(follower->consumer);
+    for (unsigned database = 0; database < QUORUM_DATABASES && follower->is_exact; database++) {
+        if ((follower->used_databases >> database & 1) != 0) {
+            stale_keys_add(&follower->stale, database,
+                           (struct stale_slots){.last = SLOTS_COUNT - 1});
+        }
+    }
+    if (!exists && !follower->is_exact) {
+        fprintf(stderr, "ringfort import: warning: the target is not empty, and keeps the keys "
+                        "that the source lacks; for an exact copy, empty it and start again\n");
+    }
+    return loader_tick(follower->loader);
+}
+
 /* Create or resume the consumer. An empty target needs everything, whatever it had before. */
 static bool open_stream(struct follower *follower)
 {
     const struct source *source = follower->options.source;
+    const struct consumer_options mark = mark_of(follower);
     bool is_new, has_existed;
 
     find_used_databases(follower);
+    bool is_empty = follower->used_databases == 0;
+    if (!loader_tick(follower->loader) ||
+        (!is_empty &&
+         !(follower->options.overwrites ? prepare_to_overwrite : may_resume)(follower))) {
+        return false;
+    }
+    if (!loader_is_redis(follower->loader) && !cut_over_unmark(&mark)) {
+        return false;
+    }
     for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
         if ((follower->used_databases >> database & 1) != 0) {
             work_list_read(&follower->work_list, database, on_work_list_entry, follower);
         }
     }
     if (!loader_tick(follower->loader) ||
-        (follower->used_databases == 0 && !consumer_delete(follower->consumer, &has_existed)) ||
+        ((is_empty || follower->is_exact) && !consumer_delete(follower->consumer, &has_existed)) ||
         !consumer_create(follower->consumer, false /* starts_now */, &is_new)) {
         return false;
-    }
-    if (is_new && follower->used_databases != 0) {
-        fprintf(stderr, "ringfort import: warning: the target is not empty, and keeps the keys "
-                        "that the source lacks; for an exact copy, empty it and start again\n");
     }
     printf("Following %s:%d as the %s consumer %s. Stop with Ctrl-C.\n", source->host, source->port,
            is_new ? "new" : "existing", follower->name);
@@ -434,12 +563,14 @@ static bool open_connections(struct follower *follower)
                                       "consumer needs a name from --name");
         return false;
     }
+    snprintf(follower->mark_name, sizeof(follower->mark_name), "after-%.120s", follower->name);
     follower->consumer =
         consumer_new(&(struct consumer_options){.subcommand = "import",
                                                 .name = follower->name,
                                                 .host = options->source->host,
                                                 .port = options->source->port,
                                                 .client = &options->source->options,
+                                                .saves_position = true,
                                                 .value_size_max = LARGE_SIZE,
                                                 .progress = loader_progress(follower->loader),
                                                 .is_interrupted = options->is_interrupted});
@@ -488,11 +619,21 @@ static enum follower_result run(struct follower *follower)
     key_file_release(&follower->file);
     large_keys_free(follower->large);
     if (follower->has_failed) {
+        if (consumer_is_rolled_back(follower->consumer)) {
+            refuse(follower, "the target has writes that the source has lost");
+        }
         return FOLLOWER_FAILED;
     }
+    const struct consumer_options mark = mark_of(follower);
+    bool is_marked = !loader_is_redis(follower->loader) && cut_over_mark(&mark);
     printf("Stopped with a lag of 0 after %" PRIu64 " changes. The same command resumes. If it is "
            "not needed again, run `ringfort changes --delete %s` on the source.\n",
            follower->changes_count, follower->name);
+    if (is_marked) {
+        printf("Then also run `ringfort changes --delete %s` on the target. That consumer shows a "
+               "later run whether others have written there.\n",
+               follower->mark_name);
+    }
     return is_incomplete(follower) ? FOLLOWER_INCOMPLETE : FOLLOWER_CAUGHT_UP;
 }
 

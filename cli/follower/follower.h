@@ -19,6 +19,7 @@ struct follower_options {
     int port;
     const struct redis_client_options *client;
     const char *name; /* Of the consumer; NULL for the default. */
+    bool overwrites;  /* The follower starts even if that may destroy data of the target. */
     const char *temporary_directory;
     const volatile sig_atomic_t *is_interrupted; /* A signal handler sets it to end the work. */
 };
@@ -30,5 +31,10 @@ enum follower_result {
 };
 
 /* Follow the source until the interruption, and then until the target has caught up, unless
- * changes keep arriving for 10 s. The consumer stays in the source, so a later run resumes. */
+ * changes keep arriving for 10 s. The consumer stays in the source, so a later run resumes.
+ * Unless it `overwrites`, a run fails if the target has keys and
+ *  - the source has no consumer for it, or has gone back in time,
+ *  - others have written to it since the cut-over (cut_over.h),
+ *  - the source has lost most keys of a database, or
+ *  - a reset arrives before the run has caught up. */
 enum follower_result follower_run(const struct follower_options *options);

@@ -48,6 +48,7 @@ static const enum stage STAGES[][8] = {
                         STAGE_OTHERS, STAGE_FIRST},
     [CHANGES_READ] = {STAGE_CHECK, STAGE_OWNER, STAGE_DUE},
     [CHANGES_ACKNOWLEDGE] = {STAGE_CHECK, STAGE_OWNER, STAGE_GIVEN},
+    [CHANGES_VERIFY] = {STAGE_CHECK, STAGE_OWNER, STAGE_GIVEN},
     [CHANGES_HOLD] = {STAGE_GIVEN},
     [CHANGES_DELETE] = {STAGE_CHECK, STAGE_OWNER, STAGE_FIRST, STAGE_OTHERS, STAGE_DISOWN},
     [CHANGES_LIST] = {STAGE_SUMMARIES, STAGE_OWNERS},
@@ -420,10 +421,13 @@ static void on_cursor(void *context, uint64_t token, const void *answer)
         continue_reading(task);
     } else if (action == CHANGES_HOLD) {
         hold(task);
-    } else if (exists && head_of(task->given).sequence > head_of(task->stored).sequence) {
-        store(task, task->given);
-    } else {
+    } else if (!exists || head_of(task->given).sequence <= head_of(task->stored).sequence) {
         task_end(task);
+    } else if (action == CHANGES_VERIFY) {
+        request->result.refusal = CHANGES_ROLLED_BACK;
+        task_end(task);
+    } else {
+        store(task, task->given);
     }
 }
 
@@ -610,11 +614,11 @@ static bool is_settled(struct changes_request *request)
     if (*request->stage != STAGE_CHECK) {
         return false;
     }
-    if (action == CHANGES_READ && !request->exists) {
+    if ((action == CHANGES_READ || action == CHANGES_VERIFY) && !request->exists) {
         *refusal = CHANGES_NAME_UNKNOWN;
+        return true;
     }
-    return request->exists ? action == CHANGES_COLLECT
-                           : action == CHANGES_READ || action == CHANGES_ACKNOWLEDGE;
+    return request->exists ? action == CHANGES_COLLECT : action == CHANGES_ACKNOWLEDGE;
 }
 
 static void end_stage(struct changes_request *request)

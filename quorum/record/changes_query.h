@@ -12,6 +12,7 @@ enum changes_action {
     CHANGES_CREATE,      /* Store the first cursors of a consumer. */
     CHANGES_READ,        /* Return what follows its cursors. */
     CHANGES_ACKNOWLEDGE, /* Store those of `cursors` that are newer than the stored ones. */
+    CHANGES_VERIFY,      /* Refuse if one of `cursors` is newer than the stored one. */
     CHANGES_HOLD,        /* Store a backup's `cursors`, or without any, the missing ones, empty. */
     CHANGES_DELETE,      /* Delete the cursors of a consumer or a backup. */
     CHANGES_LIST,        /* Describe the backups, and the consumers that the user may use. */
@@ -69,6 +70,7 @@ enum changes_refusal {
     CHANGES_NAME_TAKEN,
     CHANGES_TOO_MANY_NAMES,
     CHANGES_NOT_OWNER,
+    CHANGES_ROLLED_BACK,
 };
 
 /* Everything is borrowed for the duration of the callback. */

@@ -93,7 +93,7 @@ class Copies:
 
     def add_follower(self, name, port):
         self.followers[Tool(f"the follower into {name}", self.path(f"{name}.log"), lambda node: [
-            self.cluster.binary, "import", "--follow", "-p", str(port), "--temp-dir", self.directory,
+            self.cluster.binary, "import", "--follow", "--overwrite", "-p", str(port), "--temp-dir", self.directory,
             f"redis://:{self.cluster.password}@{node.host}:{node.port}"])] = port
 
     def begin(self):

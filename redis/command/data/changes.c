@@ -223,6 +223,9 @@ static bool check_result(const struct call *call, struct reply *reply,
         const struct reading *kept = call->state;
         reply_error(reply, "NOPERM this consumer belongs to another user; choose another name");
         audit_on_refused(call, (struct bytes){kept->name + 1, kept->name_size - 1});
+    } else if (result->refusal == CHANGES_ROLLED_BACK) {
+        reply_error(reply, "ROLLBACK the cluster has gone back to a state from before this token "
+                           "was acknowledged; delete the consumer, and create it again");
     } else if (result->refusal == CHANGES_TOO_MANY_NAMES) {
         reply_error_printf(reply,
                            "ERR a cluster can have at most %d consumers, and as many holds of "
@@ -266,9 +269,9 @@ enum run run_rf_changes_create(struct invocation *in)
                                                            : RUN_REPLIED;
 }
 
-enum run run_rf_changes_ack(struct invocation *in)
+static enum run run_with_token(struct invocation *in, enum changes_action action)
 {
-    struct changes_query query = {.action = CHANGES_ACKNOWLEDGE};
+    struct changes_query query = {.action = action};
 
     if (!parse_name(in, CURSOR_OF_CONSUMER, &query.name)) {
         return RUN_REPLIED;
@@ -279,6 +282,16 @@ enum run run_rf_changes_ack(struct invocation *in)
         return RUN_REPLIED;
     }
     return start(in->call, &query, on_done);
+}
+
+enum run run_rf_changes_ack(struct invocation *in)
+{
+    return run_with_token(in, CHANGES_ACKNOWLEDGE);
+}
+
+enum run run_rf_changes_verify(struct invocation *in)
+{
+    return run_with_token(in, CHANGES_VERIFY);
 }
 
 enum run run_rf_changes_delete(struct invocation *in)

@@ -20,6 +20,9 @@ enum run run_rf_changes_create(struct invocation *in);
 enum run run_rf_changes_read(struct invocation *in);
 /* RF.CHANGES ACK name token. Errors: -ERR for a token that was not issued to this consumer. */
 enum run run_rf_changes_ack(struct invocation *in);
+/* RF.CHANGES VERIFY name token, for a token that has been acknowledged. Errors: those of ACK;
+ * -NOCONSUMER; -ROLLBACK if the cluster has lost the acknowledgement. */
+enum run run_rf_changes_verify(struct invocation *in);
 /* RF.CHANGES DELETE name: reply with 1 if the consumer existed, or else 0. */
 enum run run_rf_changes_delete(struct invocation *in);
 /* RF.CHANGES LIST: reply with the name, kind, lag, whole partitions and age of each backup, and

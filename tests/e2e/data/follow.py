@@ -4,6 +4,7 @@
 import base64
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -32,10 +33,10 @@ def changes_command(node, *words):
     return [node.cluster.binary, "changes", "-p", str(node.port), *words]
 
 
-def read_changes(node, *words):
+def read_changes(node, *words, status=0):
     """Return the lines that a consumer prints until it has caught up."""
     result = subprocess.run(changes_command(node, "--once", *words), capture_output=True, timeout=60)
-    check_equal(result.returncode, 0, f"the status after {result.stderr}")
+    check_equal(result.returncode, status, f"the status after {result.stderr}")
     return [json.loads(line) for line in result.stdout.splitlines()]
 
 
@@ -64,7 +65,7 @@ def every_type_is_printed(source, _):
 
 def a_value_that_is_too_large_is_reported(source, _):
     write(source[0], ("SETBIT", "vast", 65 << 23, 1))
-    line = by_key(read_changes(source[0], "types"))["vast"]
+    line = by_key(read_changes(source[0], "types", status=3))["vast"]
     check_equal((line["event"], line["error"], "value" in line), ("set", "the value is too large", False), "the line")
     write(source[0], ("DEL", "vast"))
     check_equal(by_key(read_changes(source[0], "types"))["vast"]["event"], "del", "the next change")
@@ -161,6 +162,18 @@ class Follower:
             check_equal(theirs[key], value, key)
 
 
+def digest(port):
+    with Connection(port, 60) as client:
+        return served(client, "DEBUG", "DIGEST")
+
+
+def check_refused(source, port, reason, *flags):
+    before = digest(port)
+    status, output = exit_of(Follower(source, port, *flags).command, 60)
+    check(status == 1 and reason in output and "`--overwrite`" in output, f"status {status}: {output}")
+    check_equal(digest(port), before, "the target after the refusal")
+
+
 def large_hash(name):
     return ("HSET", name, *(word for i in range(50) for word in (i, WIDE)))
 
@@ -189,7 +202,7 @@ def a_hot_large_key_delays_no_other_and_survives_a_kill(source, target):
     thread = threading.Thread(target=heat)
     thread.start()
     try:
-        with Follower(source, target[0].port, "--name", "hot") as follower:
+        with Follower(source, target[0].port, "--name", "hot", "--overwrite") as follower:
             for i in range(5):
                 write(source[1], ("SET", "small", i))
                 follower.wait_reply(b"%d" % i, "GET", "small")
@@ -205,13 +218,49 @@ def a_hot_large_key_delays_no_other_and_survives_a_kill(source, target):
         follower.cut_over()
 
 
+def a_restart_destroys_nothing_unasked(source, target):
+    port = target[0].port
+    write(source[0], ("FLUSHALL",), EVERYWHERE)
+    write(target[0], ("FLUSHALL",), ("SET", "own", 1))
+    check_refused(source, port, "has no consumer", "--name", "other")
+    write(target[0], ("DEL", "own"))
+    for changes in ([], [("SET", 0, "changed"), ("DEL", 2, 4)]):
+        write(source[0], *changes)
+        with Follower(source, port) as follower:
+            follower.finish()
+    check_equal(digest(port), digest(source[0].port), "the target after a resumed run")
+    write(source[0], ("DEL", *range(400)))
+    check_refused(source, port, "and only 0 in the source")
+    write(source[0], EVERYWHERE)
+    with Follower(source, port) as follower:
+        follower.wait_for("has caught up")
+        write(source[0], ("FLUSHALL",))
+        follower.wait_reply(0, "DBSIZE")
+        write(source[0], EVERYWHERE)
+        follower.finish()
+    write(source[0], ("SET", 0, "old"))
+    write(target[0], ("SET", 0, "new"))
+    check_refused(source, port, "has been written to")
+    with Follower(source, port, "--overwrite") as follower:
+        follower.finish()
+        follower.wait_reply(b"old", "GET", 0)
+    write(source[0], ("FLUSHALL",), EVERYWHERE)
+    status, output = exit_of(Follower(source, port).command, 60)
+    check(status == 1 and "has been flushed" in output, output)
+
+
 def a_flush_is_followed(source, target):
     """The first flush resets only the partitions that have keys, and the second one all."""
+    write(source[0], ("FLUSHALL",), ("SET", "before", 1))
+    with Follower(source, target[0].port, "--overwrite") as follower:
+        follower.cut_over()
+    with target[0].connect() as client:
+        client.call("CONFIG", "RESETSTAT")
     for before in (("PING",), EVERYWHERE):
         write(source[0], before, ("FLUSHDB",))
         if before != EVERYWHERE:
             write(source[0], ("SET", "after", 1))
-        with Follower(source, target[0].port) as follower:
+        with Follower(source, target[0].port, "--overwrite") as follower:
             follower.cut_over()
     with target[0].connect() as client:
         check("cmdstat_flushdb" in client.info("commandstats"), "the second flush needs no scan")
@@ -220,7 +269,7 @@ def a_flush_is_followed(source, target):
 def an_unfinished_scan_deletes_the_keys_that_the_source_lacks(source, target):
     write(source[0], ("SET", "kept", 1))
     write(target[0], ("MSET", *(word for i in range(2500) for word in (f"stale:{i}", i))), ("SADD", "ringfort:work-list:hot", "s"))
-    with Follower(source, target[0].port, "--name", "hot") as follower:
+    with Follower(source, target[0].port, "--name", "hot", "--overwrite") as follower:
         follower.cut_over()
 
 
@@ -238,15 +287,17 @@ def log_size(node):
 def consumers_that_are_too_far_behind_get_everything(source, target):
     write(source[0], EVERYWHERE)
     read_changes(source[0], "late")
-    with Follower(source, target[0].port) as follower:
+    with Follower(source, target[0].port, "--overwrite") as follower:
         follower.cut_over()
     configure(source, "log-hold-max-age-s", 1)
-    write(source[0], ("DEL", *range(200)), ("SET", 300, "new"))
+    write(source[0], ("DEL", *range(100)), ("SET", 300, "new"))
     wait_until(lambda: not any(map(log_size, source.nodes)), "the log is gone")
     configure(source, "log-hold-max-age-s", 1000)
     lines = read_changes(source[0], "late")
     check("behind" in [line.get("reason") for line in lines] and by_key(lines)["300"]["value"] == "new", f"the lines: {lines[:9]}")
-    with Follower(source, target[0].port) as follower:
+    status, output = exit_of(Follower(source, target[0].port).command, 60)
+    check(status == 1 and "no longer knows what has changed" in output, output)
+    with Follower(source, target[0].port, "--overwrite") as follower:
         follower.cut_over()
 
 
@@ -301,6 +352,51 @@ def a_restart_of_redis_is_noticed(source, _):
         stop(redis)
 
 
+def consumers_notice_that_all_volumes_have_gone_back(source, target):
+    def restart_all(between):
+        for node in source.nodes:
+            node.kill()
+        for node in source.nodes:
+            between(node.directory)
+            node.start()
+        for node in source.nodes:
+            node.wait_serving()
+        source.wait_all_live()
+
+    def restore(directory):
+        shutil.rmtree(directory)
+        os.rename(directory + ".copy", directory)
+
+    write(source[0], ("FLUSHALL",), ("SET", "old", 1))
+    write(target[0], ("FLUSHALL",))
+    read_changes(source[0], "later")
+    path = os.path.join(source.root, "running.jsonl")
+    running = spawn(changes_command(source[0], "running"), path)
+    try:
+        with Follower(source, target[0].port) as follower:
+            follower.wait_for("has caught up")
+            wait_until(lambda: '"key":"old"' in read_text(path), "the consumer has begun")
+            restart_all(lambda directory: shutil.copytree(directory, directory + ".copy"))
+            for key in ("lost", "lost too"):  # The second key follows the acknowledgement of the first.
+                write(source[0], ("SET", key, 1))
+                follower.wait_reply(b"1", "GET", key)
+                wait_until(lambda key=key: f'"key":"{key}"' in read_text(path), lambda: f"the key is in: {read_text(path)}")
+            read_changes(source[0], "later")
+            restart_all(restore)
+            check_equal(follower.process.wait(60), 1, "the status of the follower")
+            follower.wait_for("gone back in time")
+        check_equal(running.wait(60), 3, f"the status after: {read_text(path)}")
+    finally:
+        running.kill()
+        running.wait()
+    read_changes(source[0], "later", status=3)
+    run(changes_command(source[0], "--delete", "later"))
+    check_equal(list(by_key(read_changes(source[0], "later"))), ["old"], "the keys of the new consumer")
+    check_refused(source, target[0].port, "gone back in time")
+    with Follower(source, target[0].port, "--overwrite") as follower:
+        follower.cut_over()
+
+
 def a_consumer_outlives_all_nodes_that_it_began_with(binary):
     def status_calls():
         with cluster[0].connect() as client:
@@ -331,11 +427,13 @@ def body():
                     nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
                     a_flush_is_a_reset, a_consumer_outlives_its_node,
                     only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
-                    a_hot_large_key_delays_no_other_and_survives_a_kill, a_flush_is_followed,
+                    a_hot_large_key_delays_no_other_and_survives_a_kill, a_restart_destroys_nothing_unasked,
+                    a_flush_is_followed,
                     an_unfinished_scan_deletes_the_keys_that_the_source_lacks, consumers_that_are_too_far_behind_get_everything,
                     an_emptied_target_gets_everything_again,
                     a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
-                    redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed], source, target)
+                    redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed,
+                    consumers_notice_that_all_volumes_have_gone_back], source, target)
     run_claims([a_consumer_outlives_all_nodes_that_it_began_with], binary)
 
 

@@ -97,9 +97,9 @@ class World:
         with self.cluster[1].connect(60) as client:
             wait_until(lambda: client.call("FLUSHALL") == "OK", "the cluster is empty")
 
-    def follow(self):
+    def follow(self, *flags):
         open(self.log, "wb").close()
-        process = spawn(self.command("--follow", self.url), self.log)
+        process = spawn(self.command("--follow", *flags, self.url), self.log)
         self.wait_for("Following")
         return process
 
@@ -252,7 +252,8 @@ def the_stream_is_applied_once_across_faults(world):
             world.write(("INCR", "counter"), ("MULTI",), ("RPUSH", "log", f"{number}.{i}"), ("SELECT", 5),
                         ("APPEND", "text", i), ("SELECT", 0), ("EXEC",),
                         ("XADD", "events", "MAXLEN", "~", 5, "LIMIT", 100, "*", "n", i))
-    process = world.follow()
+    world.expect(1, ["has keys", "`--overwrite`"], "--follow", world.url)
+    process = world.follow("--overwrite")
     world.write(("SET", "flushed", 1), ("FLUSHDB",), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")))
     world.wait_acknowledged()
     world.write(("SET", "ttl", 1, "EX", 100000), ("EVAL", "redis.call('SADD', KEYS[1], 1, 2, 3)", 1, "s"),

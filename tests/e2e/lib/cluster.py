@@ -481,6 +481,7 @@ class Cluster:
         self.nodes_count = nodes
         self.options = options or {}
         self.root = tempfile.mkdtemp(prefix="ringfort-e2e-")
+        os.environ["XDG_STATE_HOME"] = self.root  # Consumers save their positions there.
         self.directory = os.path.join(self.root, "demo")
         self.output = os.path.join(self.root, "demo.log")
         self.base = reserve_ports()

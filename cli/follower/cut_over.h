@@ -1,0 +1,17 @@
+/* cli/follower/cut_over.h - finds out whether a target has been written to since its cut-over.
+ *
+ * A follower that stops with a lag of 0 leaves a consumer in the target cluster. Whatever that
+ * consumer gets later was written by others, and a resumed follower could overwrite it. A Redis
+ * server has no consumers, and nothing is known of it. */
+#pragma once
+
+#include "cli/changes/consumer.h"
+
+/* Each function takes the options of that consumer, and returns false after printing an error. */
+
+/* Create the consumer, and move it past the follower's own writes. */
+MUST_CHECK bool cut_over_mark(const struct consumer_options *options);
+/* Set `*is_written` to whether the consumer exists and has a change. */
+MUST_CHECK bool cut_over_check(const struct consumer_options *options, bool *is_written);
+/* Delete the consumer, if it exists. */
+MUST_CHECK bool cut_over_unmark(const struct consumer_options *options);
