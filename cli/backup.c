@@ -103,6 +103,7 @@ static struct restore_point *request_choose(struct request *request, struct acci
 {
     struct restore_point *point = restore_point_new(&request->layers, request->at_ms);
 
+    scope.is_narrow = memchr(request->selection.skipped_slots, true, SLOTS_COUNT) != NULL;
     if (point == NULL || (request->at == NULL && !restore_point_check_accident(point, scope))) {
         restore_point_free(point);
         return NULL;

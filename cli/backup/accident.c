@@ -41,6 +41,19 @@ static void count_suspects(struct inventory *inventory, const struct inventory_e
     }
 }
 
+static bool has_flush(const struct inventory *inventory, const struct inventory_entry *entries,
+                      size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct layer_summary *summary = inventory_summary(inventory, entries[i].layer);
+        if (summary->flushed != 0 ||
+            (summary->is_counted && layer_summary_keys(summary, UINT16_MAX) == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static uint64_t keys_of(const struct counted *snapshot, uint16_t databases)
 {
     return layer_summary_keys(snapshot->summary, databases);
@@ -173,7 +186,9 @@ bool accident_check(const struct layers *layers, struct inventory *inventory,
         return true;
     }
     inventory_load(inventory, READS_MAX);
-    count_suspects(inventory, entries, count);
+    if (!scope.is_narrow || has_flush(inventory, entries, count)) {
+        count_suspects(inventory, entries, count);
+    }
     struct counted *counted = mem_alloc_zero(count, sizeof(*counted));
     for (size_t i = 0; i < count; i++) {
         const struct layer_summary *summary = inventory_summary(inventory, entries[i].layer);

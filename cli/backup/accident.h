@@ -13,6 +13,7 @@
 struct accident_scope {
     uint16_t databases; /* Bit i: database i. */
     bool is_partial;    /* Each database is judged by itself, instead of their sum. */
+    bool is_narrow; /* Only some partitions are wanted, so others are counted only after a flush. */
 };
 
 /* Return true if the latest snapshot in `layers` shows no accident or has no alternative, and print

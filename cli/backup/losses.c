@@ -2,6 +2,7 @@
  */
 #include "cli/backup/losses.h"
 
+#include "cli/backup/inventory.h"
 #include "quorum/record/key.h"
 
 #include <inttypes.h>
@@ -168,7 +169,9 @@ void losses_advise(const struct losses *losses, const struct selection *selectio
                                                     : "the earlier snapshots could not be checked");
         return;
     }
-    (void)layer_format_time(intact->name.time_ms, time);
+    struct inventory *inventory = inventory_new(layers);
+    (void)layer_format_time(inventory_time_ms(inventory, intact), time);
+    inventory_free(inventory);
     (void)location_report(layers->location,
                           "the latest intact snapshot is from %s; `--at %s` selects it", time,
                           time);
