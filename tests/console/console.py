@@ -366,6 +366,14 @@ def the_recovery_view_shows_backups_consumers_and_flushes(cluster, browser):
         check_equal(client.call("MGET", "a", "b"), [b"1", b"2"], "the keys after the command that the page shows")
 
 
+def the_recovery_view_shows_a_failed_verification(cluster, browser):
+    location = pathlib.Path(cluster.root, "backup")
+    max(filter(pathlib.Path.is_file, location.rglob("*")), key=lambda path: path.stat().st_size).write_bytes(b"damaged")
+    run([cluster.binary, "backup", "--verify", "-p", str(cluster[1].port), location], 120, check_status=False)
+    browser.wait_for("#backup-alerts", "damaged")
+    browser.screenshot(SHOTS / "recovery-damaged.png")
+
+
 def other_views_do_not_ask_for_flushes_and_consumers(cluster, browser):
     def calls():
         with cluster[0].connect(60) as client:
@@ -448,7 +456,7 @@ def body():
           a_value_of_any_type_is_shown_in_pages, a_user_sees_only_what_its_acl_allows])
     test(Cluster(binary, 3, {"partitions": 16}),
          [the_recovery_view_is_empty_at_first, the_recovery_view_shows_backups_consumers_and_flushes,
-          other_views_do_not_ask_for_flushes_and_consumers, the_recovery_view_obeys_the_acl])
+          the_recovery_view_shows_a_failed_verification, other_views_do_not_ask_for_flushes_and_consumers, the_recovery_view_obeys_the_acl])
     test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
     test(Cluster(binary, 6, {"regions": 2, "partitions": 256, "db.0.consistency": "quorum", "db.0.scope": "region"}),
          [regions_show_a_cut_and_their_lag])

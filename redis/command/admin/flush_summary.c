@@ -6,6 +6,7 @@
 #include "redis/session/call.h"
 #include "redis/session/invocation.h"
 #include "redis/session/survey.h"
+#include "ring/feature_level.h"
 
 #include <stdlib.h>
 
@@ -79,6 +80,13 @@ struct collector {
     struct buf tallies;
 };
 
+/* A node of 2.0 does not know this survey. */
+static bool is_reporting(const struct cluster_view *view, uint16_t member)
+{
+    return member < view->members_count && view->members[member].live &&
+           view->members[member].feature_level >= FEATURE_LEVEL_2_1;
+}
+
 static void collect(void *context, const struct kept_flush *flush)
 {
     struct collector *collector = context;
@@ -87,8 +95,7 @@ static void collect(void *context, const struct kept_flush *flush)
 
     for (unsigned i = 0; i < flush->replicas.count; i++) {
         uint16_t member = flush->replicas.members[i];
-        sharers +=
-            member != view->self && member < view->members_count && view->members[member].live;
+        sharers += member != view->self && is_reporting(view, member);
     }
     const struct tally tally = {.label = flush->range.label,
                                 .timestamp = flush->range.timestamp,
