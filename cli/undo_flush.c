@@ -720,9 +720,13 @@ static int restore(struct undo *undo)
     if (undo->loader == NULL) {
         return 1;
     }
-    printf("Undoing the %s of %s (%08" PRIx32 "), which deleted %s%" PRIu64 " keys.\n",
-           command_of(flush, command), time_of(flush->wall_ms, time), flush->id,
-           is_incomplete(flush) ? "at least " : "", flush->keys_count);
+    printf("Undoing the %s of %s (%08" PRIx32 ")", command_of(flush, command),
+           time_of(flush->wall_ms, time), flush->id);
+    if (flush->is_kept) {
+        printf(", which deleted %s%" PRIu64 " keys", is_incomplete(flush) ? "at least " : "",
+               flush->keys_count);
+    }
+    printf(".\n");
     fflush(stdout);
     undo->values = (struct value_reader){.wants = wants,
                                          .take = take,

@@ -15,7 +15,7 @@
 #include <stdio.h>
 
 enum {
-    TIMEOUT_MIN_MS = 5000, /* The timeout doubles with each failure of a request. */
+    TIMEOUT_MIN_MS = 5000, /* The timeout doubles with each failure, until a batch succeeds. */
     TIMEOUT_MAX_MS = 60 * 1000,
     RETRY_MS = 200,
     REFRESH_MS = 1000, /* A consumer can outlive all the members that it knew at first. */
@@ -32,8 +32,13 @@ struct consumer {
     unsigned node;               /* The node of the connection, or the one to try next. */
     struct buf token;            /* Of the last batch, until it is acknowledged. */
     uint64_t refreshed_ms;       /* When the list of nodes was last renewed. */
+    int timeout_ms;
     struct position position;
     struct buf acknowledged; /* The last token that was acknowledged; may be empty. */
+    /* The keys of the last batch, until it is acknowledged: database u8 | size be32 | key. */
+    struct buf unconfirmed;
+    size_t unconfirmed_count;
+    bool has_failed_over; /* A connection has failed since that batch was read. */
     bool has_position, has_warned, is_rolled_back;
 };
 
@@ -167,6 +172,8 @@ static void fail_connection(struct consumer *consumer, const redisReply *reply)
     redis_client_free(consumer->client);
     consumer->client = NULL;
     consumer->node++;
+    consumer->has_failed_over = true;
+    consumer->timeout_ms = MIN(2 * consumer->timeout_ms, TIMEOUT_MAX_MS);
 }
 
 static bool is_temporary(const redisReply *reply)
@@ -198,14 +205,14 @@ static enum attempt verify(struct consumer *consumer)
 }
 
 /* Send the commands once. The cause of a failure is in consumer->nodes.error. */
-static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline, int timeout_ms)
+static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline)
 {
     bool is_new = consumer->client == NULL;
 
     if (is_new && !open_connection(consumer)) {
         return ATTEMPT_FAILED;
     }
-    redis_client_set_timeout(consumer->client, timeout_ms);
+    redis_client_set_timeout(consumer->client, consumer->timeout_ms);
     enum attempt result = is_new ? verify(consumer) : ATTEMPT_DONE;
     if (result != ATTEMPT_DONE) {
         return result;
@@ -232,10 +239,8 @@ static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline
 /* Get a reply to each command that is no temporary error. */
 static bool pipeline_run(struct consumer *consumer, struct pipeline *pipeline)
 {
-    int timeout_ms = TIMEOUT_MIN_MS;
-
     for (unsigned count = 1, late_count = 0;; count++) {
-        enum attempt result = attempt(consumer, pipeline, timeout_ms);
+        enum attempt result = attempt(consumer, pipeline);
         if (result == ATTEMPT_DONE) {
             return true;
         }
@@ -256,7 +261,6 @@ static bool pipeline_run(struct consumer *consumer, struct pipeline *pipeline)
                             consumer->nodes.error);
             process_sleep_ms(RETRY_MS);
         }
-        timeout_ms = MIN(2 * timeout_ms, TIMEOUT_MAX_MS);
     }
 }
 
@@ -293,9 +297,10 @@ struct consumer *consumer_new(const struct consumer_options *options)
 
     consumer->options = *options;
     consumer->client_options = *options->client;
-    consumer->client_options.timeout_ms = TIMEOUT_MIN_MS;
+    consumer->client_options.timeout_ms = consumer->timeout_ms = TIMEOUT_MIN_MS;
     buf_init(&consumer->token, TOKEN_SIZE_MAX);
     buf_init(&consumer->acknowledged, SIZE_MAX);
+    buf_init(&consumer->unconfirmed, SIZE_MAX);
     if (!nodes_init(&consumer->nodes, options->host, options->port, &consumer->client_options) ||
         !nodes_require_ringfort(&consumer->nodes)) {
         (void)refuse(consumer, "cannot read the changes", consumer->nodes.error);
@@ -315,6 +320,7 @@ void consumer_free(struct consumer *consumer)
         redis_client_free(consumer->client);
         buf_release(&consumer->token);
         buf_release(&consumer->acknowledged);
+        buf_release(&consumer->unconfirmed);
         mem_free(consumer);
     }
 }
@@ -406,19 +412,39 @@ bool consumer_delete(struct consumer *consumer, bool *has_existed)
     return is_done;
 }
 
+static void forget_batch(struct consumer *consumer)
+{
+    buf_clear(&consumer->unconfirmed);
+    consumer->unconfirmed_count = 0;
+}
+
+/* A token is only sent on the connection that has supplied it. On a later one, the cluster may have
+ * gone back in time, and the token would then move the cursor past writes that are yet to come. */
 bool consumer_acknowledge(struct consumer *consumer)
 {
-    const struct bytes token = buf_bytes(&consumer->token);
+    const struct bytes argv[] = {BYTES_LITERAL("RF.CHANGES"), BYTES_LITERAL("ACK"),
+                                 bytes_of(consumer->options.name), buf_bytes(&consumer->token)};
+    bool is_done = true;
 
-    if (token.size == 0) {
+    if (consumer->has_failed_over) {
         return true;
     }
-    redisReply *reply = call_changes(consumer, "ACK", &token, 1);
-    bool is_done = reply != NULL && expect(consumer, "RF.CHANGES ACK", reply, REDIS_REPLY_STATUS);
-    if (is_done) {
-        set_position(consumer, token);
+    if (consumer->token.size == 0) {
+        consumer->timeout_ms = TIMEOUT_MIN_MS;
+        return true;
     }
-    freeReplyObject(reply);
+    struct pipeline pipeline = pipeline_new();
+    pipeline_add(&pipeline, argv, ARRAY_COUNT(argv));
+    if (attempt(consumer, &pipeline) == ATTEMPT_DONE) {
+        is_done =
+            expect(consumer, "RF.CHANGES ACK", pipeline_reply(&pipeline, 0), REDIS_REPLY_STATUS);
+        if (is_done) {
+            set_position(consumer, buf_bytes(&consumer->token));
+            forget_batch(consumer);
+            consumer->timeout_ms = TIMEOUT_MIN_MS;
+        }
+    }
+    pipeline_release(&pipeline);
     buf_clear(&consumer->token);
     return is_done;
 }
@@ -617,6 +643,65 @@ static size_t visit_window(struct consumer *consumer, struct entry *entries, siz
     return is_done ? end : 0;
 }
 
+static bool visit_all(struct consumer *consumer, struct entry *entries, size_t count,
+                      struct change_visitor visitor)
+{
+    bool is_done = measure(consumer, entries, count);
+
+    for (size_t at = 0, visited; at < count && is_done; at += visited) {
+        visited = visit_window(consumer, entries + at, count - at, visitor);
+        is_done = visited > 0;
+    }
+    return is_done;
+}
+
+static void remember_key(struct consumer *consumer, const struct change *change)
+{
+    if (change->kind == CHANGE_SET || change->kind == CHANGE_DELETE) {
+        buf_put_u8(&consumer->unconfirmed, (uint8_t)change->database);
+        buf_put_be32(&consumer->unconfirmed, (uint32_t)change->key.size);
+        buf_put_bytes(&consumer->unconfirmed, change->key);
+        consumer->unconfirmed_count++;
+    }
+}
+
+/* A cluster that goes back in time before a batch is acknowledged can lose just that batch's
+ * writes, and then neither a token nor the stream shows it. So visit the present state of its keys.
+ */
+static bool visit_unconfirmed(struct consumer *consumer, struct change_visitor visitor)
+{
+    size_t count = consumer->unconfirmed_count;
+    struct entry *entries = mem_alloc_zero(count, sizeof(*entries));
+    struct reader in = reader_of(buf_bytes(&consumer->unconfirmed));
+    struct pipeline pipeline = pipeline_new();
+
+    for (struct entry *entry = entries; entry < entries + count; entry++) {
+        struct change *change = &entry->change;
+        change->database = reader_u8(&in);
+        change->key = reader_bytes(&in, reader_be32(&in));
+        pipeline_add_read(&pipeline, &consumer->nodes,
+                          (struct key_read){"TYPE", NULL, change->database, change->key});
+        pipeline_add_read(&pipeline, &consumer->nodes,
+                          (struct key_read){"PEXPIRETIME", NULL, change->database, change->key});
+    }
+    bool is_done = pipeline_run(consumer, &pipeline);
+    for (size_t i = 0; i < count && is_done; i++) {
+        const redisReply *type = pipeline_reply(&pipeline, 2 * i);
+        const redisReply *expiry = pipeline_reply(&pipeline, 2 * i + 1);
+        is_done = expect(consumer, "TYPE", type, REDIS_REPLY_STATUS) &&
+                  expect(consumer, "PEXPIRETIME", expiry, REDIS_REPLY_INTEGER);
+        entries[i].needs_value = is_done && strcmp(type->str, "none") != 0;
+        entries[i].change.kind = entries[i].needs_value ? CHANGE_SET : CHANGE_DELETE;
+        entries[i].change.type = type->str;
+        entries[i].change.expiry_ms = MAX(expiry->integer, 0);
+    }
+    is_done = is_done && visit_all(consumer, entries, count, visitor);
+    pipeline_release(&pipeline);
+    mem_free(entries);
+    forget_batch(consumer);
+    return is_done;
+}
+
 static bool visit_entries(struct consumer *consumer, const redisReply *list,
                           struct change_visitor visitor)
 {
@@ -629,12 +714,9 @@ static bool visit_entries(struct consumer *consumer, const redisReply *list,
     for (size_t i = 0; i < count && is_done; i++) {
         is_done = parse_entry(list->element[i], &arena, &entries[i]) ||
                   refuse(consumer, "RF.CHANGES READ", "an entry is malformed");
+        remember_key(consumer, &entries[i].change);
     }
-    is_done = is_done && measure(consumer, entries, count);
-    for (size_t at = 0, visited; at < count && is_done; at += visited) {
-        visited = visit_window(consumer, entries + at, count - at, visitor);
-        is_done = visited > 0;
-    }
+    is_done = is_done && visit_all(consumer, entries, count, visitor);
     arena_release(&arena);
     mem_free(entries);
     return is_done;
@@ -648,11 +730,17 @@ bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_v
 
     ASSERT(block_ms < TIMEOUT_MIN_MS);
     buf_clear(&consumer->token);
+    if (consumer->has_failed_over && consumer->unconfirmed_count > 0) {
+        *batch = (struct consumer_batch){consumer->unconfirmed_count, .pending_count = 1};
+        return visit_unconfirmed(consumer, visitor);
+    }
+    forget_batch(consumer);
     if (consumer->client != NULL && progress_now_ms() >= consumer->refreshed_ms + REFRESH_MS) {
         consumer->node = nodes_refresh(&consumer->nodes, consumer->node, consumer->client);
         consumer->refreshed_ms = progress_now_ms();
     }
     redisReply *reply = call_changes(consumer, "READ", block, block_ms > 0 ? 2 : 0);
+    consumer->has_failed_over = false;
     bool is_done = reply != NULL && expect(consumer, "RF.CHANGES READ", reply, REDIS_REPLY_ARRAY);
     if (is_done && (reply->elements < 3 || reply->element[1]->type != REDIS_REPLY_INTEGER ||
                     reply->element[0]->len > TOKEN_SIZE_MAX)) {

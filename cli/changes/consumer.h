@@ -91,7 +91,8 @@ MUST_CHECK bool consumer_delete(struct consumer *consumer, bool *has_existed);
 /* Visit one batch in order. If there is none, wait up to `block_ms` for it. */
 MUST_CHECK bool consumer_read(struct consumer *consumer, unsigned block_ms,
                               struct change_visitor visitor, struct consumer_batch *batch);
-/* Move the cursor past the last batch. Until then, the next read delivers its keys again. */
+/* Move the cursor past the last batch. Until then, the next read delivers its keys again. That
+ * also happens if a node fails meanwhile, which is no error. */
 MUST_CHECK bool consumer_acknowledge(struct consumer *consumer);
 /* Read what PEXPIRETIME returns for `count` keys into `times`. */
 MUST_CHECK bool consumer_read_expiries(struct consumer *consumer, unsigned database,

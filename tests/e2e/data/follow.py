@@ -352,21 +352,40 @@ def a_restart_of_redis_is_noticed(source, _):
         stop(redis)
 
 
+def restart_all(cluster, between):
+    for node in cluster.nodes:
+        node.kill()
+    for node in cluster.nodes:
+        between(node.directory)
+    for node in cluster.nodes:
+        node.start()
+    for node in cluster.nodes:
+        node.wait_serving()
+    cluster.wait_all_live()
+
+
+def save(directory):
+    shutil.copytree(directory, directory + ".copy")
+
+
+def restore(directory):
+    shutil.rmtree(directory)
+    os.rename(directory + ".copy", directory)
+
+
+def a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged(source, _):
+    """The value exceeds the capacity of the pipe, so the consumer waits before its acknowledgement."""
+    read_changes(source[0], "--now", "blocked")
+    restart_all(source, save)
+    write(source[0], ("SET", "brief", "x" * (2 << 20)))
+    with subprocess.Popen(changes_command(source[0], "--once", "blocked"), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        first = process.stdout.read(1)
+        restart_all(source, restore)
+        last = json.loads((first + process.stdout.read()).splitlines()[-1])
+    check_equal((process.returncode, last["event"], last["key"]), (0, "del", "brief"), "the status and the last line")
+
+
 def consumers_notice_that_all_volumes_have_gone_back(source, target):
-    def restart_all(between):
-        for node in source.nodes:
-            node.kill()
-        for node in source.nodes:
-            between(node.directory)
-            node.start()
-        for node in source.nodes:
-            node.wait_serving()
-        source.wait_all_live()
-
-    def restore(directory):
-        shutil.rmtree(directory)
-        os.rename(directory + ".copy", directory)
-
     write(source[0], ("FLUSHALL",), ("SET", "old", 1))
     write(target[0], ("FLUSHALL",))
     read_changes(source[0], "later")
@@ -376,13 +395,13 @@ def consumers_notice_that_all_volumes_have_gone_back(source, target):
         with Follower(source, target[0].port) as follower:
             follower.wait_for("has caught up")
             wait_until(lambda: '"key":"old"' in read_text(path), "the consumer has begun")
-            restart_all(lambda directory: shutil.copytree(directory, directory + ".copy"))
+            restart_all(source, save)
             for key in ("lost", "lost too"):  # The second key follows the acknowledgement of the first.
                 write(source[0], ("SET", key, 1))
                 follower.wait_reply(b"1", "GET", key)
                 wait_until(lambda key=key: f'"key":"{key}"' in read_text(path), lambda: f"the key is in: {read_text(path)}")
             read_changes(source[0], "later")
-            restart_all(restore)
+            restart_all(source, restore)
             check_equal(follower.process.wait(60), 1, "the status of the follower")
             follower.wait_for("gone back in time")
         check_equal(running.wait(60), 3, f"the status after: {read_text(path)}")
@@ -433,6 +452,7 @@ def body():
                     an_emptied_target_gets_everything_again,
                     a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
                     redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed,
+                    a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged,
                     consumers_notice_that_all_volumes_have_gone_back], source, target)
     run_claims([a_consumer_outlives_all_nodes_that_it_began_with], binary)
 
