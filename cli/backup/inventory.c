@@ -331,6 +331,16 @@ int64_t inventory_time_ms(struct inventory *inventory, const struct layer *layer
     return may_be_raised ? get(inventory, layer)->summary.time_ms : layer->name.time_ms;
 }
 
+const char *inventory_format_time(const struct layers *layers, const struct layer *layer,
+                                  char out[LAYER_TIME_SIZE])
+{
+    struct inventory *inventory = inventory_new(layers);
+
+    (void)layer_format_time(inventory_time_ms(inventory, layer), out);
+    inventory_free(inventory);
+    return out;
+}
+
 /* A time is wrong if it precedes that of an earlier snapshot, or if the clock has come back from
  * it: with the next snapshot, or from what is still the future. */
 static void find_misdated(struct inventory_entry *entries, size_t count)

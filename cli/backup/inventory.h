@@ -29,6 +29,10 @@ void inventory_free(struct inventory *inventory);
 const struct inventory_entry *inventory_entries(struct inventory *inventory, size_t *count);
 /* Return the time at which a layer was taken, in Unix ms. */
 int64_t inventory_time_ms(struct inventory *inventory, const struct layer *layer);
+/* Write that time to `out` like layer_format_time, for a caller without an inventory, and return
+ * it. */
+const char *inventory_format_time(const struct layers *layers, const struct layer *layer,
+                                  char out[LAYER_TIME_SIZE]);
 /* Return the snapshot that has exactly the time `at_ms`, or else the last one before that time that
  * is not misdated, or NULL. INT64_MAX selects the latest snapshot. */
 const struct layer *inventory_at(struct inventory *inventory, int64_t at_ms);

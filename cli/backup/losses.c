@@ -169,9 +169,7 @@ void losses_advise(const struct losses *losses, const struct selection *selectio
                                                     : "the earlier snapshots could not be checked");
         return;
     }
-    struct inventory *inventory = inventory_new(layers);
-    (void)layer_format_time(inventory_time_ms(inventory, intact), time);
-    inventory_free(inventory);
+    (void)inventory_format_time(layers, intact, time);
     (void)location_report(layers->location,
                           "the latest intact snapshot is from %s; `--at %s` selects it", time,
                           time);

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Damaged chains and retention, the snapshots of accidents, and the holds of backups."""
+"""Damaged chains and retention, the snapshots of accidents, wrong clocks, and the holds of backups."""
 
 import fcntl
 import glob
 import os
 import random
 import re
+import struct
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -164,11 +165,29 @@ def ever_new_locations_leave_holds_for_others(cluster, root):
     check_equal(holds(), set(others), "the holds after the oldest has been displaced")
 
 
+def a_jump_of_all_clocks_deletes_and_misdates_nothing(cluster, root):
+    directory, path = root + "/clock", root + "/skew"
+    libraries = [*re.findall(r"=> (\S*libasan\.so\S*)", run(["ldd", cluster.binary])), arguments("skew").skew]
+    prefix = ["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join(libraries)}"]
+    with open(path, "wb", buffering=0) as file:
+        file.write(bytes(8))
+        cluster[0].kill()
+        cluster[0].launch([*prefix, *cluster[0].start_command()])
+        cluster[0].wait_serving()
+        for days in 0, 0, 400, 0:
+            os.pwrite(file.fileno(), struct.pack("q", days * 86400 * 10**9), 0)
+            run([*prefix, *tool(cluster, "backup", "--full", "--retain", "1d", directory)])
+    listed = rows(cluster, directory)
+    check_equal([row[6:] for row in listed], [[], [], ["wrong clock"], []], "the snapshots")
+    check(listed[1][0] < listed[3][0] < listed[2][0], listed)
+
+
 def body():
-    with Cluster(arguments().ringfort, 1, {"partitions": 4, "request-timeout-ms": 8000}) as cluster:
+    with Cluster(arguments("skew").ringfort, 1, {"partitions": 4, "request-timeout-ms": 8000}) as cluster:
         run_claims([no_snapshot_builds_on_a_file_of_another_size, a_damaged_chain_replaces_no_other, damage_in_the_only_chain_is_found,
                     a_failed_verification_reaches_the_next_snapshot, a_full_snapshot_waits_for_the_lock,
-                    the_snapshot_of_an_accident_is_refused, ever_new_locations_leave_holds_for_others], cluster, cluster.root)
+                    the_snapshot_of_an_accident_is_refused, ever_new_locations_leave_holds_for_others,
+                    a_jump_of_all_clocks_deletes_and_misdates_nothing], cluster, cluster.root)
 
 
 if __name__ == "__main__":
