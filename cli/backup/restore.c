@@ -222,7 +222,8 @@ static bool wants_library(struct restore *restore, struct bytes code)
     if (bytes_equal(present, code)) {
         restore->result->libraries += mode != RESTORE_NONE;
     } else if (mode == RESTORE_NONE) {
-        printf("The library %s is left out, because only keys are restored without --functions.\n",
+        printf("The library %s is left out, because only keys are restored; `--no-keys --functions "
+               "missing` creates it.\n",
                name);
     } else if (mode != RESTORE_REPLACE && restore->libraries->type == REDIS_REPLY_ERROR) {
         loader_report(restore->loader, "library %s: it is unknown whether it exists: %s", name,

@@ -138,7 +138,8 @@ static const char *reason_to_skip(const struct users *users, struct bytes name, 
         return NULL;
     }
     if (options->is_in_use) {
-        return "is left out, because only keys are restored without --users";
+        return "is left out, because only keys are restored; `--no-keys --users missing` creates "
+               "it with its old passwords";
     }
     if (options->is_same_cluster) {
         return "is not created, because it was deleted after the snapshot; "
