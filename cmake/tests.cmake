@@ -214,7 +214,7 @@ if(SIM_MAIN)
 endif()
 
 # These folders define their own targets and tests.
-foreach(folder sim sim/gossip sim/scale fuzz transcripts bench bench/instructions e2e apps compat/differential crash chaos packaging upgrade docs)
+foreach(folder sim sim/gossip sim/scale fuzz transcripts bench bench/instructions e2e apps compat/differential crash chaos drill packaging upgrade docs)
   if(EXISTS ${CMAKE_SOURCE_DIR}/tests/${folder}/CMakeLists.txt)
     add_subdirectory(tests/${folder})
   endif()

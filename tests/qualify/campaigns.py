@@ -65,6 +65,8 @@ STEPS = [
     chaos("chaos", "Real nodes under partitions, pauses and kills", "", 5),
     chaos("backup/faults", "A backup and two followers during those faults", "--copies", 3),
     chaos("backup/changes", "The same through flushes, membership changes and their own crashes", "copies copies-and-everything", 3),
+    Step("drill", "Accidents, and recoveries by the manual", "./dev drill --minutes {minutes} --seed {seed}", 4,
+         counts={"rounds": counted("drill_rounds")}),
     Step("test", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test --all", 20,
          summary=TOTALS, failure=r"^  NOT PASSED: .*"),
     Step("differ", "Random commands, compared with Redis and Valkey",
