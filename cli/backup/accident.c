@@ -21,11 +21,13 @@ struct counted {
     uint16_t flushed; /* Since the previous counted one. */
 };
 
-/* Count those snapshots without counts that may precede an accident. */
-static void count_suspects(struct inventory *inventory, const struct inventory_entry *entries,
-                           size_t count)
+/* Count those snapshots without counts that may precede an accident. Return the latest of them that
+ * cannot be counted, or NULL. */
+static const struct inventory_entry *
+count_suspects(struct inventory *inventory, const struct inventory_entry *entries, size_t count)
 {
     const struct layer_summary *next = inventory_count(inventory, entries[count - 1].layer);
+    const struct inventory_entry *unreadable = NULL;
     unsigned counts_left = COUNTS_MAX;
 
     for (size_t i = count - 1; i-- > 0 && counts_left > 0;) {
@@ -36,9 +38,11 @@ static void count_suspects(struct inventory *inventory, const struct inventory_e
         next = inventory_summary(inventory, layer);
         if (is_suspect && !next->is_counted) {
             next = inventory_count(inventory, layer);
+            unreadable = unreadable == NULL && !next->is_counted ? &entries[i] : unreadable;
             counts_left--;
         }
     }
+    return unreadable;
 }
 
 static bool has_flush(const struct inventory *inventory, const struct inventory_entry *entries,
@@ -114,6 +118,26 @@ static const struct counted *last_good(const struct counted *first, const struct
     return good != NULL ? good : last;
 }
 
+static bool offer_latest(struct location *location)
+{
+    return location_report(location, "`--at latest` selects the latest one nevertheless, and "
+                                     "`ringfort backup --list` shows all");
+}
+
+static bool refuse_in_doubt(struct location *location, const struct inventory_entry *unreadable)
+{
+    char time[LAYER_TIME_SIZE];
+
+    (void)location_report(
+        location, "the latest snapshot in %s may follow the loss of most keys; nothing was written",
+        location_options(location)->name);
+    (void)location_report(location,
+                          "`--at %s` selects the last snapshot before that, whose keys cannot be "
+                          "counted because it cannot be read completely",
+                          layer_format_time(unreadable->time_ms, time));
+    return offer_latest(location);
+}
+
 static bool refuse(struct location *location, const struct counted *last,
                    const struct counted *good, uint16_t databases)
 {
@@ -131,8 +155,7 @@ static bool refuse(struct location *location, const struct counted *last,
     (void)location_report(
         location, "`--at %s` selects the last snapshot before that, which has %" PRIu64 " keys%s",
         layer_format_time(good->time_ms, time), keys_of(good, databases), place);
-    return location_report(location, "`--at latest` selects the latest one nevertheless, and "
-                                     "`ringfort backup --list` shows all");
+    return offer_latest(location);
 }
 
 static void note_flush(struct location *location, const struct counted *first,
@@ -180,6 +203,7 @@ bool accident_check(const struct layers *layers, struct inventory *inventory,
 {
     size_t count, counted_count = 0;
     const struct inventory_entry *entries = inventory_entries(inventory, &count);
+    const struct inventory_entry *unreadable = NULL;
     uint16_t flushed = 0;
 
     if (count == 0) {
@@ -187,7 +211,7 @@ bool accident_check(const struct layers *layers, struct inventory *inventory,
     }
     inventory_load(inventory, READS_MAX);
     if (!scope.is_narrow || has_flush(inventory, entries, count)) {
-        count_suspects(inventory, entries, count);
+        unreadable = count_suspects(inventory, entries, count);
     }
     struct counted *counted = mem_alloc_zero(count, sizeof(*counted));
     for (size_t i = 0; i < count; i++) {
@@ -199,8 +223,12 @@ bool accident_check(const struct layers *layers, struct inventory *inventory,
         }
     }
     /* A snapshot that cannot be counted is damaged, which the restore then reports. */
-    bool is_good = !inventory_summary(inventory, entries[count - 1].layer)->is_counted ||
-                   judge(layers->location, counted, &counted[counted_count - 1], scope);
+    bool is_good = true;
+    if (inventory_summary(inventory, entries[count - 1].layer)->is_counted) {
+        is_good = unreadable != NULL
+                      ? refuse_in_doubt(layers->location, unreadable)
+                      : judge(layers->location, counted, &counted[counted_count - 1], scope);
+    }
     mem_free(counted);
     return is_good;
 }

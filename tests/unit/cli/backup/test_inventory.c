@@ -14,6 +14,8 @@
 
 #define HOUR ((int64_t)MS_PER_HOUR)
 #define YEAR (8760 * HOUR)
+/* As a number of keys: the snapshot has no counts, like one of release 2.0, and is damaged. */
+#define DAMAGED UINT64_MAX
 
 static struct {
     char directory[64];
@@ -53,8 +55,9 @@ static void end(void)
  * 1, and `base` is such a number or 0. */
 static void add(int64_t offset_ms, uint64_t keys, uint64_t base)
 {
-    const struct layer_summary summary = {
-        .time_ms = world.start_ms + offset_ms, .is_counted = true, .keys = {keys}};
+    const struct layer_summary summary = {.time_ms = world.start_ms + offset_ms,
+                                          .is_counted = keys != DAMAGED,
+                                          .keys = {keys != DAMAGED ? keys : 0}};
 
     world.last_ms = MAX(summary.time_ms, world.last_ms + 1);
     world.count++;
@@ -133,7 +136,8 @@ static uint64_t advice_for(int64_t period_ms, const uint64_t keys[4])
 
     begin();
     for (int64_t i = 0; i < 4; i++) {
-        add(i * period_ms, keys[i], (uint64_t)i);
+        uint64_t base = i > 0 && keys[i - 1] == DAMAGED ? 0 : (uint64_t)i;
+        add(i * period_ms, keys[i], keys[i] == DAMAGED ? 99 /* a missing one */ : base);
     }
     ck_assert_int_ge(dup2(fileno(messages), STDERR_FILENO), 0);
     bool is_good = accident_check(&world.layers, world.inventory,
@@ -167,7 +171,14 @@ TEST(a_drop_is_an_accident_and_a_slow_decline_is_not)
     }
 }
 
-UNIT_MAIN(one_wrong_clock_misleads_neither_a_restore_nor_retention,
+TEST(damage_before_an_accident_does_not_hide_it)
+{
+    ck_assert_uint_eq(advice_for(60000, (uint64_t[]){DAMAGED, DAMAGED, 0, 8}), 2);
+    ck_assert_uint_eq(advice_for(60000, (uint64_t[]){1000, DAMAGED, 1000, 990}), 0);
+}
+
+UNIT_MAIN(damage_before_an_accident_does_not_hide_it,
+          one_wrong_clock_misleads_neither_a_restore_nor_retention,
           a_clock_that_stays_behind_expires_no_earlier_snapshot,
           a_full_snapshot_prevails_over_the_increments_that_were_added_meanwhile,
           a_drop_is_an_accident_and_a_slow_decline_is_not)
