@@ -285,6 +285,26 @@ static void print_restored(const struct restore_options *options,
            layer_format_time(time_ms, time));
 }
 
+/* Tell the operator of keys that the options have left out. That is no failure. */
+static void print_unrestored(const struct request *request, const struct restore_options *options,
+                             const struct restore_result *result)
+{
+    (void)fflush(stdout);
+    if (result->selects_nothing && !request->has_losses) {
+        fprintf(stderr, "ringfort restore: warning: no key of the snapshot is selected; check "
+                        "--match, --db and --slots, or choose an earlier snapshot with --at\n");
+    }
+    if (result->different_count == 0 || result->has_failures) {
+        return;
+    }
+    fprintf(stderr, "ringfort restore: warning: %" PRIu64 " keys exist with other values, and %s\n",
+            result->different_count,
+            options->existing == EXISTING_KEPT
+                ? "--keep leaves them as they are. `--replace` writes the snapshot's values "
+                  "instead, and `--db N --into M` writes them to another database"
+                : "would be replaced");
+}
+
 static int restore(struct request *request, const struct restore_options *options)
 {
     const struct accident_scope scope = {.databases =
@@ -300,6 +320,7 @@ static int restore(struct request *request, const struct restore_options *option
             print_restored(options, &result, restore_point_time_ms(point));
         }
         request->has_losses = report_losses(point);
+        print_unrestored(request, options, &result);
         /* A restore of a part may not have read the marker's partition. */
         result.gaps.has_marker |= !options->omits_keys && restore_point_is_unfinished(point);
         status = report_gaps(request, result.corrupt_keys, result.gaps);
@@ -380,11 +401,15 @@ int restore_main(int count, char **arguments)
         return EXIT_USAGE;
     }
     bool has_database = options.database != RESTORE_ANY_DATABASE;
+    bool selects_other = options.users > RESTORE_NONE || options.functions > RESTORE_NONE ||
+                         options.applies_settings;
     const char *problem = keeps && replaces ? "--keep and --replace exclude each other"
                           : options.into != RESTORE_ANY_DATABASE && !has_database
                               ? "--into needs --db, the database in the backup"
                           : options.functions > RESTORE_NONE && (pattern != NULL || slots != NULL)
                               ? "--functions cannot be combined with --match or --slots"
+                          : options.omits_keys && !selects_other
+                              ? "--no-keys needs --users, --functions or --settings"
                               : NULL;
     if (problem != NULL) {
         (void)flags_refuse("restore", "%s", problem);

@@ -263,7 +263,6 @@ static bool check_target(struct import *import)
 {
     const struct capacity *capacity = loader_capacity(import->loader);
     int64_t lead_ms = loader_clock_lead_ms(import->loader);
-    bool has_keys = false;
 
     if (import->follows && lead_ms > EXPIRIES_MARGIN_MS) {
         loader_stop(import->loader,
@@ -272,10 +271,7 @@ static bool check_target(struct import *import)
                     lead_ms, EXPIRIES_MARGIN_MS);
         return false;
     }
-    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
-        has_keys |= capacity->databases[i].used_bytes > 0;
-    }
-    if (has_keys && !import->keeps) {
+    if (capacity_occupied_databases(capacity) != 0 && !import->keeps) {
         progress_clear(loader_progress(import->loader));
         fprintf(stderr, "ringfort import: warning: the target is not empty: keys of the same name "
                         "are replaced, and those that the source lacks stay\n");

@@ -48,7 +48,7 @@ static bool on_element(void *context, const struct rdb_element *element)
         seed = digest->sum;
     } else if (digest->type == VALUE_HASH) {
         seed = hash_xxh3(element->value);
-    } else if (digest->type == VALUE_ZSET) {
+    } else if (digest->type == VALUE_ZSET && element->score != 0) { /* -0 equals 0. */
         memcpy(&seed, &element->score, sizeof(seed));
     }
     digest->sum += hash_seeded(element->name, hash_number(seed, 0));
@@ -84,8 +84,7 @@ static bool on_group(void *context, const struct rdb_stream_group *group)
     return true;
 }
 
-/* Return the digest of a record's value, or 0 if that is malformed. */
-static uint64_t digest_of(const struct rdb_record *record)
+uint64_t comparison_digest(const struct rdb_record *record)
 {
     static const struct rdb_sink SINK = {on_element, {on_entry, on_summary, .group = on_group}};
     struct digest digest = {.type = record->type};
@@ -112,8 +111,7 @@ static uint64_t digest_of(const struct rdb_record *record)
     return is_valid ? hash_number(digest.sum, hash_number(digest.size, digest.type)) | 1 : 0;
 }
 
-/* Return the digest of a reply to DUMP, or 0 if it has no valid value. */
-static uint64_t digest_of_dump(const redisReply *reply)
+uint64_t comparison_digest_of_dump(const redisReply *reply)
 {
     struct rdb_record record = {.form = RDB_STRING_ENCODED};
     struct reader in;
@@ -124,7 +122,7 @@ static uint64_t digest_of_dump(const redisReply *reply)
     }
     record.type_byte = reader_u8(&in);
     record.body = reader_bytes(&in, reader_left(&in));
-    return rdb_object_type(record.type_byte, &record.type) ? digest_of(&record) : 0;
+    return rdb_object_type(record.type_byte, &record.type) ? comparison_digest(&record) : 0;
 }
 
 /* ---- Keys ---- */
@@ -136,7 +134,7 @@ static void on_dump(void *context, struct bytes note, const redisReply *reply)
     unsigned database = reader_u8(&in);
     uint64_t digest = reader_be64(&in);
 
-    if (digest == 0 || digest_of_dump(reply) != digest) {
+    if (digest == 0 || comparison_digest_of_dump(reply) != digest) {
         options->on_different(options->context, database, reader_bytes(&in, reader_left(&in)));
     }
 }
@@ -159,7 +157,7 @@ bool comparison_add(struct comparison *comparison, unsigned database, const stru
 
     buf_clear(&comparison->note);
     buf_put_u8(&comparison->note, (uint8_t)database);
-    buf_put_be64(&comparison->note, digest_of(newest));
+    buf_put_be64(&comparison->note, comparison_digest(newest));
     buf_put_bytes(&comparison->note, newest->key);
     if (!loader_ask(loader, database, argv, 2, buf_bytes(&comparison->note), &comparison->answer)) {
         return false;

@@ -8,6 +8,7 @@
 
 struct comparison;
 struct loader;
+struct redisReply;
 
 /* The pointers are borrowed. */
 struct comparison_options {
@@ -17,6 +18,11 @@ struct comparison_options {
     void (*on_different)(void *context, unsigned database, struct bytes key);
     void *context;
 };
+
+/* Return the digest of a record's value, or 0 if that is malformed. */
+uint64_t comparison_digest(const struct rdb_record *record);
+/* Return the digest of a reply to DUMP, or 0 if it has no valid value. */
+uint64_t comparison_digest_of_dump(const struct redisReply *reply);
 
 /* Return a comparison, which comparison_finish frees. */
 struct comparison *comparison_new(const struct comparison_options *options);

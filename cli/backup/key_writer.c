@@ -3,14 +3,22 @@
  * Siblings are collected, and written in passes. Pass 0 deletes the keys, and pass n writes the
  * n-th sibling of every key. Each sibling is thus newer than the one before it, as it was
  * originally. RF.SET adds a sibling each time that it is repeated, so the keys whose writes were
- * uncertain go through another round of all passes. */
+ * uncertain go through another round of all passes.
+ *
+ * No command writes several siblings at once, so an interruption can leave a key with only the
+ * older ones. A client that resolves siblings can produce the same value. A key with several
+ * siblings therefore has a mark during the passes, which is an empty key with its temporary name.
+ */
 #include "cli/backup/key_writer.h"
 
 #include "base/hash.h"
 #include "base/map.h"
 #include "cli/backup/frame.h"
+#include "cli/bulk/large_value.h"
 #include "cli/bulk/snapshot.h"
 #include "config/options.h"
+
+#include <hiredis/hiredis.h>
 
 enum {
     SIBLINGS_SIZE = 16 << 20,
@@ -30,6 +38,34 @@ struct key_writer {
     struct map selected;  /* The keys of the current round; empty in the first, which has all. */
     struct map uncertain; /* The keys that may have got a sibling twice in the current round. */
 };
+
+/* One key of `siblings`. */
+struct entry {
+    struct bytes encoded, key;
+    unsigned database;
+    uint64_t count;
+    struct reader values; /* Its expiry times and values. */
+};
+
+/* Read the next key of a reader of `siblings`. Return false at the end. */
+static bool entry_next(struct reader *in, struct entry *entry)
+{
+    struct reader start = *in;
+
+    if (reader_left(in) == 0) {
+        return false;
+    }
+    entry->database = (unsigned)reader_varint(in);
+    entry->key = frame_field(in);
+    entry->count = reader_varint(in);
+    entry->values = *in;
+    for (uint64_t i = 0; i < entry->count; i++) {
+        (void)reader_varint(in);
+        (void)frame_field(in);
+    }
+    entry->encoded = reader_bytes(&start, reader_left(&start) - reader_left(in));
+    return true;
+}
 
 struct key_writer *key_writer_new(struct loader *loader)
 {
@@ -61,23 +97,22 @@ static void on_uncertain(void *context, unsigned database, struct bytes key)
 static uint64_t run_pass(struct key_writer *writer, uint64_t pass)
 {
     char digits[RDB_INTEGER_TEXT_SIZE];
+    struct entry entry;
     uint64_t most = 0;
 
-    for (struct reader in = reader_of(buf_bytes(&writer->siblings)); reader_left(&in) > 0;) {
-        unsigned database = (unsigned)reader_varint(&in);
-        const struct bytes key = frame_field(&in);
-        uint64_t count = reader_varint(&in);
-        bool is_selected = writer->selected.count == 0 ||
-                           map_get(&writer->selected, hash_seeded(key, database)) != NULL;
-        most = MAX(most, count);
-        for (uint64_t number = 1; number <= count; number++) {
-            int64_t expiry_ms = (int64_t)reader_varint(&in);
-            const struct bytes value = frame_field(&in);
+    for (struct reader in = reader_of(buf_bytes(&writer->siblings)); entry_next(&in, &entry);) {
+        bool is_selected =
+            writer->selected.count == 0 ||
+            map_get(&writer->selected, hash_seeded(entry.key, entry.database)) != NULL;
+        most = MAX(most, entry.count);
+        for (uint64_t number = 1; number <= entry.count; number++) {
+            int64_t expiry_ms = (int64_t)reader_varint(&entry.values);
+            const struct bytes value = frame_field(&entry.values);
             if (is_selected && number == MAX(pass, 1U)) {
-                const struct bytes argv[] = {bytes_of(pass == 0 ? "DEL" : "RF.SET"), key, value,
-                                             BYTES_LITERAL("PXAT"),
+                const struct bytes argv[] = {bytes_of(pass == 0 ? "DEL" : "RF.SET"), entry.key,
+                                             value, BYTES_LITERAL("PXAT"),
                                              rdb_format_integer(expiry_ms, digits)};
-                (void)loader_send(writer->loader, database, argv,
+                (void)loader_send(writer->loader, entry.database, argv,
                                   pass == 0        ? 2
                                   : expiry_ms == 0 ? 3
                                                    : 5);
@@ -100,33 +135,111 @@ static bool run_round(struct key_writer *writer, uint64_t first_pass)
     return is_ok;
 }
 
+/* Set or delete the marks of `entries`. A user who may not write the marks does without them.
+ * Return false if the loader has stopped. */
+static bool set_marks(struct loader *loader, struct bytes entries, bool are_set)
+{
+    char name[LARGE_VALUE_NAME_SIZE];
+    struct entry entry;
+    struct buf refused;
+
+    buf_init(&refused, SIZE_MAX);
+    for (struct reader in = reader_of(entries); entry_next(&in, &entry);) {
+        if (entry.count > 1) {
+            const struct bytes argv[] = {bytes_of(are_set ? "SET" : "DEL"),
+                                         large_value_temporary_name(entry.key, name),
+                                         BYTES_LITERAL("")};
+            (void)loader_try(loader, entry.database, argv, are_set ? 3 : 2, entry.key, &refused);
+        }
+    }
+    bool is_running = loader_flush(loader);
+    buf_release(&refused);
+    return is_running;
+}
+
+static void collect_if_marked(void *context, struct bytes note, const redisReply *reply)
+{
+    if (reply->type == REDIS_REPLY_INTEGER && reply->integer != 0) {
+        buf_put_bytes(context, note);
+    }
+}
+
+/* A key is unfinished if its value is that of an older sibling. Any other value is a client's. */
+static void collect_if_unfinished(void *context, struct bytes note, const redisReply *reply)
+{
+    struct reader in = reader_of(note);
+    bool is_sibling = false, is_newest = false;
+    struct entry entry;
+
+    if (reply->type != REDIS_REPLY_STRING || !entry_next(&in, &entry)) {
+        return;
+    }
+    for (uint64_t i = 0; i < entry.count; i++) {
+        (void)reader_varint(&entry.values);
+        is_newest = bytes_equal(frame_field(&entry.values),
+                                (struct bytes){(const uint8_t *)reply->str, reply->len});
+        is_sibling |= is_newest;
+    }
+    if (is_sibling && !is_newest) {
+        buf_put_bytes(context, note);
+    }
+}
+
+/* Delete those keys of `siblings` that have a mark and are unfinished, and then all marks. Return
+ * false if the loader has stopped. */
+static bool delete_unfinished(struct key_writer *writer)
+{
+    struct loader *loader = writer->loader;
+    struct buf marked, unfinished;
+    const struct loader_answer on_mark = {collect_if_marked, &marked};
+    const struct loader_answer on_value = {collect_if_unfinished, &unfinished};
+    char name[LARGE_VALUE_NAME_SIZE];
+    struct entry entry;
+
+    buf_init(&marked, SIZE_MAX);
+    buf_init(&unfinished, SIZE_MAX);
+    for (struct reader in = reader_of(buf_bytes(&writer->siblings)); entry_next(&in, &entry);) {
+        if (entry.count > 1) {
+            const struct bytes argv[] = {BYTES_LITERAL("EXISTS"),
+                                         large_value_temporary_name(entry.key, name)};
+            (void)loader_ask(loader, entry.database, argv, 2, entry.encoded, &on_mark);
+        }
+    }
+    (void)!loader_flush(loader);
+    for (struct reader in = reader_of(buf_bytes(&marked)); entry_next(&in, &entry);) {
+        const struct bytes argv[] = {BYTES_LITERAL("GET"), entry.key};
+        (void)loader_ask(loader, entry.database, argv, 2, entry.encoded, &on_value);
+    }
+    (void)!loader_flush(loader);
+    for (struct reader in = reader_of(buf_bytes(&unfinished)); entry_next(&in, &entry);) {
+        const struct bytes argv[] = {BYTES_LITERAL("DEL"), entry.key};
+        (void)loader_send(loader, entry.database, argv, 2);
+    }
+    bool is_running =
+        loader_flush(loader) && set_marks(loader, buf_bytes(&marked), false /* are_set */);
+    buf_release(&unfinished);
+    buf_release(&marked);
+    return is_running;
+}
+
 /* Empty `siblings`. The keys that do not exist return to it as the replies arrive. */
 static void probe_siblings(struct key_writer *writer)
 {
     struct buf all = writer->siblings;
+    struct entry entry;
 
     buf_init(&writer->siblings, SIZE_MAX);
-    for (struct reader in = reader_of(buf_bytes(&all)); reader_left(&in) > 0;) {
-        size_t start = all.size - reader_left(&in);
-        unsigned database = (unsigned)reader_varint(&in);
-        const struct bytes key = frame_field(&in);
-        for (uint64_t count = reader_varint(&in); count > 0; count--) {
-            (void)reader_varint(&in);
-            (void)frame_field(&in);
-        }
-        (void)loader_probe(writer->loader, database, key,
-                           (struct bytes){all.data + start, all.size - reader_left(&in) - start},
+    for (struct reader in = reader_of(buf_bytes(&all)); entry_next(&in, &entry);) {
+        (void)loader_probe(writer->loader, entry.database, entry.key, entry.encoded,
                            &writer->siblings);
     }
     buf_release(&all);
 }
 
-static bool write_siblings(struct key_writer *writer)
+/* Run rounds until no write is uncertain. Return false if the loader has stopped. */
+static bool run_rounds(struct key_writer *writer)
 {
-    if (loader_existing(writer->loader) == EXISTING_KEPT) {
-        probe_siblings(writer);
-    }
-    bool is_ok = loader_flush(writer->loader) && run_round(writer, writer->are_absent ? 1 : 0);
+    bool is_ok = run_round(writer, writer->are_absent ? 1 : 0);
 
     for (unsigned rounds = 1; is_ok && writer->uncertain.count > 0; rounds++) {
         if (rounds == ROUNDS_MAX) {
@@ -141,8 +254,29 @@ static bool write_siblings(struct key_writer *writer)
     }
     map_release(&writer->selected);
     map_init(&writer->selected);
-    buf_clear(&writer->siblings);
     return is_ok;
+}
+
+static bool write_siblings(struct key_writer *writer)
+{
+    struct loader *loader = writer->loader;
+
+    if (loader_existing(loader) == EXISTING_KEPT && delete_unfinished(writer)) {
+        probe_siblings(writer);
+    }
+    if (!loader_flush(loader) ||
+        !set_marks(loader, buf_bytes(&writer->siblings), true /* are_set */)) {
+        return false;
+    }
+    uint64_t failures_count = loader_failures_count(loader);
+    if (!run_rounds(writer)) {
+        return false;
+    }
+    bool is_running = loader_failures_count(loader) > failures_count
+                          ? delete_unfinished(writer)
+                          : set_marks(loader, buf_bytes(&writer->siblings), false /* are_set */);
+    buf_clear(&writer->siblings);
+    return is_running;
 }
 
 static bool is_live(const struct rdb_record *record, int64_t now_ms)

@@ -18,11 +18,12 @@ struct restore {
     struct restore_point *point;
     struct restore_result *result;
     struct loader *loader;
-    struct key_writer *writer; /* Takes the values, unless there is a survey. */
+    struct key_writer *writer; /* The values go to this, to the survey, or to both. */
     struct survey *survey;
     struct arena arena;
     struct options *settings; /* The cluster's. */
     redisReply *libraries;    /* The cluster's, or NULL until they are needed. */
+    uint64_t selected_count;  /* The keys that were taken, in all passes. */
     bool is_repeated;         /* An earlier restore of this snapshot was interrupted. */
     bool is_refused;
 };
@@ -255,7 +256,7 @@ static bool take(void *context, const struct value *value)
 
     arena_reset(&restore->arena);
     if (value->records->kind == RDB_RECORD_LIBRARY) {
-        bool is_first_pass = restore->survey != NULL && !options->is_plan;
+        bool is_first_pass = restore->writer == NULL && !options->is_plan;
         return is_first_pass || !wants_library(restore, value->records->body) ||
                key_writer_take(restore->writer, value);
     }
@@ -267,8 +268,11 @@ static bool take(void *context, const struct value *value)
         }
         moved.records = records;
     }
-    return restore->survey != NULL ? survey_take(restore->survey, &moved)
-                                   : key_writer_take(restore->writer, &moved);
+    restore->selected_count++;
+    if (restore->survey != NULL && !survey_take(restore->survey, &moved)) {
+        return false;
+    }
+    return restore->writer == NULL || key_writer_take(restore->writer, &moved);
 }
 
 static bool reads_nothing(const struct restore_options *options)
@@ -291,6 +295,8 @@ static bool read_values(struct restore *restore, const char *verb)
     bool is_done = restore_point_read(restore->point, verb, &reader);
     restore->result->corrupt_keys = reader.corrupt_keys;
     restore->result->gaps = reader.gaps;
+    restore->result->selects_nothing = restore->options->is_part && !restore->options->omits_keys &&
+                                       restore->selected_count + reader.corrupt_keys == 0;
     return is_done;
 }
 
@@ -298,23 +304,22 @@ static bool read_values(struct restore *restore, const char *verb)
 static bool survey_keys(struct restore *restore)
 {
     bool is_unused = restore->options->existing == EXISTING_UNUSED;
+    bool is_empty = is_unused && !restore->is_repeated && !restore->is_refused;
 
-    restore->survey =
-        survey_new(restore->loader, is_unused && restore->is_repeated   ? SURVEY_VALUES
-                                    : is_unused && !restore->is_refused ? SURVEY_COUNTS
-                                                                        : SURVEY_EXISTENCE);
+    restore->survey = survey_new(restore->loader, is_empty ? SURVEY_COUNTS : SURVEY_VALUES);
     bool is_done = read_values(restore, "comparing");
     is_done = loader_flush(restore->loader) && is_done;
     progress_clear(loader_progress(restore->loader));
     if (is_done && restore->options->is_plan) {
         survey_print(restore->survey, restore->settings);
     }
-    if (survey_changed_count(restore->survey) > 0) {
+    restore->result->different_count = survey_changed_count(restore->survey);
+    if (is_unused && restore->is_repeated && restore->result->different_count > 0) {
         refuse(restore,
                "clients have written %" PRIu64 " keys of the snapshot since the earlier restore "
                "began; nothing was written. To finish the restore, use `--keep`, which leaves "
                "them, or `--replace`",
-               survey_changed_count(restore->survey));
+               restore->result->different_count);
     }
     survey_free(restore->survey);
     restore->survey = NULL;
@@ -329,8 +334,18 @@ static bool restore_keys(struct restore *restore)
     if (restore->options->existing == EXISTING_UNUSED && !restore->is_repeated) {
         key_writer_expect_empty(restore->writer);
     }
+    /* A key is absent, or has the snapshot's value, unless it is kept. The survey's reads therefore
+     * need not precede the writes. */
+    if (restore->options->existing == EXISTING_KEPT) {
+        restore->survey = survey_new(restore->loader, SURVEY_KEPT);
+    }
     bool is_done = read_values(restore, "loading");
     is_done = key_writer_finish(restore->writer, counts) && is_done;
+    if (restore->survey != NULL) {
+        restore->result->different_count = survey_changed_count(restore->survey);
+        survey_free(restore->survey);
+        restore->survey = NULL;
+    }
     restore->result->libraries += counts->libraries;
     if (is_done) {
         progress_end(loader_progress(restore->loader), "loading",
@@ -367,6 +382,9 @@ static bool restore_settings(struct restore *restore)
                                   ? manifest->fields[MANIFEST_TAG_SETTINGS]
                                   : (struct bytes){0};
 
+    if (list.size == 0 && options->applies_settings) {
+        printf("The snapshot has no settings to apply.\n");
+    }
     if (list.size == 0 && !options->is_plan) {
         return true;
     }
@@ -441,7 +459,6 @@ static bool end_marker(struct restore *restore)
                       "the key " RESTORE_MARKER_KEY
                       " has disappeared, so keys were flushed or evicted meanwhile");
     }
-    loader_report_silent_nodes(restore->loader);
     if (loader_failures_count(restore->loader) == 0) {
         return update_marker(restore, "DEL");
     }
@@ -458,11 +475,7 @@ static bool write_all(struct restore *restore)
         check_other_writers(restore);
     }
     write_users(restore);
-    if (is_whole(restore)) {
-        return end_marker(restore);
-    }
-    loader_report_silent_nodes(restore->loader);
-    return loader_tick(restore->loader);
+    return is_whole(restore) ? end_marker(restore) : loader_tick(restore->loader);
 }
 
 static bool show_plan(struct restore *restore)
@@ -515,8 +528,7 @@ bool restore_run(const struct restore_options *options, struct restore_point *po
                                                          .host = options->host,
                                                          .port = options->port,
                                                          .client = &options->client,
-                                                         .existing = options->existing,
-                                                         .hides_parts = true});
+                                                         .existing = options->existing});
     if (restore.loader == NULL) {
         return false;
     }

@@ -3,8 +3,8 @@
  * A restore writes through ordinary commands, so the size and the layout of the cluster do not
  * matter. A whole restore needs an empty cluster. It first sets RESTORE_MARKER_KEY to the identity
  * of the snapshot, and deletes that key last. A cluster that has the key with the same identity
- * accepts the restore again. No key is ever partly written, so one that differs from the snapshot
- * is a client's (survey.h), and the operator must then choose to keep or to replace such keys. */
+ * accepts the restore again. A key that has none of the snapshot's values is a client's (survey.h),
+ * and the operator must then choose to keep or to replace such keys. */
 #pragma once
 
 #include "cli/backup/key_writer.h"
@@ -35,7 +35,10 @@ struct restore_options {
 struct restore_result {
     struct key_writer_counts counts;
     uint64_t users, libraries;
-    bool has_failures; /* The cluster lacks something, or would. That has been printed. */
+    uint64_t
+        different_count;  /* The keys that are kept with other values, or that a plan has found. */
+    bool selects_nothing; /* The snapshot has no key of the part. */
+    bool has_failures;    /* The cluster lacks something, or would. That has been printed. */
     struct value_gaps gaps;
     uint64_t corrupt_keys; /* The collections that were printed and left out. */
 };

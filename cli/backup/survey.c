@@ -2,11 +2,11 @@
 #include "cli/backup/survey.h"
 
 #include "base/hash.h"
+#include "cli/backup/comparison.h"
 #include "cli/backup/frame.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/snapshot.h"
 #include "config/options.h"
-#include "redis/rdb/payload.h"
 
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
@@ -14,14 +14,13 @@
 
 enum {
     COMPARED_SIZE_MAX = 64 << 10,
-    CHANGED_SHOWN_MAX = 20,
+    CHANGED_SHOWN_MAX = 100,
     KEY_OVERHEAD = 40, /* In the logical size. */
     ELEMENT_OVERHEAD = 8,
 };
 
 /* How a reply is compared with the numbers in the note. */
 enum probe {
-    PROBE_EXISTS,
     PROBE_STRING,     /* Its hash is one of them. */
     PROBE_PAYLOAD,    /* Its digest is the first. */
     PROBE_LENGTH,     /* It is the first. */
@@ -41,50 +40,12 @@ struct survey {
     struct survey_database databases[OPTIONS_DATABASES_COUNT];
     uint64_t changed_count;
     struct buf note; /* database u8 | probe u8 | size varint | key | numbers be64... */
-    struct arena arena;
 };
-
-struct digest {
-    uint64_t sum, position;
-    bool is_ordered;
-};
-
-static bool add_element(void *context, const struct rdb_element *element)
-{
-    struct digest *digest = context;
-    double score = element->score == 0 ? 0 : element->score;
-    uint64_t seed = hash_seeded((struct bytes){(const uint8_t *)&score, sizeof(score)},
-                                digest->is_ordered ? digest->position++ : 0);
-
-    digest->sum += hash_seeded(element->value, hash_seeded(element->name, seed));
-    return true;
-}
-
-/* Return a hash of a list, set, sorted set or hash that does not depend on its encoding. Return 0
- * for anything else. */
-static uint64_t digest_of(struct survey *survey, uint8_t type_byte, struct reader body)
-{
-    struct rdb_input input = {
-        .reader = body, .arena = &survey->arena, .size_max = RDB_FILE_STRING_MAX};
-    enum value_type type;
-
-    arena_reset(&survey->arena);
-    if (!rdb_object_type(type_byte, &type) || type == VALUE_STREAM) {
-        return 0;
-    }
-    struct digest digest = {.sum = type, .is_ordered = type == VALUE_LIST};
-    return rdb_object_read(&input, type_byte, &(struct rdb_sink){.element = add_element},
-                           &digest) == RDB_OK
-               ? digest.sum
-               : 0;
-}
 
 /* Return true if a reply about a key that exists agrees with the `numbers` of its note. */
-static bool is_same(struct survey *survey, enum probe probe, const redisReply *reply,
-                    struct reader *numbers)
+static bool is_same(enum probe probe, const redisReply *reply, struct reader *numbers)
 {
     const struct bytes text = {(const uint8_t *)reply->str, reply->len};
-    struct reader payload;
 
     if (reply->type == REDIS_REPLY_ERROR) {
         return false;
@@ -100,13 +61,9 @@ static bool is_same(struct survey *survey, enum probe probe, const redisReply *r
     }
     uint64_t expected = reader_be64(numbers);
     if (probe == PROBE_PAYLOAD) {
-        if (!rdb_payload_open(text, &payload)) {
-            return false;
-        }
-        uint8_t type_byte = reader_u8(&payload);
-        return digest_of(survey, type_byte, payload) == expected;
+        return comparison_digest_of_dump(reply) == expected;
     }
-    return probe == PROBE_EXISTS || (uint64_t)reply->integer == expected ||
+    return (uint64_t)reply->integer == expected ||
            (probe == PROBE_LENGTH_MAX && (uint64_t)reply->integer < expected);
 }
 
@@ -120,7 +77,9 @@ static void on_reply(void *context, struct bytes note, const redisReply *reply)
     const struct bytes key = frame_field(&in);
 
     if (reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOPERM", strlen("NOPERM")) == 0) {
-        loader_report_key(survey->loader, database, key, reply->str);
+        if (survey->depth != SURVEY_KEPT) {
+            loader_report_key(survey->loader, database, key, reply->str);
+        }
         return;
     }
     if (reply->type == REDIS_REPLY_NIL ||
@@ -131,24 +90,22 @@ static void on_reply(void *context, struct bytes note, const redisReply *reply)
     survey->databases[database].existing_size += size;
     survey->databases[database].existing_size_max =
         MAX(survey->databases[database].existing_size_max, size);
-    if (!is_same(survey, probe, reply, &in) && ++survey->changed_count <= CHANGED_SHOWN_MAX) {
-        loader_warn_key(survey->loader, database, key, "a client has written it");
+    if (!is_same(probe, reply, &in) && ++survey->changed_count <= CHANGED_SHOWN_MAX) {
+        loader_warn_key(survey->loader, database, key, "it exists with another value");
     }
 }
 
-static enum probe probe_of(const struct survey *survey, const struct value *value)
+static enum probe probe_of(const struct value *value)
 {
     const struct rdb_record *record = &value->records[value->count - 1];
-    bool is_small = record->decoded_size <= COMPARED_SIZE_MAX;
+    bool is_small = MAX(record->decoded_size, record->body.size) <= COMPARED_SIZE_MAX;
 
-    if (survey->depth != SURVEY_VALUES) {
-        return PROBE_EXISTS;
-    }
     if (record->type == VALUE_STRING) {
         return value->is_causal || (is_small && record->form == RDB_STRING_DECODED) ? PROBE_STRING
                                                                                     : PROBE_LENGTH;
     }
-    if (record->type == VALUE_STREAM || rdb_object_has_field_ttls(record->type_byte)) {
+    if ((record->type == VALUE_STREAM && !is_small) ||
+        rdb_object_has_field_ttls(record->type_byte)) {
         return PROBE_LENGTH_MAX;
     }
     return is_small ? PROBE_PAYLOAD : PROBE_LENGTH;
@@ -157,7 +114,7 @@ static enum probe probe_of(const struct survey *survey, const struct value *valu
 static const char *command_of(enum probe probe, enum value_type type)
 {
     if (probe < PROBE_LENGTH) {
-        return probe == PROBE_EXISTS ? "EXISTS" : probe == PROBE_STRING ? "GET" : "DUMP";
+        return probe == PROBE_STRING ? "GET" : "DUMP";
     }
     return type == VALUE_STRING   ? "STRLEN"
            : type == VALUE_LIST   ? "LLEN"
@@ -171,7 +128,7 @@ static const char *command_of(enum probe probe, enum value_type type)
 static bool ask(struct survey *survey, const struct value *value, uint64_t size)
 {
     const struct rdb_record *record = &value->records[value->count - 1];
-    enum probe probe = probe_of(survey, value);
+    enum probe probe = probe_of(value);
     const struct bytes argv[] = {bytes_of(command_of(probe, record->type)), record->key};
     struct buf *note = &survey->note;
 
@@ -182,9 +139,8 @@ static bool ask(struct survey *survey, const struct value *value, uint64_t size)
     frame_put_field(note, record->key);
     for (uint32_t i = 0; i < value->count; i++) {
         const struct bytes body = value->records[i].body;
-        buf_put_be64(note, probe == PROBE_STRING ? hash_xxh3(body)
-                           : probe == PROBE_PAYLOAD
-                               ? digest_of(survey, record->type_byte, reader_of(body))
+        buf_put_be64(note, probe == PROBE_STRING          ? hash_xxh3(body)
+                           : probe == PROBE_PAYLOAD       ? comparison_digest(record)
                            : record->type == VALUE_STRING ? record->decoded_size
                                                           : record->elements_count);
     }
@@ -204,7 +160,9 @@ bool survey_take(struct survey *survey, const struct value *value)
         return true;
     }
     if (refusal != NULL) {
-        loader_report_key(survey->loader, record->database, record->key, refusal);
+        if (survey->depth != SURVEY_KEPT) {
+            loader_report_key(survey->loader, record->database, record->key, refusal);
+        }
         return true;
     }
     for (uint32_t i = 0; i < value->count; i++) {
@@ -278,13 +236,11 @@ struct survey *survey_new(struct loader *loader, enum survey_depth depth)
     survey->depth = depth;
     survey->answer = (struct loader_answer){on_reply, survey};
     buf_init(&survey->note, SIZE_MAX);
-    arena_init(&survey->arena, 4096);
     return survey;
 }
 
 void survey_free(struct survey *survey)
 {
-    arena_release(&survey->arena);
     buf_release(&survey->note);
     mem_free(survey);
 }

@@ -11,8 +11,8 @@ struct survey;
 
 enum survey_depth {
     SURVEY_COUNTS, /* The cluster has none of the keys. */
-    SURVEY_EXISTENCE,
     SURVEY_VALUES, /* The first keys that have another value in the cluster are printed. */
+    SURVEY_KEPT,   /* Like SURVEY_VALUES, beside a key writer, which reports the refused keys. */
 };
 
 /* Return a survey that uses `loader`, which is borrowed. */

@@ -114,6 +114,26 @@ static bool can_evict(const struct capacity *capacity, struct capacity_use use, 
     return capacity->databases[index].evicts && is_exposed(capacity, use, index);
 }
 
+uint16_t capacity_occupied_databases(const struct capacity *capacity)
+{
+    unsigned databases = 0;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        databases |= (unsigned)(capacity->databases[i].used_bytes > 0) << i;
+    }
+    return (uint16_t)databases;
+}
+
+bool capacity_may_evict(const struct capacity *capacity, struct capacity_use use)
+{
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        if (can_evict(capacity, use, i)) {
+            return true;
+        }
+    }
+    return !capacity->is_known;
+}
+
 bool capacity_is_limited(const struct capacity *capacity, struct capacity_use use)
 {
     for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {

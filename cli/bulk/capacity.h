@@ -39,6 +39,10 @@ bool capacity_is_continuous(const struct capacity *before, const struct capacity
 /* Return how many keys were evicted between two readings, of those that may be keys in `use`. */
 uint64_t capacity_evicted(const struct capacity *before, const struct capacity *after,
                           struct capacity_use use);
+/* Return the databases that have keys, as bits. Redis does not tell. */
+uint16_t capacity_occupied_databases(const struct capacity *capacity);
+/* Return true if a policy allows the eviction of keys in `use`, or if the policies are unknown. */
+bool capacity_may_evict(const struct capacity *capacity, struct capacity_use use);
 /* Return true if a limit of size can evict keys in `use`. */
 bool capacity_is_limited(const struct capacity *capacity, struct capacity_use use);
 /* Return true if such a limit is exceeded, so that eviction will follow. */

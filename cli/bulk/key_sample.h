@@ -15,7 +15,6 @@ struct sampled_key {
     unsigned database;
     struct bytes name;
     int64_t expiry_ms; /* Unix ms; 0: never. */
-    uint64_t digest;   /* The XXH3-64 of a small string; 0 for any other value. */
     bool is_first;     /* It is among the first keys of its database. The sample sets this. */
 };
 
@@ -32,5 +31,7 @@ void key_sample_init(struct key_sample *sample);
 void key_sample_release(struct key_sample *sample);
 /* Offer a key, which is copied if it is taken. A key that the sample has is ignored. */
 void key_sample_add(struct key_sample *sample, struct sampled_key key);
+/* Return true if the sample has every key that was offered. */
+bool key_sample_has_all(const struct key_sample *sample);
 /* Read the next key of a reader of `keys`, whose bytes it borrows. Return false at the end. */
 bool key_sample_next(struct reader *keys, struct sampled_key *key);

@@ -273,7 +273,7 @@ static bool keep_existing(struct loader *loader, const struct rdb_record *record
     return is_kept;
 }
 
-/* Give the finished value its name, unless it has expired meanwhile. */
+/* Give the finished value its name, unless it or all its fields have expired meanwhile. */
 static void rename_key(struct upload *upload)
 {
     const struct rdb_record *record = upload->record;
@@ -288,6 +288,8 @@ static void rename_key(struct upload *upload)
     if (reply != NULL && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0) {
         loader_keep_key(upload->loader, (unsigned)record->database, upload->name);
     } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+               !(rdb_object_has_field_ttls(record->type_byte) &&
+                 strcmp(reply->str, "ERR no such key") == 0) &&
                (record->expiry_ms == 0 ||
                 record->expiry_ms > progress_unix_ms() + loader_clock_lead_ms(upload->loader))) {
         fail(upload, reply->str);
@@ -296,16 +298,35 @@ static void rename_key(struct upload *upload)
     loader_batch_release(&batch);
 }
 
+struct bytes large_value_temporary_name(struct bytes key, char out[LARGE_VALUE_NAME_SIZE])
+{
+    snprintf(out, LARGE_VALUE_NAME_SIZE, "ringfort:restoring:%016" PRIx64, hash_xxh3(key));
+    return bytes_of(out);
+}
+
+/* Delete what an interrupted run has left under the temporary name, and return true if the value is
+ * built there. If no application uses the keys, the user needs no permission for that name. */
+static bool prepare_temporary(struct loader *loader, unsigned database, struct bytes name)
+{
+    if (!loader_hides_parts(loader)) {
+        return false;
+    }
+    redisReply *reply =
+        loader_call(loader, database, (struct bytes[]){BYTES_LITERAL("DEL"), name}, 2);
+    bool is_denied = reply != NULL && reply->type == REDIS_REPLY_ERROR;
+    freeReplyObject(reply);
+    return !is_denied || loader_existing(loader) != EXISTING_UNUSED;
+}
+
 void large_value_load(struct loader *loader, const struct rdb_record *record,
                       void (*on_progress)(void *context, size_t offset), void *context)
 {
-    bool is_renamed = loader_hides_parts(loader);
+    char text[LARGE_VALUE_NAME_SIZE];
+    const struct bytes temporary = large_value_temporary_name(record->key, text);
+    bool is_renamed = prepare_temporary(loader, (unsigned)record->database, temporary);
     struct rdb_record filled = *record;
-    char temporary[64];
 
-    snprintf(temporary, sizeof(temporary), "ringfort:restoring:%016" PRIx64,
-             hash_xxh3(record->key));
-    filled.key = is_renamed ? bytes_of(temporary) : record->key;
+    filled.key = is_renamed ? temporary : record->key;
     const struct bytes delete[] = {BYTES_LITERAL("DEL"), filled.key};
     struct upload upload = {.loader = loader,
                             .record = &filled,
@@ -322,9 +343,8 @@ void large_value_load(struct loader *loader, const struct rdb_record *record,
     arena_init(&upload.arena, 16384);
     buf_init(&upload.run, SIZE_MAX);
     arena_init(&upload.prefix_arena, 4096);
-    send_command(&upload, delete, ARRAY_COUNT(delete));
     /* An old value that nobody uses would make the key count twice against maxmemory. */
-    if (is_renamed && loader_existing(loader) == EXISTING_UNUSED) {
+    if (loader_existing(loader) == EXISTING_UNUSED) {
         send_command(&upload, (struct bytes[]){BYTES_LITERAL("DEL"), record->key}, 2);
     }
     upload.checks_existence = !rdb_object_has_field_ttls(record->type_byte) &&

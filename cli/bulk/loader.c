@@ -1,7 +1,6 @@
 /* cli/bulk/loader.c - writes many commands to a cluster, pipelined over all its nodes. */
 #include "cli/bulk/loader.h"
 
-#include "base/hash.h"
 #include "base/list.h"
 #include "cli/bulk/abandoned.h"
 #include "cli/bulk/capacity.h"
@@ -36,14 +35,14 @@ enum {
     GIVE_UP_MS = 120 * 1000, /* This must be well below txn-token-ttl-s. */
     KEY_SHOWN_MAX = 1024,
     LOST_KEYS_SHOWN_MAX = 20,
-    DIGESTED_SIZE_MAX = 1024,
     EVICTIONS_PERIOD_MS = 1000,
     SETTLE_MS = 100, /* The nodes report their sizes and evictions to each other more often. */
     SETTLE_ROUNDS_MAX = 20,
     CLOCK_SLACK_MS = 60 * 1000, /* Clocks that differ by more are wrong. */
     /* A node runs a connection's plain SETs concurrently and commits its transactions together, but
-     * each switch between the two kinds waits. Each kind therefore has its own connection. */
-    KINDS_COUNT = 2,
+     * each switch between the two kinds waits. Each kind therefore has its own connection, and so
+     * have the reads of loader_ask. */
+    KINDS_COUNT = 3,
     LINKS_COUNT = NODES_COUNT_MAX * OPTIONS_DATABASES_COUNT * KINDS_COUNT,
 };
 
@@ -107,6 +106,9 @@ struct loader {
     uint64_t reported_evicted; /* Those of them that were printed. */
     bool may_miss_evictions;   /* The counts are hidden from the user, or have begun again. */
     struct key_sample sample;
+    bool has_unsampled_keys;               /* Some expected keys were not offered to the sample. */
+    uint16_t occupied_databases;           /* Those that had keys at the start, as bits. */
+    int64_t began_ms;                      /* By the cluster's clock. */
     int64_t clock_lead_ms, source_lead_ms; /* Over the clock of this machine. */
     uint64_t failures_count, kept_count, tick_ms;
     bool requires_order, is_stopped;
@@ -127,6 +129,15 @@ static void print(struct loader *loader, const char *format, va_list arguments)
     }
     progress_clear(&loader->progress);
     fprintf(stderr, "ringfort %s: %s\n", loader->options.subcommand, text);
+}
+
+PRINTF_LIKE(2, 3) static void warn(struct loader *loader, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    print(loader, format, arguments);
+    va_end(arguments);
 }
 
 void loader_report(struct loader *loader, const char *format, ...)
@@ -215,7 +226,7 @@ enum existing_keys loader_existing(const struct loader *loader)
 
 bool loader_hides_parts(const struct loader *loader)
 {
-    return loader->options.hides_parts || loader->options.existing != EXISTING_UNUSED;
+    return !loader->requires_order || loader->options.existing != EXISTING_UNUSED;
 }
 
 void loader_keep_key(struct loader *loader, unsigned database, struct bytes key)
@@ -366,7 +377,8 @@ static struct link *find_link(struct loader *loader, const struct request *reque
         return NULL;
     }
     unsigned pair = (unsigned)node * OPTIONS_DATABASES_COUNT + request->database;
-    struct link *link = &loader->links[pair * KINDS_COUNT + request->is_set];
+    unsigned kind = request->answer != NULL ? 2 : request->is_set;
+    struct link *link = &loader->links[pair * KINDS_COUNT + kind];
     if (link->client != NULL) {
         return link;
     }
@@ -973,10 +985,11 @@ static void count_evictions(struct loader *loader)
 }
 
 /* Eviction follows the writes, and a node hears of the others' sizes and evictions a moment later.
- * Wait until the size is steady and within the limits. */
-static void settle(struct loader *loader)
+ * Wait until the size is steady and within the limits. A busy cache is never steady, so return true
+ * if the size has been within the limits at any time. */
+static bool settle(struct loader *loader)
 {
-    bool is_settled;
+    bool is_settled, has_fitted = false;
 
     count_evictions(loader);
     is_settled = loader->capacity.is_known && !capacity_is_limited(&loader->capacity, loader->use);
@@ -984,9 +997,11 @@ static void settle(struct loader *loader)
         uint64_t used_bytes = loader->capacity.used_bytes;
         process_sleep_ms(SETTLE_MS);
         count_evictions(loader);
-        is_settled = loader->capacity.used_bytes == used_bytes && i > 0 &&
-                     !capacity_is_exceeded(&loader->capacity, loader->use);
+        bool fits = i > 0 && !capacity_is_exceeded(&loader->capacity, loader->use);
+        is_settled = fits && loader->capacity.used_bytes == used_bytes;
+        has_fitted |= fits;
     }
+    return is_settled || has_fitted;
 }
 
 static void report_evictions(struct loader *loader)
@@ -1036,10 +1051,6 @@ void loader_check_evictions(struct loader *loader)
 void loader_expect_key(struct loader *loader, const struct rdb_record *record)
 {
     uint16_t bit = (uint16_t)(1U << record->database);
-    /* A later write of the same key, or the value that was kept, may differ. */
-    bool has_digest = loader->options.existing == EXISTING_UNUSED && !loader->requires_order &&
-                      record->type == VALUE_STRING && record->form == RDB_STRING_DECODED &&
-                      record->body.size <= DIGESTED_SIZE_MAX;
 
     if (loader_expires_early(loader, record->expiry_ms)) {
         loader_report_key(loader, record->database, record->key,
@@ -1048,20 +1059,21 @@ void loader_expect_key(struct loader *loader, const struct rdb_record *record)
     loader->use.databases |= bit;
     loader->use.with_ttls |= record->expiry_ms != 0 ? bit : 0;
     if (!rdb_object_has_field_ttls(record->type_byte) && record->key.size <= KEY_USER_MAX) {
-        key_sample_add(&loader->sample,
-                       (struct sampled_key){.database = (unsigned)record->database,
-                                            .name = record->key,
-                                            .expiry_ms = record->expiry_ms,
-                                            .digest = has_digest ? hash_xxh3(record->body) : 0});
+        key_sample_add(&loader->sample, (struct sampled_key){.database = (unsigned)record->database,
+                                                             .name = record->key,
+                                                             .expiry_ms = record->expiry_ms});
+    } else {
+        loader->has_unsampled_keys = true;
     }
 }
 
 struct read_back {
     struct loader *loader;
-    struct buf lost;         /* The keys that are gone or differ, encoded as in the sample. */
+    struct buf lost;         /* The keys that are gone, encoded as in the sample. */
     uint16_t kept_databases; /* Those that still have one of their first keys, as bits. */
     uint16_t first_lost;     /* Those that have lost one. */
     uint64_t read_count, denied_count;
+    uint64_t absent_count; /* The keys that are gone before their expiry times, however close. */
 };
 
 static void on_read_back(void *context, struct bytes note, const redisReply *reply)
@@ -1071,20 +1083,19 @@ static void on_read_back(void *context, struct bytes note, const redisReply *rep
     struct sampled_key key;
 
     (void)key_sample_next(&in, &key);
-    if (reply->type == REDIS_REPLY_ERROR && !has_code(reply->str, "WRONGTYPE")) {
+    if (reply->type == REDIS_REPLY_ERROR) {
         back->denied_count++;
         return;
     }
-    bool is_intact =
-        reply->type == REDIS_REPLY_STRING
-            ? hash_xxh3((struct bytes){(uint8_t *)reply->str, reply->len}) == key.digest
-            : reply->integer != 0;
     uint16_t first_bit = (uint16_t)((unsigned)key.is_first << key.database);
+    int64_t left_ms = key.expiry_ms == 0 ? INT64_MAX : key.expiry_ms - cluster_now_ms(back->loader);
     back->read_count++;
-    if (is_intact) {
+    if (reply->integer != 0) {
         back->kept_databases |= first_bit;
-    } else if (key.expiry_ms == 0 ||
-               key.expiry_ms > cluster_now_ms(back->loader) + CLOCK_SLACK_MS) {
+        return;
+    }
+    back->absent_count += left_ms > 0;
+    if (left_ms > CLOCK_SLACK_MS) {
         back->first_lost |= first_bit;
         buf_put_bytes(&back->lost, note);
     }
@@ -1103,23 +1114,53 @@ static bool is_in_source(struct redis_client *source, const struct sampled_key *
     return exists;
 }
 
-/* In a cluster that is in use, applications may delete a key as soon as it is written. A loss then
- * counts only if eviction could be the cause, or if it looks like a flush. */
+/* Return the databases that were flushed since the loader began, as bits. If the target does not
+ * tell, those that have lost all their first keys are taken to be flushed. */
+static uint16_t flushed_databases(const struct read_back *back)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("RF.FLUSHED"), BYTES_LITERAL("SUMMARY")};
+    redisReply *reply = loader_read(back->loader, 0, argv, ARRAY_COUNT(argv));
+    bool is_listed = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
+    uint16_t databases = is_listed ? 0 : back->first_lost & (uint16_t)~back->kept_databases;
+
+    for (size_t i = 0; is_listed && i < reply->elements; i++) {
+        const redisReply *flush = reply->element[i];
+        if (flush->elements >= 3 && flush->element[2]->integer >= back->loader->began_ms) {
+            uint64_t database = (uint64_t)flush->element[1]->integer; /* -1 is FLUSHALL. */
+            databases |= database < OPTIONS_DATABASES_COUNT ? 1U << database : UINT16_MAX;
+        }
+    }
+    freeReplyObject(reply);
+    return databases;
+}
+
+/* Return the databases in which an absent key is a loss, as bits. In a cluster that is in use,
+ * applications may delete a key as soon as it is written, so eviction or a flush must be likely. */
+static uint16_t losing_databases(const struct read_back *back)
+{
+    const struct loader *loader = back->loader;
+    bool is_in_use = !loader->requires_order && (loader->options.existing != EXISTING_UNUSED ||
+                                                 loader->occupied_databases != 0);
+
+    if (!is_in_use || loader->evicted_count > 0 ||
+        (loader->may_miss_evictions && capacity_may_evict(&loader->capacity, loader->use))) {
+        return UINT16_MAX;
+    }
+    return flushed_databases(back);
+}
+
 static void report_lost_keys(const struct read_back *back, struct redis_client *source)
 {
     struct loader *loader = back->loader;
-    bool counts_all = loader->options.existing == EXISTING_UNUSED || loader->may_miss_evictions ||
-                      loader->evicted_count > 0;
-    uint16_t databases = counts_all ? UINT16_MAX : back->first_lost & ~back->kept_databases;
+    uint16_t databases = losing_databases(back);
+    uint64_t count = 0, deleted_count = 0;
     struct sampled_key key;
-    uint64_t count = 0;
 
     for (struct reader in = reader_of(buf_bytes(&back->lost)); key_sample_next(&in, &key);) {
-        if ((databases >> key.database & 1) == 0 ||
-            (source != NULL && !is_in_source(source, &key))) {
-            continue;
-        }
-        if (++count <= LOST_KEYS_SHOWN_MAX) {
+        if ((databases >> key.database & 1) == 0) {
+            deleted_count++;
+        } else if ((source == NULL || is_in_source(source, &key)) &&
+                   ++count <= LOST_KEYS_SHOWN_MAX) {
             loader_warn_key(loader, key.database, key.name, "it was written, and is lost");
         }
     }
@@ -1129,11 +1170,17 @@ static void report_lost_keys(const struct read_back *back, struct redis_client *
                       loader->evicted_count > 0
                           ? ""
                           : ": the target was flushed, has evicted them (see its maxmemory), or "
-                            "has other clients that write");
+                            "has other clients that delete keys");
+    } else if (deleted_count > 0) {
+        warn(loader,
+             "warning: clients have already deleted %" PRIu64 " of the %" PRIu64
+             " keys that were read back",
+             deleted_count, back->read_count);
     }
 }
 
-static void read_back(struct loader *loader, struct redis_client *source)
+/* Report the keys of the sample that are lost. Return true if all expected keys were found. */
+static bool read_back(struct loader *loader, struct redis_client *source)
 {
     struct read_back back = {.loader = loader};
     const struct loader_answer answer = {on_read_back, &back};
@@ -1143,14 +1190,14 @@ static void read_back(struct loader *loader, struct redis_client *source)
 
     buf_init(&back.lost, SIZE_MAX);
     for (struct reader in = reader_of(keys); key_sample_next(&in, &key);) {
-        const struct bytes argv[] = {bytes_of(key.digest != 0 && source == NULL ? "GET" : "EXISTS"),
-                                     key.name};
+        const struct bytes argv[] = {BYTES_LITERAL("EXISTS"), key.name};
         size_t end = keys.size - reader_left(&in);
         (void)loader_ask(loader, key.database, argv, ARRAY_COUNT(argv),
                          (struct bytes){keys.data + start, end - start}, &answer);
         start = end;
     }
-    if (loader_flush(loader)) {
+    if (loader_flush(loader) && back.lost.size > 0) {
+        count_evictions(loader);
         report_lost_keys(&back, source);
     }
     if (back.denied_count > 0 && !loader->capacity.is_known) {
@@ -1158,6 +1205,8 @@ static void read_back(struct loader *loader, struct redis_client *source)
                               "may have evicted them; give it `+info`");
     }
     buf_release(&back.lost);
+    return back.absent_count + back.denied_count == 0 && !loader->has_unsampled_keys &&
+           key_sample_has_all(&loader->sample);
 }
 
 bool loader_verify(struct loader *loader, struct redis_client *source)
@@ -1165,13 +1214,20 @@ bool loader_verify(struct loader *loader, struct redis_client *source)
     if (!loader_flush(loader) || loader->use.databases == 0) {
         return !loader->is_stopped;
     }
-    settle(loader);
-    if (loader->failures_count == 0) { /* Otherwise the sample has keys that were refused. */
-        read_back(loader, source);
-    }
+    bool has_fitted = settle(loader);
+    /* After a failure, the sample has keys that were refused. */
+    bool has_all_keys = loader->failures_count == 0 && read_back(loader, source);
     count_evictions(loader);
-    if (loader->evicted_count > loader->reported_evicted ||
-        (loader->evicted_count == 0 && capacity_is_exceeded(&loader->capacity, loader->use))) {
+    /* A cache that is in use evicts all the time, and need not have chosen the expected keys. */
+    if (has_all_keys && has_fitted && !loader->requires_order &&
+        (loader->use.databases & ~loader->occupied_databases) == 0) {
+        if (loader->evicted_count > 0) {
+            warn(loader, "warning: the target has evicted %" PRIu64 " other keys meanwhile",
+                 loader->evicted_count);
+        }
+    } else if (loader->evicted_count > loader->reported_evicted ||
+               (loader->evicted_count == 0 &&
+                capacity_is_exceeded(&loader->capacity, loader->use))) {
         report_evictions(loader);
     }
     return !loader->is_stopped;
@@ -1182,10 +1238,11 @@ void loader_report_silent_nodes(struct loader *loader)
     check_late_writes(loader);
     for (unsigned i = 0; i < loader->nodes.count; i++) {
         if (abandoned_has(&loader->abandoned, i)) {
-            loader_report(loader,
-                          "%s:%d has left writes unanswered; if it is suspended, restart it "
-                          "instead of resuming it, or they can overwrite newer values",
-                          loader->nodes.entries[i].host, loader->nodes.entries[i].port);
+            loader->failures_count += loader->requires_order;
+            warn(loader,
+                 "warning: %s:%d has left writes unanswered; if it is suspended, restart it "
+                 "instead of resuming it, or they can overwrite newer values",
+                 loader->nodes.entries[i].host, loader->nodes.entries[i].port);
         }
     }
     abandoned_release(&loader->abandoned);
@@ -1215,6 +1272,8 @@ struct loader *loader_new(const struct loader_options *options)
         loader_stop(loader, "cannot use the node at %s", loader->nodes.error);
     } else {
         loader->capacity = read_capacity(loader);
+        loader->occupied_databases = capacity_occupied_databases(&loader->capacity);
+        loader->began_ms = cluster_now_ms(loader);
     }
     if (loader->is_stopped) {
         loader_free(loader);

@@ -7,7 +7,7 @@
  * It also stops if a node fails while it loads a function library, which could stop the next node.
  * Any other error is printed with its key and counted, and loading continues.
  *
- * An acknowledged key can still be evicted, flushed or overwritten. The loader therefore watches
+ * An acknowledged key can still be evicted or flushed. The loader therefore watches
  * the server's evictions (capacity.h), and finally reads a sample of the keys back (key_sample.h).
  *
  * The loader has no thread, so it advances only inside its functions. The requests in flight are
@@ -43,7 +43,6 @@ struct loader_options {
     void (*on_tick)(void *context);
     void *context;
     enum existing_keys existing;
-    bool hides_parts; /* Even with EXISTING_UNUSED, no key is ever visible partly written. */
     /* If not NULL, this function receives each key that is counted as kept. It must not use the
      * loader. */
     void (*on_kept)(void *context, unsigned database, struct bytes key);
@@ -153,7 +152,8 @@ void loader_check_evictions(struct loader *loader);
  * loader_require_order, a key is expected only if it exists in `source`, which is borrowed, and is
  * NULL otherwise. Return false if the loader has stopped. */
 MUST_CHECK bool loader_verify(struct loader *loader, struct redis_client *source);
-/* Report a failure for each silent node that could still apply writes (abandoned.h). */
+/* Warn of each silent node that could still apply writes (abandoned.h). That is a failure only
+ * after loader_require_order, because the writes are otherwise the same as their repetitions. */
 void loader_report_silent_nodes(struct loader *loader);
 
 /* Print that a key was not loaded, and count it as a failure. */
@@ -186,7 +186,8 @@ MUST_CHECK bool loader_require_ringfort(struct loader *loader);
 const char *loader_data_id(const struct loader *loader);
 /* Return the option `existing`. */
 enum existing_keys loader_existing(const struct loader *loader);
-/* Return true if a value that is written in parts must get its name last. */
+/* Return true if a value that is written in parts should get its name last, so that an interruption
+ * leaves no key that looks complete. A follower writes such a key again instead. */
 bool loader_hides_parts(const struct loader *loader);
 /* Count a key that was kept. The loader itself counts those that refuse SET NX or RESTORE. */
 void loader_keep_key(struct loader *loader, unsigned database, struct bytes key);

@@ -97,9 +97,40 @@ def eviction_in_another_database_is_no_loss(world):
     world.expect(0, "restore", "--db", "1", world.backup, port=proxy(world.port, {2: fill_cache}, b"INFO"))
 
 
-def a_flush_or_a_write_during_the_load_is_reported(world):
+def a_cache_may_evict_other_keys(world):
+    world.reset("db.1.maxmemory", "600kb", "maxmemory-policy", "allkeys-lru")
+    send(world.target, ["SELECT", 1], ["SET", "cached", "c"], ["SELECT", 0])
+    before = world.target.info("stats")["evicted_keys"]
+
+    def evict_others():
+        send(world.target, ["SELECT", 1], ["SET", "cached", "c" * 700000], ["SELECT", 0])
+        wait_until(lambda: world.target.info("stats")["evicted_keys"] != before and world.jobs() == 0, "the cache evicts")
+
+    world.expect(0, "restore", "--match", "job:1", world.backup, has=["other keys"], port=proxy(world.port, {1: evict_others}, b"SET"))
+
+
+def clients_may_change_and_delete_what_was_loaded(world):
+    for command, words in ((["SET", "text", "new"], ["import", world.rdb]), (["DEL", "text"], ["import", world.rdb]),
+                           (["DEL", "text"], ["restore", "--match", "text", world.backup])):
+        world.reset()
+        send(world.target, ["SET", "other", 1])
+        world.expect(0, *words, has=["have already deleted 1 of"] * (command[0] == "DEL"), port=world.after_the_load(*command))
+
+
+def keys_that_the_options_leave_out_are_named(world):
+    world.reset()
+    world.expect(0, "restore", "--keep", world.backup)
+    check("other value" not in world.expect(0, "restore", "--keep", world.backup), "equal keys are not named")
+    send(world.target, ["SET", "text", "new"], ["HSET", "hash", "a", 9], ["XADD", "stream", "MAXLEN", 1, "2-1", "a", 2])
+    world.expect(0, "restore", "--db", "0", world.backup, has=['key "text"', 'key "hash"', 'key "stream"', "3 keys exist", "`--replace`"])
+    for words in ["--match", "txet"], ["--db", "7"], ["--plan", "--db", "7"]:
+        world.expect(0, "restore", *words, world.backup, has=["no key of the snapshot is selected"])
+    world.expect(2, "restore", "--no-keys", world.backup, has=["--no-keys needs"])
+
+
+def a_flush_during_the_load_is_reported(world):
     for command, words in ((["FLUSHALL"], ["import", world.rdb]), (["FLUSHALL"], ["restore", "--keep", world.backup]),
-                           (["SET", "text", "new"], ["import", world.rdb]), (["FLUSHALL"], ["restore", world.backup])):
+                           (["FLUSHALL"], ["restore", world.backup])):
         world.reset()
         world.expect(3, *words, has=["are lost"], port=world.after_the_load(*command))
 
@@ -160,6 +191,34 @@ def siblings_and_parts_are_not_lost_silently(world):
     world.expect(3, "restore", "--match", "queue", other, has=["while its parts were written"],
                  port=proxy(world.port, {2: lambda: send(world.target, ["FLUSHALL"])}, b"RPUSH"))
     check_equal(served(world.target, "KEYS", "*"), [], "no part of the value")
+
+
+def keep_finishes_the_key_at_which_a_run_was_killed(world):
+    """The preceding claim has left a backup and an export."""
+    other = os.path.join(world.root, "large")
+
+    def kill_at(command, *words):
+        def kill():
+            process.kill()
+            raise OSError
+
+        world.reset()
+        process = spawn([world.binary, words[0], "-p", str(proxy(world.port, {2: kill}, command)), *words[1:]], os.devnull)
+        check_equal(process.wait(200), -9, "the status of the killed run")
+
+    def state():
+        return [sorted(sibling[1] for sibling in served(world.target, "RF.GET", "cart")[3]), *send(world.target, ["LLEN", "queue"], ["DBSIZE"])]
+
+    for words in [], ["--keep"]:
+        kill_at(b"RF.SET", "restore", *words, other)
+        world.expect(0, "restore", "--keep", other)
+        check_equal(state(), [[b"a", b"b"], 60, 2], "the keys after the second restore")
+    send(world.target, ["DEL", "cart"], ["RF.SET", "cart", "a"])
+    world.expect(0, "restore", "--keep", other)
+    check_equal(state(), [[b"a"], 60, 2], "the siblings that a client has resolved")
+    kill_at(b"RPUSH", "import", other + ".rdb")
+    exit_of([world.binary, "import", "-p", str(world.port), "--keep", other + ".rdb"], 200)
+    check_equal(state()[1:], [60, 2], "the keys after the second import")
 
 
 def a_plan_changes_nothing(world):
@@ -233,9 +292,11 @@ def revoked_users_and_old_code_stay_away(world):
 def body():
     with Cluster(arguments("skew").ringfort, 1, OPTIONS) as source, Cluster(arguments("skew").ringfort, 1, OPTIONS) as target:
         run_claims([eviction_is_reported_and_the_advice_works, eviction_is_found_without_info, eviction_in_another_database_is_no_loss,
-                    a_flush_or_a_write_during_the_load_is_reported, copies_of_an_unfinished_restore_are_incomplete,
+                    a_cache_may_evict_other_keys, clients_may_change_and_delete_what_was_loaded, keys_that_the_options_leave_out_are_named,
+                    a_flush_during_the_load_is_reported, copies_of_an_unfinished_restore_are_incomplete,
                     a_repeated_restore_spares_the_writes_of_clients, a_volatile_policy_spares_keys_without_a_ttl,
-                    a_wrong_clock_loses_no_key_silently, siblings_and_parts_are_not_lost_silently, a_plan_changes_nothing,
+                    a_wrong_clock_loses_no_key_silently, siblings_and_parts_are_not_lost_silently,
+                    keep_finishes_the_key_at_which_a_run_was_killed, a_plan_changes_nothing,
                     settings_are_shown_and_applied_only_if_asked, an_export_replaces_only_an_rdb_file,
                     a_follower_notices_eviction_and_a_flush_in_redis, revoked_users_and_old_code_stay_away], World(source, target))
 
