@@ -478,6 +478,21 @@ static bool write_all(struct restore *restore)
     return is_whole(restore) ? end_marker(restore) : loader_tick(restore->loader);
 }
 
+/* Report it if the node that is asked would refuse the first write. */
+static void check_disk(struct restore *restore)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("INFO"), BYTES_LITERAL("ringfort")};
+    redisReply *info = loader_read(restore->loader, 0, argv, ARRAY_COUNT(argv));
+
+    if (info != NULL && info->type == REDIS_REPLY_STRING &&
+        strstr(info->str, "\ndisk_space_level:") != NULL &&
+        strstr(info->str, "\ndisk_space_level:ok") == NULL) {
+        loader_report(restore->loader, "a node has less free disk space than disk-reserve, so it "
+                                       "would refuse keys; free some space or lower disk-reserve");
+    }
+    freeReplyObject(info);
+}
+
 static bool show_plan(struct restore *restore)
 {
     char time[LAYER_TIME_SIZE];
@@ -487,6 +502,7 @@ static bool show_plan(struct restore *restore)
     if (!restore_settings(restore) || !survey_keys(restore)) {
         return false;
     }
+    check_disk(restore);
     write_users(restore);
     return loader_tick(restore->loader) && !restore->is_refused;
 }

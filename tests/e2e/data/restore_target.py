@@ -240,6 +240,19 @@ def a_plan_changes_nothing(world):
     check_equal(send(world.target, ["KEYS", "*"], ["GET", "text"]), [[b"text"], b"new"], "the keys after a plan")
 
 
+def a_full_disk_is_foreseen_and_reported(world):
+    def set_reserve(size, is_ok):
+        send(world.target, ["CONFIG", "SET", "disk-reserve", size])
+        wait_until(lambda: (world.target.info()["disk_space_level"] == "ok") == is_ok, "the node has measured its disk")
+
+    world.reset()
+    usual = served(world.target, "CONFIG", "GET", "disk-reserve")[1]
+    set_reserve(2 * int(world.target.info()["disk_free_bytes"]), False)
+    world.expect(3, "restore", "--plan", world.backup, has=["disk-reserve"])
+    world.expect(1, "restore", world.backup, has=["disk-reserve"])
+    set_reserve(usual, True)
+
+
 def settings_are_shown_and_applied_only_if_asked(world):
     world.reset("maxmemory-policy", "allkeys-lru")
     world.expect(0, "restore", world.backup, has=["CONFIG SET db.1.maxmemory-policy noeviction"])
@@ -297,7 +310,7 @@ def body():
                     a_repeated_restore_spares_the_writes_of_clients, a_volatile_policy_spares_keys_without_a_ttl,
                     a_wrong_clock_loses_no_key_silently, siblings_and_parts_are_not_lost_silently,
                     keep_finishes_the_key_at_which_a_run_was_killed, a_plan_changes_nothing,
-                    settings_are_shown_and_applied_only_if_asked, an_export_replaces_only_an_rdb_file,
+                    a_full_disk_is_foreseen_and_reported, settings_are_shown_and_applied_only_if_asked, an_export_replaces_only_an_rdb_file,
                     a_follower_notices_eviction_and_a_flush_in_redis, revoked_users_and_old_code_stay_away], World(source, target))
 
 
