@@ -9,6 +9,7 @@
 
 enum {
     DROP_MS = MS_PER_HOUR,
+    DROP_KEYS_MIN = 20, /* Fewer keys, such as locks and queues, come and go all the time. */
     /* These limits concern snapshots of release 2.0, which have no summaries. */
     READS_MAX = 2000,
     COUNTS_MAX = 16,
@@ -69,11 +70,14 @@ static bool is_near(const struct counted *a, const struct counted *b)
 }
 
 static bool precedes_drop(const struct counted *snapshot, const struct counted *last,
-                          uint16_t databases)
+                          uint16_t databases, uint64_t keys_min)
 {
+    uint64_t keys = keys_of(snapshot, databases);
+
     for (const struct counted *later = snapshot + 1;
          later <= last && (later == snapshot + 1 || is_near(snapshot, later)); later++) {
-        if (2 * keys_of(later, databases) < keys_of(snapshot, databases)) {
+        if (2 * keys_of(later, databases) < keys &&
+            (keys >= keys_min || (later->flushed & databases) != 0)) {
             return true;
         }
     }
@@ -98,9 +102,9 @@ static const struct counted *start_of_decline(const struct counted *first,
 }
 
 /* Return the latest snapshot up to `last` that shows no accident in these databases, or `last` if
- * all were taken during restores. */
+ * all were taken during restores. Without a flush, a drop needs `keys_min` keys before it. */
 static const struct counted *last_good(const struct counted *first, const struct counted *last,
-                                       uint16_t databases)
+                                       uint16_t databases, uint64_t keys_min)
 {
     const struct counted *good = last->summary->is_restoring ? NULL : last;
 
@@ -111,7 +115,7 @@ static const struct counted *last_good(const struct counted *first, const struct
         if (good == NULL) {
             good = earlier;
         } else if (keys_of(earlier, databases) > 2 * keys_of(good, databases) &&
-                   precedes_drop(earlier, good, databases)) {
+                   precedes_drop(earlier, good, databases, keys_min)) {
             good = earlier = start_of_decline(first, earlier, databases);
         }
     }
@@ -180,12 +184,14 @@ static bool judge(struct location *location, const struct counted *first,
                   const struct counted *last, struct accident_scope scope)
 {
     const struct counted *good = last;
+    uint64_t keys_min = keys_of(last, scope.databases) > 0 ? DROP_KEYS_MIN : 0;
     uint16_t affected = 0;
 
     /* Of accidents in several databases, the most recent one is probably the reason to restore. */
     for (unsigned i = 0; i < (scope.is_partial ? QUORUM_DATABASES : 1U); i++) {
         uint16_t databases = scope.databases & (scope.is_partial ? 1U << i : UINT16_MAX);
-        const struct counted *found = databases != 0 ? last_good(first, last, databases) : last;
+        const struct counted *found =
+            databases != 0 ? last_good(first, last, databases, keys_min) : last;
         if (found != last && (affected == 0 || found > good)) {
             good = found;
             affected = databases;

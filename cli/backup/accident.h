@@ -4,7 +4,8 @@
  * shows an accident if it was taken during an unfinished restore, or if it has less than half of
  * the keys that an earlier one had before a drop. A *drop* is the loss of more than half of the
  * keys from one snapshot to the next, or within an hour. A slow decline is therefore ordinary, and
- * so is a drop after which the data has grown back. If the snapshot before a flush or a drop has no
+ * so is a drop after which the data has grown back. A drop from fewer than 20 keys counts only
+ * after a flush, or if nothing is left to restore. If the snapshot before a flush or a drop has no
  * counts and cannot be read, an accident is assumed. */
 #pragma once
 
