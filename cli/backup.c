@@ -194,10 +194,13 @@ static bool parse_duration(const char *flag, const char *text, int64_t *duration
 static void report_damage(const struct request *request)
 {
     struct progress progress = {0};
-    struct cluster_snapshot *cluster = request->target.is_named || request->cluster.nodes != NULL
-                                           ? cluster_snapshot_new(&request->cluster, &progress)
-                                           : NULL;
 
+    if (!request->target.is_named && request->cluster.nodes == NULL) {
+        (void)location_report(request->location,
+                              "no alert was raised; for that, name the cluster with -h or -p");
+        return;
+    }
+    struct cluster_snapshot *cluster = cluster_snapshot_new(&request->cluster, &progress);
     if (cluster != NULL) {
         (void)cluster_snapshot_report_damage(cluster);
     }

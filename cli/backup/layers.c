@@ -10,6 +10,8 @@
 #include <time.h>
 
 #define LATEST "LATEST"
+/* The year 9000. New names follow LAST, and have four digits for the year. */
+#define LAST_MS_MAX INT64_C(221845392000000)
 
 enum {
     RUN_NAME_SIZE = sizeof("20260131T120000.000Z-0123456789ab-") - 1,
@@ -179,6 +181,7 @@ static bool read_latest(struct layers *layers)
     buf_put_u8(&text, '\0');
     if (sscanf((char *)text.data, "ringfort-backup 2 %18" SCNd64 " %18" SCNd64, &last_ms,
                &expired_ms) == 2 &&
+        last_ms <= LAST_MS_MAX &&
         bytes_equal(format_latest(last_ms, expired_ms, again), (struct bytes){text.data, size})) {
         layers->has_latest = true;
         layers->last_ms = last_ms;
@@ -289,6 +292,7 @@ static void find_candidates(struct layers *layers, struct buf *candidates)
 
     find_needed_runs(layers, &needed_runs);
     map_init(&copies);
+    layers->has_expired_layers = false;
     for (size_t i = 0; i < layers->files_count; i++) {
         if (parse_copy(layers->location, layers->files[i].name, &name)) {
             (void)map_set(&copies, hash_name(&name), &layers->files[i]);
@@ -297,7 +301,11 @@ static void find_candidates(struct layers *layers, struct buf *candidates)
         }
     }
     for (size_t i = 0; i < layers->files_count; i++) {
-        if (!parse_stem(layers->files[i].name, &name) || has_expired(layers, &needed_runs, &name)) {
+        if (!parse_stem(layers->files[i].name, &name)) {
+            continue;
+        }
+        if (has_expired(layers, &needed_runs, &name)) {
+            layers->has_expired_layers = true;
             continue;
         }
         const struct location_file *own =
@@ -600,6 +608,7 @@ const struct layer *layers_replacement(const struct layers *layers, int64_t from
     const struct layer *first = first_kept(layers, from_ms), *last = first;
     struct layers after = *layers;
     struct map needed_runs;
+    struct layer_name name;
     bool deletes = false;
 
     if (first == NULL) {
@@ -607,9 +616,12 @@ const struct layer *layers_replacement(const struct layers *layers, int64_t from
     }
     after.expired_ms = expiry_for(layers, first);
     find_needed_runs(&after, &needed_runs);
+    for (size_t i = 0; i < layers->files_count && !deletes; i++) {
+        deletes =
+            parse_stem(layers->files[i].name, &name) && has_expired(&after, &needed_runs, &name);
+    }
     for (size_t i = 0; i < layers->count; i++) {
         const struct layer *layer = &layers->items[i];
-        deletes = deletes || has_expired(&after, &needed_runs, &layer->name);
         last = layer->root == first->root && layer->name.is_complete ? layer : last;
     }
     map_release(&needed_runs);

@@ -69,7 +69,8 @@ struct layers {
     size_t count;
     struct location_file *files;
     size_t files_count;
-    bool has_latest; /* LATEST exists and is intact. */
+    bool has_latest;         /* LATEST exists and is intact. */
+    bool has_expired_layers; /* Their manifests have not been deleted. */
     int64_t last_ms, expired_ms;
     struct arena arena;
 };
@@ -95,7 +96,7 @@ const struct layer *layers_find(const struct layers *layers, uint64_t id);
  * than that snapshot, and are passed over. */
 const struct layer *layers_tip(const struct layers *layers);
 /* Return the last snapshot of the chain that takes the place of those that layers_expire would
- * delete, or NULL if it would delete no layer. */
+ * delete, or NULL if it would delete no manifest. The manifests that the list omits count too. */
 const struct layer *layers_replacement(const struct layers *layers, int64_t from_ms);
 /* Return true if the complete layer of this time is missing, although it has not expired and is not
  * older than all files. */

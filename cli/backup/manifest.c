@@ -15,10 +15,16 @@ enum {
     BODY_SIZE_FREE = 32 << 20,
     BODY_RATIO_MAX = 16,
     BODY_SIZE_MAX = 256 << 20,
+    FILE_SIZE_MAX = LOCATION_WHOLE_SIZE_MAX - (1 << 20), /* Encryption adds to it. */
     SHA256_SIZE = 32,
 };
 
 static const char NEWER[] = "was written by a newer version of Ringfort: use that version";
+
+static bool is_within_bounds(uint64_t body_size, size_t frame_size)
+{
+    return body_size <= BODY_SIZE_MAX && body_size <= BODY_SIZE_FREE + BODY_RATIO_MAX * frame_size;
+}
 
 /* ---- Authentication ---- */
 
@@ -90,8 +96,14 @@ static bool check_mac(const struct location *location, const struct layer *layer
         memcpy(manifest->segments[i].digest, digests.data + i * MANIFEST_DIGEST_SIZE,
                MANIFEST_DIGEST_SIZE);
     }
-    return manifest->is_authenticated || location_options(location)->allows_unauthenticated ||
-           (mac.size == 0 && !layer->needs_mac);
+    if (manifest->is_authenticated || location_options(location)->allows_unauthenticated) {
+        return true;
+    }
+    /* Release 2.0 wrote no fields, and planted summaries would misdate the genuine snapshots. */
+    if (layer->name.is_encrypted) {
+        memset(manifest->fields, 0, sizeof(manifest->fields));
+    }
+    return mac.size == 0 && !layer->needs_mac;
 }
 
 /* ---- Writing ---- */
@@ -147,11 +159,20 @@ bool manifest_put(struct location *location, const struct layer_name *name,
     }
     buf_put_bytes(&contents, BYTES_LITERAL(HEADER));
     frame_put(&codec, buf_bytes(&body), &contents);
-    buf_put_be64(&contents, hash_xxh3(buf_bytes(&contents)));
     bool is_ok =
-        location_put(location, layer_copy_name(location, name, file), buf_bytes(&contents)) &&
-        location_sync(location) &&
-        location_put(location, layer_manifest_name(name, file), buf_bytes(&contents));
+        is_within_bounds(body.size, contents.size - HEADER_SIZE) && contents.size <= FILE_SIZE_MAX;
+    buf_put_be64(&contents, hash_xxh3(buf_bytes(&contents)));
+    if (is_ok) {
+        is_ok =
+            location_put(location, layer_copy_name(location, name, file), buf_bytes(&contents)) &&
+            location_sync(location) &&
+            location_put(location, layer_manifest_name(name, file), buf_bytes(&contents));
+    } else {
+        (void)location_report(location,
+                              "no restore would accept a manifest of %zu bytes, of which the users "
+                              "take %zu",
+                              body.size, manifest->users.size);
+    }
     buf_release(&contents);
     buf_release(&body);
     frame_codec_release(&codec);
@@ -250,8 +271,7 @@ static bool decompress(struct bytes frames, struct arena *arena, struct bytes *b
     struct bytes frame;
     uint64_t size;
 
-    if (!frame_split(&frames, &frame, &size) || size > BODY_SIZE_MAX ||
-        size > BODY_SIZE_FREE + BODY_RATIO_MAX * frame.size) {
+    if (!frame_split(&frames, &frame, &size) || !is_within_bounds(size, frame.size)) {
         return false;
     }
     uint8_t *data = arena_alloc(arena, size);

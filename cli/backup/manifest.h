@@ -6,8 +6,8 @@
  *     partition   replaced | cursor
  *     segment     stream | file | offset | size | XXH3-64 of those bytes
  *     field       tag | byte string
- *     summary     id u64 | time | files | size | flags | flushed | databases | keys of each of
- * those
+ *     summary     id u64 | time | files | size | flags | flushed | databases
+ *                 | keys of each of those
  *
  * Numbers without a width are varints, and byte strings have a varint length. A reader refuses a
  * feature level that it does not support. Every field is optional: a reader ignores the tags that
@@ -49,9 +49,9 @@ struct layer_summary {
     uint64_t id;
     int64_t time_ms;      /* When the snapshot was taken, in Unix ms. */
     uint64_t files_count; /* As in struct manifest. */
-    uint64_t
-        chain_size;   /* The stored bytes of the chain without this manifest, plus 1; 0: unknown. */
-    uint16_t flushed; /* Bit i: database i was flushed since the previous snapshot. */
+    /* The stored bytes of the chain without this manifest, plus 1; 0: unknown. */
+    uint64_t chain_size;
+    uint16_t flushed;  /* Bit i: database i was flushed since the previous snapshot. */
     bool is_restoring; /* The cluster had the marker of an unfinished restore. */
     bool is_counted;   /* `keys` is known. */
     uint64_t keys[QUORUM_DATABASES];
@@ -68,8 +68,8 @@ struct manifest_segment {
     uint32_t stream; /* partition * MANIFEST_STREAMS_COUNT + enum manifest_stream */
     uint64_t file;   /* The number of a data file of the layer's run. */
     uint64_t offset, size, checksum;
-    uint8_t
-        digest[MANIFEST_DIGEST_SIZE]; /* The start of its SHA-256, or zeros if not authenticated. */
+    /* The start of its SHA-256, or zeros if not authenticated. */
+    uint8_t digest[MANIFEST_DIGEST_SIZE];
 };
 
 struct manifest {
@@ -95,7 +95,7 @@ void manifest_segment_seal(struct manifest_segment *segment, const struct layer_
 bool manifest_segment_matches(const struct manifest_segment *segment, struct bytes frames);
 
 /* Store the copy of the manifest of the layer `name`, wait until all files are durable, and begin
- * to store the manifest itself, like location_put. */
+ * to store the manifest itself, like location_put. Fail if a reader would refuse its size. */
 MUST_CHECK bool manifest_put(struct location *location, const struct layer_name *name,
                              const struct manifest *manifest);
 /* Read the manifest of a layer, or else its copy, with memory from `arena`. Print the reason for a

@@ -15,7 +15,7 @@ enum read_back_result {
 
 /* It starts zeroed. */
 struct read_back {
-    uint64_t id; /* Of the last layer that an unfinished turn has read, or 0. */
+    uint64_t id; /* Of the last layer that an unfinished or failed turn has read, or 0. */
 };
 
 /* The pointers are borrowed. */
@@ -26,7 +26,7 @@ struct read_back_turn {
     const volatile sig_atomic_t *is_interrupted;
 };
 
-/* Read `top` and the layers below it, except those that earlier unfinished turns have read. */
+/* Read `top` and the layers below it, except those that earlier turns have read. */
 MUST_CHECK enum read_back_result read_back_chain(struct read_back *state, const struct layer *top,
                                                  const struct read_back_turn *turn);
 /* Return true if the chain of the new snapshot `top` should be read although nothing is about to be

@@ -85,7 +85,7 @@ def damage_in_the_only_chain_is_found(cluster, root):
 def a_failed_verification_reaches_the_next_snapshot(cluster, root):
     directory = root + "/marked"
     flip(two_chains(cluster, directory)[0])
-    check_fails([cluster.binary, "backup", "--verify", directory], "is damaged")
+    check_fails([cluster.binary, "backup", "--verify", directory], "no alert was raised")
     check(not is_alerted(cluster), "a cluster that is not named is left alone")
     check("so this one is full" in run(tool(cluster, "backup", directory)), "the mark has an effect")
 
@@ -155,9 +155,12 @@ def ever_new_locations_leave_holds_for_others(cluster, root):
     for _ in range(2):
         run(tool(cluster, "backup", root + "/steady"))
     (steady,) = holds()
-    for day in range(3):
-        run(tool(cluster, "backup", f"{root}/2026-01-0{day}"))
+    for day in "01", "10", "29":
+        run(tool(cluster, "backup", f"{root}/2026-01-{day}"))
     (shared,) = holds() - {steady}
+    run(tool(cluster, "backup", root + "/2026-01-02"))
+    (other,) = holds() - {steady, shared}
+    write(cluster, (0, "RF.SNAPSHOT", "RELEASE", other))
     others = [f"other-{number}" for number in range(64)]
     write(cluster, *((0, "RF.SNAPSHOT", "HOLD", name) for name in others[:63]))
     check_equal(holds(), {steady, *others[:63]}, f"the holds after {shared} has been displaced")
@@ -167,6 +170,7 @@ def ever_new_locations_leave_holds_for_others(cluster, root):
 
 def a_jump_of_all_clocks_deletes_and_misdates_nothing(cluster, root):
     directory, path = root + "/clock", root + "/skew"
+    write(cluster, (0, "FLUSHALL"), (0, "SET", "key", 1))
     libraries = [*re.findall(r"=> (\S*libasan\.so\S*)", run(["ldd", cluster.binary])), arguments("skew").skew]
     prefix = ["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join(libraries)}"]
     with open(path, "wb", buffering=0) as file:
@@ -180,6 +184,10 @@ def a_jump_of_all_clocks_deletes_and_misdates_nothing(cluster, root):
     listed = rows(cluster, directory)
     check_equal([row[6:] for row in listed], [[], [], ["wrong clock"], []], "the snapshots")
     check(listed[1][0] < listed[3][0] < listed[2][0], listed)
+    write(cluster, (0, "FLUSHALL"))
+    run(tool(cluster, "backup", directory))
+    check_equal(advice(tool(cluster, "restore", directory)), listed[3][0], "the advice")
+    check(f"is from {listed[3][0]}" in run(tool(cluster, "restore", "--at", listed[3][0], directory)), "the advice selects that snapshot")
 
 
 def body():

@@ -167,6 +167,7 @@ def only_the_holder_of_the_key_can_add_snapshots(cluster, directory, *_):
     output, payee = restored(genuine)
     check(payee == b"earlier" and "is not authenticated" in output, output)
     check("1 keys, 0 function" in back_up("shop", genuine, *key), "an unauthenticated snapshot is no base")
+    check_equal(restored(genuine, "--at", re.search(r"is from (\S+)\.", output)[1])[1], b"earlier", "the payee before authentication began")
     plant("intruder", genuine)
     with open(os.path.join(genuine, "manifest"), "w", encoding="ascii") as file:  # As in a backup of release 1.0.
         file.write("\n")
@@ -175,6 +176,12 @@ def only_the_holder_of_the_key_can_add_snapshots(cluster, directory, *_):
     expect(1, tool(cluster, "backup", "--verify", *key, genuine), "ignoring")
     back_up("shop", genuine, "--retain", "1ms", *key)
     check_equal(restored(genuine)[1], b"shop", "the payee after retention")
+    plant("older", directory + ".aside")
+    back_up("shop", directory + ".newer", *key)
+    shutil.copytree(directory + ".aside", directory + ".newer", dirs_exist_ok=True)
+    first = run(tool(cluster, "backup", "--list", *key, directory + ".newer")).split(" full")[0].split()[-1]
+    expect(1, tool(cluster, "restore", "--keep", "--at", first, *key, directory + ".newer"), "may have been planted")
+    check_equal(restored(directory + ".newer", "--at", first, "--allow-unauthenticated")[1], b"older", "the payee of the planted snapshot")
     renamed = directory + ".renamed"
     back_up("shop", renamed, *key)
     for path in files(renamed, "2*"):

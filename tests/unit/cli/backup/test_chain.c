@@ -2,7 +2,9 @@
  * with a table of the keys. */
 #include "cli/backup/chain.h"
 
+#include "base/hash.h"
 #include "base/prng.h"
+#include "cli/backup/frame.h"
 #include "cli/backup/layer_writer.h"
 #include "cli/backup/scratch.h"
 #include "quorum/record/key.h"
@@ -310,13 +312,11 @@ TEST(a_manifest_that_no_writer_makes_is_refused)
     const struct layer_name name = {1, 1 << LAYER_STEP_BITS, .is_complete = true};
     struct manifest_segment overlapping[] = {{.size = 2}, {.offset = 1, .size = 2}},
                             huge = {.size = 1ULL << 31};
-    uint8_t *zeros = mem_alloc_zero(40 << 20, 1);
     const struct manifest manifests[] = {
         {.segments = overlapping, .segments_count = 1}, /* It is valid. */
         {.segments = overlapping, .segments_count = 2},
         {.segments = &huge, .segments_count = 1},
-        {.users = BYTES_LITERAL("user a on\nFLUSHALL\n")},
-        {.fields[MANIFEST_TAGS_COUNT - 1] = {zeros, 40 << 20}}};
+        {.users = BYTES_LITERAL("user a on\nFLUSHALL\n")}};
 
     begin();
     for (size_t i = 0; i < ARRAY_COUNT(manifests); i++) {
@@ -324,6 +324,48 @@ TEST(a_manifest_that_no_writer_makes_is_refused)
         manifest.partitions = &(struct manifest_partition){0};
         manifest.partitions_count = 1;
         ck_assert(manifest_put(world.location, &name, &manifest) && layers_load(&world.layers));
+        struct chain *chain = chain_new(&world.layers, newest(), 1);
+        ck_assert((chain != NULL) == (i == 0));
+        chain_free(chain);
+    }
+    end();
+}
+
+/* Store the manifest of an empty layer, whose body ends with `size` zeros. Those are empty fields.
+ */
+static void put_padded_manifest(const struct layer_name *name, size_t size)
+{
+    enum { NUMBERS_SIZE = 8 + MANIFEST_CLUSTER_ID_SIZE + 8 + 4 }; /* From the base to the users. */
+    struct frame_codec codec = {0};
+    struct buf body, contents;
+    char file[LAYER_NAME_SIZE];
+
+    buf_init(&body, SIZE_MAX);
+    buf_init(&contents, SIZE_MAX);
+    buf_put_be64(&body, name->id);
+    memset(buf_reserve(&body, NUMBERS_SIZE), 0, NUMBERS_SIZE);
+    buf_put_varint(&body, 1); /* The number of partitions. */
+    memset(buf_reserve(&body, size), 0, size);
+    buf_put_bytes(&contents, BYTES_LITERAL("ringfort-backup 2\n"));
+    frame_put(&codec, buf_bytes(&body), &contents);
+    buf_put_be64(&contents, hash_xxh3(buf_bytes(&contents)));
+    ck_assert(location_put(world.location, layer_manifest_name(name, file), buf_bytes(&contents)));
+    frame_codec_release(&codec);
+    buf_release(&contents);
+    buf_release(&body);
+}
+
+TEST(a_manifest_that_expands_too_much_is_neither_read_nor_written)
+{
+    enum { SIZE = 40 << 20 };
+    const struct layer_name name = {1, 1 << LAYER_STEP_BITS, .is_complete = true};
+    uint8_t *zeros = mem_alloc_zero(SIZE, 1);
+
+    begin();
+    ck_assert(!manifest_put(world.location, &name, &(struct manifest){.users = {zeros, SIZE}}));
+    for (unsigned i = 0; i < 2; i++) {
+        put_padded_manifest(&name, i == 0 ? 100 : SIZE);
+        ck_assert(layers_load(&world.layers));
         struct chain *chain = chain_new(&world.layers, newest(), 1);
         ck_assert((chain != NULL) == (i == 0));
         chain_free(chain);
@@ -392,6 +434,7 @@ TEST(scratch_space_has_the_same_bytes_in_memory_and_in_a_file)
 UNIT_MAIN(each_snapshot_has_the_state_of_its_time,
           damage_never_revives_a_record_and_each_lost_key_is_in_a_gap,
           a_large_record_goes_to_temporary_space_unless_it_is_replaced,
+          a_manifest_that_expands_too_much_is_neither_read_nor_written,
           a_manifest_that_no_writer_makes_is_refused,
           retention_keeps_the_chain_of_the_last_snapshot_before_its_start,
           a_layer_whose_base_has_expired_meanwhile_is_withdrawn,

@@ -5,6 +5,7 @@
 #include "base/time_units.h"
 #include "cli/backup/accident.h"
 #include "cli/backup/layer_writer.h"
+#include "cli/backup/read_back.h"
 #include "cli/bulk/progress.h"
 #include "tests/lib/unit.h"
 
@@ -126,6 +127,45 @@ TEST(a_full_snapshot_prevails_over_the_increments_that_were_added_meanwhile)
     end();
 }
 
+TEST(a_chain_that_the_list_omits_needs_a_replacement_too)
+{
+    begin();
+    add(1 * HOUR, 1, 0);
+    add(2 * HOUR, 1, 0);
+    world.layers.expired_ms = world.last_ms; /* As in a forged LATEST. */
+    ck_assert(layers_create(&world.layers) && layers_load(&world.layers));
+    ck_assert(world.layers.count == 1 && world.layers.has_expired_layers);
+    ck_assert_uint_eq(number_of(layers_replacement(&world.layers, INT64_MAX)), 2);
+    world.layers.last_ms = 9000 * YEAR;
+    ck_assert(layers_create(&world.layers) && layers_load(&world.layers));
+    ck_assert(!world.layers.has_latest);
+    end();
+}
+
+TEST(a_chain_is_read_back_in_turns_while_it_grows)
+{
+    static const volatile sig_atomic_t IS_INTERRUPTED = 0;
+    const struct read_back_turn turn = {&world.layers, &(struct progress){0}, .end_ms = 0,
+                                        .is_interrupted = &IS_INTERRUPTED};
+    struct read_back state = {0};
+
+    begin();
+    for (uint64_t i = 0; i < 3; i++) {
+        add(HOUR, 1, i);
+    }
+    for (uint64_t number = 1; number <= 3; number++) {
+        ck_assert(read_back_chain(&state, layers_tip(&world.layers), &turn) ==
+                  READ_BACK_UNFINISHED);
+        ck_assert_uint_eq(state.id >> LAYER_STEP_BITS, number);
+        if (number == 1) {
+            add(HOUR, 1, 3);
+        }
+    }
+    ck_assert(read_back_chain(&state, layers_tip(&world.layers), &turn) == READ_BACK_INTACT);
+    ck_assert_uint_eq(state.id, 0);
+    end();
+}
+
 /* Return the number of the snapshot that is advised, or 0 if the latest one is accepted. */
 static uint64_t advice_for(int64_t period_ms, const uint64_t keys[4])
 {
@@ -161,10 +201,15 @@ TEST(a_drop_is_an_accident_and_a_slow_decline_is_not)
     static const struct {
         int64_t period_ms;
         uint64_t keys[4], advised;
-    } CASES[] = {{60000, {0, 0, 0, 0}, 0},           {60000, {1000, 990, 3, 8}, 2},
-                 {60000, {1000, 3, 10, 0}, 1},       {60000, {1000, 0, 300, 600}, 0},
-                 {60000, {1000, 700, 400, 250}, 1},  {24 * HOUR, {1000, 700, 400, 250}, 0},
-                 {24 * HOUR, {1000, 700, 400, 0}, 3}};
+    } CASES[] = {{60000, {0, 0, 0, 0}, 0},
+                 {60000, {1000, 990, 3, 8}, 2},
+                 {60000, {1000, 3, 10, 0}, 1},
+                 {60000, {1000, 0, 300, 600}, 0},
+                 {60000, {1000, 700, 400, 250}, 1},
+                 {24 * HOUR, {1000, 700, 400, 250}, 0},
+                 {24 * HOUR, {1000, 700, 400, 0}, 3},
+                 {60000, {2, 9, 7, 1}, 0},
+                 {60000, {1, 1, 1, 0}, 3}};
 
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         ck_assert_uint_eq(advice_for(CASES[i].period_ms, CASES[i].keys), CASES[i].advised);
@@ -181,4 +226,6 @@ UNIT_MAIN(damage_before_an_accident_does_not_hide_it,
           one_wrong_clock_misleads_neither_a_restore_nor_retention,
           a_clock_that_stays_behind_expires_no_earlier_snapshot,
           a_full_snapshot_prevails_over_the_increments_that_were_added_meanwhile,
+          a_chain_that_the_list_omits_needs_a_replacement_too,
+          a_chain_is_read_back_in_turns_while_it_grows,
           a_drop_is_an_accident_and_a_slow_decline_is_not)
