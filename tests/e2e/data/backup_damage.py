@@ -160,7 +160,7 @@ def only_the_holder_of_the_key_can_add_snapshots(cluster, directory, *_):
         """Add a plain snapshot, and one that is encrypted as by release 2.0."""
         back_up(value, directory + "." + value)
         os.makedirs(location, exist_ok=True)
-        for path in files(directory + "." + value, "*.data") + files(directory + "." + value, "*.snapshot"):
+        for path in (path for kind in ("data", "partial", "snapshot") for path in files(directory + "." + value, "*." + kind)):
             run(["age", "-r", public, "-o", shutil.copy(path, location) + ".age", path])
 
     plant("earlier", genuine)
@@ -184,6 +184,7 @@ def only_the_holder_of_the_key_can_add_snapshots(cluster, directory, *_):
     check_equal(restored(directory + ".newer", "--at", first, "--allow-unauthenticated")[1], b"older", "the payee of the planted snapshot")
     renamed = directory + ".renamed"
     back_up("shop", renamed, *key)
+    check("--full" not in expect(1, tool(cluster, "backup", "--verify", renamed), "--key-file"), "a forgotten key is no damage")
     for path in files(renamed, "2*"):
         os.rename(path, os.path.join(renamed, "2400" + os.path.basename(path)[4:]))
     check_fails(tool(cluster, "restore", "--keep", *key, renamed), "planted or renamed")
