@@ -59,6 +59,10 @@ def fill(cluster, directory):
     write(cluster, (0, "DEL", *KEYS[:50]), (0, "MSET", *(x for key in KEYS[50:100] for x in (key, random.randbytes(500)))),
           (0, "RENAME", "list", "renamed"), (0, "LSET", "renamed", 100, "changed"))
     run(tool(cluster, "backup", "--last", directory))
+    if files(directory, "*.partial"):  # A slow run has written a checkpoint, which splits those files.
+        shutil.rmtree(directory)
+        write(cluster, (0, "FLUSHALL"))
+        return fill(cluster, directory)
     return old, state(cluster)
 
 
