@@ -4,6 +4,7 @@
 #include "cli/backup/manifest.h"
 #include "cli/backup/settings.h"
 #include "cli/backup/survey.h"
+#include "cli/bulk/capacity.h"
 #include "config/options.h"
 #include "quorum/record/key.h"
 
@@ -481,16 +482,13 @@ static bool write_all(struct restore *restore)
 /* Report it if the node that is asked would refuse the first write. */
 static void check_disk(struct restore *restore)
 {
-    const struct bytes argv[] = {BYTES_LITERAL("INFO"), BYTES_LITERAL("ringfort")};
-    redisReply *info = loader_read(restore->loader, 0, argv, ARRAY_COUNT(argv));
+    const struct capacity *capacity = loader_capacity(restore->loader);
 
-    if (info != NULL && info->type == REDIS_REPLY_STRING &&
-        strstr(info->str, "\ndisk_space_level:") != NULL &&
-        strstr(info->str, "\ndisk_space_level:ok") == NULL) {
+    if (capacity->disk_free_bytes != 0 &&
+        capacity->disk_free_bytes < capacity->disk_reserve_bytes) {
         loader_report(restore->loader, "a node has less free disk space than disk-reserve, so it "
                                        "would refuse keys; free some space or lower disk-reserve");
     }
-    freeReplyObject(info);
 }
 
 static bool show_plan(struct restore *restore)

@@ -37,7 +37,9 @@ struct capacity capacity_of_info(const char *info)
         .clock_ms = (int64_t)(number_of(info, "\nserver_time_usec:") / 1000),
         .used_bytes = number_of(info, "\nused_memory:"),
         .max_bytes = number_of(info, "\nmaxmemory:"),
-        .evicted_count = number_of(info, "\nevicted_keys:")};
+        .evicted_count = number_of(info, "\nevicted_keys:"),
+        .disk_free_bytes = number_of(info, "\ndisk_free_bytes:"),
+        .disk_reserve_bytes = number_of(info, "\ndisk_reserve_bytes:")};
 
     for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
         struct capacity_database *database = &capacity.databases[i];
@@ -145,9 +147,26 @@ bool capacity_is_limited(const struct capacity *capacity, struct capacity_use us
     return false;
 }
 
+/* Return true if the disk, after `more_bytes` are written, is in the margin above the reserve in
+ * which a node evicts (quorum/gc/size_limit.c). The cluster's size stands for the node's. */
+static bool is_disk_short(const struct capacity *capacity, uint64_t more_bytes)
+{
+    uint64_t reserve_bytes = capacity->disk_reserve_bytes;
+
+    return capacity->disk_free_bytes != 0 &&
+           capacity->disk_free_bytes <
+               reserve_bytes + MIN(reserve_bytes, capacity->used_bytes) / 2 + more_bytes;
+}
+
+bool capacity_is_near_reserve(const struct capacity *capacity, struct capacity_use use)
+{
+    return is_disk_short(capacity, capacity->used_bytes) && capacity_may_evict(capacity, use);
+}
+
 bool capacity_is_exceeded(const struct capacity *capacity, struct capacity_use use)
 {
-    bool is_full = capacity->max_bytes != 0 && capacity->used_bytes > capacity->max_bytes;
+    bool is_full = (capacity->max_bytes != 0 && capacity->used_bytes > capacity->max_bytes) ||
+                   is_disk_short(capacity, 0);
 
     for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
         const struct capacity_database *database = &capacity->databases[i];

@@ -21,6 +21,7 @@ struct capacity {
     uint64_t uptime_s;
     int64_t clock_ms; /* Unix ms; 0: unknown. */
     uint64_t used_bytes, max_bytes, evicted_count;
+    uint64_t disk_free_bytes, disk_reserve_bytes; /* Of this node; both 0 for Redis. */
     struct capacity_database databases[OPTIONS_DATABASES_COUNT];
 };
 
@@ -30,7 +31,7 @@ struct capacity_use {
     uint16_t with_ttls; /* Those of them in which such a key may have a TTL. */
 };
 
-/* Return the figures in the sections server, memory, stats and databases of INFO. */
+/* Return the figures in the sections server, memory, stats, ringfort and databases of INFO. */
 struct capacity capacity_of_info(const char *info);
 /* Add the counts of the databases in the reply of RF.ACTIVITY, if it has them. */
 void capacity_add_activity(struct capacity *capacity, const char *json);
@@ -45,7 +46,9 @@ uint16_t capacity_occupied_databases(const struct capacity *capacity);
 bool capacity_may_evict(const struct capacity *capacity, struct capacity_use use);
 /* Return true if a limit of size can evict keys in `use`. */
 bool capacity_is_limited(const struct capacity *capacity, struct capacity_use use);
-/* Return true if such a limit is exceeded, so that eviction will follow. */
+/* Return true if keys in `use` can be evicted, and the node's disk may be about to require that. */
+bool capacity_is_near_reserve(const struct capacity *capacity, struct capacity_use use);
+/* Return true if a limit is exceeded or the disk is too full, so that eviction will follow. */
 bool capacity_is_exceeded(const struct capacity *capacity, struct capacity_use use);
-/* Append each such limit to `out`, as ", db.1.maxmemory is 1000". */
+/* Append each limit that applies to `out`, as ", db.1.maxmemory is 1000". */
 void capacity_put_limits(const struct capacity *capacity, struct capacity_use use, struct buf *out);

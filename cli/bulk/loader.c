@@ -37,7 +37,7 @@ enum {
     LOST_KEYS_SHOWN_MAX = 20,
     EVICTIONS_PERIOD_MS = 1000,
     SETTLE_MS = 100, /* The nodes report their sizes and evictions to each other more often. */
-    SETTLE_ROUNDS_MAX = 20,
+    SETTLE_ROUNDS_MAX = 20,     /* A node measures its disk within so many rounds. */
     CLOCK_SLACK_MS = 60 * 1000, /* Clocks that differ by more are wrong. */
     /* A node runs a connection's plain SETs concurrently and commits its transactions together, but
      * each switch between the two kinds waits. Each kind therefore has its own connection, and so
@@ -955,9 +955,9 @@ static void read_database_counts(struct loader *loader, struct capacity *now)
 
 static struct capacity read_capacity(struct loader *loader)
 {
-    const struct bytes argv[] = {BYTES_LITERAL("INFO"), BYTES_LITERAL("server"),
-                                 BYTES_LITERAL("memory"), BYTES_LITERAL("stats"),
-                                 BYTES_LITERAL("databases")};
+    const struct bytes argv[] = {BYTES_LITERAL("INFO"),     BYTES_LITERAL("server"),
+                                 BYTES_LITERAL("memory"),   BYTES_LITERAL("stats"),
+                                 BYTES_LITERAL("ringfort"), BYTES_LITERAL("databases")};
     int64_t asked_ms = progress_unix_ms();
     redisReply *reply = loader_read(loader, 0, argv, ARRAY_COUNT(argv));
     int64_t answered_ms = progress_unix_ms();
@@ -992,14 +992,16 @@ static bool settle(struct loader *loader)
     bool is_settled, has_fitted = false;
 
     count_evictions(loader);
-    is_settled = loader->capacity.is_known && !capacity_is_limited(&loader->capacity, loader->use);
+    bool awaits_disk = capacity_is_near_reserve(&loader->capacity, loader->use);
+    is_settled = loader->capacity.is_known && !awaits_disk &&
+                 !capacity_is_limited(&loader->capacity, loader->use);
     for (unsigned i = 0; i < SETTLE_ROUNDS_MAX && !is_settled && loader_tick(loader); i++) {
         uint64_t used_bytes = loader->capacity.used_bytes;
         process_sleep_ms(SETTLE_MS);
         count_evictions(loader);
         bool fits = i > 0 && !capacity_is_exceeded(&loader->capacity, loader->use);
-        is_settled = fits && loader->capacity.used_bytes == used_bytes;
-        has_fitted |= fits;
+        is_settled = fits && !awaits_disk && loader->capacity.used_bytes == used_bytes;
+        has_fitted = fits || (has_fitted && !awaits_disk);
     }
     return is_settled || has_fitted;
 }
@@ -1011,8 +1013,10 @@ static void report_evictions(struct loader *loader)
     buf_init(&limits, SIZE_MAX);
     capacity_put_limits(&loader->capacity, loader->use, &limits);
     buf_printf(&limits, "%s",
-               limits.size > 0 ? "; raise the limit with CONFIG SET"
-                               : "; raise any maxmemory with CONFIG SET, or free disk space");
+               capacity_is_near_reserve(&loader->capacity, loader->use)
+                   ? "; a disk is nearly down to disk-reserve, so free some space"
+               : limits.size > 0 ? "; raise the limit with CONFIG SET"
+                                 : "; raise any maxmemory with CONFIG SET, or free disk space");
     if (loader->evicted_count > 0) {
         loader_report(loader,
                       "the target has evicted %" PRIu64

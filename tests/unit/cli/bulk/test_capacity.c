@@ -33,5 +33,21 @@ TEST(an_exceeded_limit_threatens_only_the_keys_that_it_can_evict)
     ck_assert(!capacity_is_exceeded(&exceeded, QUEUE));
 }
 
-UNIT_MAIN(evictions_after_a_restart_count_in_the_databases_that_evict,
+TEST(a_disk_near_its_reserve_threatens_only_the_keys_that_can_be_evicted)
+{
+    struct capacity capacity = capacity_of_info(
+        INFO(7, 0, 50) "used_memory:100\r\ndisk_free_bytes:1049\r\ndisk_reserve_bytes:1000\r\n");
+
+    ck_assert(capacity_is_exceeded(&capacity, CACHE));
+    ck_assert(!capacity_is_exceeded(&capacity, QUEUE));
+    ck_assert(!capacity_is_near_reserve(&capacity, QUEUE));
+    capacity.disk_free_bytes = 1050;
+    ck_assert(!capacity_is_exceeded(&capacity, CACHE));
+    ck_assert(capacity_is_near_reserve(&capacity, CACHE));
+    capacity.disk_free_bytes = 1150;
+    ck_assert(!capacity_is_near_reserve(&capacity, CACHE));
+}
+
+UNIT_MAIN(a_disk_near_its_reserve_threatens_only_the_keys_that_can_be_evicted,
+          evictions_after_a_restart_count_in_the_databases_that_evict,
           an_exceeded_limit_threatens_only_the_keys_that_it_can_evict)
