@@ -1,8 +1,9 @@
 /* node/identity/actor.h - the actor id under which this node issues dots, and its clock bound.
  *
  * A dot must never be issued twice. A node therefore draws a new actor at every start, unless it
- * can prove that it remembers every dot of the old one. A graceful shutdown is such a proof, and so
- * is a store that ends with the last commit of a killed process. An actor id has this layout:
+ * can prove that it remembers every dot of the old one. A store that ends with the last commit of a
+ * killed process is such a proof, and so is a graceful shutdown if the peers confirm that the
+ * directory is no older copy. An actor id has this layout:
  *
  *     member index + 1 (20 bits) | generation (ACTOR_GENERATION_BITS) | random bits
  *

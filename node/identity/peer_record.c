@@ -44,6 +44,7 @@ enum err peer_record_load(struct peer_records *records, uint16_t member, struct 
     }
     records->items[member] = (struct peer_record){
         .known = true,
+        .has_lasted = true,
         .epoch = be32_at(value.data + 1),
         .boot = be64_at(value.data + 5),
         .run_id = be64_at(value.data + 13),
@@ -92,6 +93,11 @@ void peer_record_on_hello(struct peer_records *records, uint16_t member,
     }
     bool is_new =
         !record->known || claimed->epoch != record->epoch || claimed->run_id != record->run_id;
+    if (is_new) {
+        /* The initial members have met with empty directories, and that leaves no record. */
+        record->has_lasted = !record->known && claimed->boot == 1 && claimed->epoch == 0 &&
+                             records->members->items[member].admitted == 0;
+    }
     record->known = true;
     record->epoch = claimed->epoch;
     record->boot = claimed->boot;

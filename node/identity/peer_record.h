@@ -13,7 +13,8 @@
 
 struct peer_record {
     bool known;
-    bool dirty; /* `commit` has changed since the record was stored. */
+    bool dirty;      /* `commit` has changed since the record was stored. */
+    bool has_lasted; /* The process ran before this node last stopped. */
     uint32_t epoch;
     uint64_t boot, run_id;
     uint64_t commit;

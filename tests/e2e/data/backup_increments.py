@@ -227,6 +227,28 @@ def a_snapshot_from_the_future_is_reported(cluster, directory):
     check_equal([time < "2400" for time, _, _ in snapshots(cluster, directory)], [True, True], "the snapshots have their own times")
 
 
+def an_increment_notices_that_the_volumes_have_gone_back(cluster, directory):
+    """The copy is that of a graceful stop, and gets more writes than it has lost."""
+    def restart(between):
+        node.terminate()
+        between()
+        node.start()
+        node.wait_serving()
+
+    def restore():
+        shutil.rmtree(node.directory)
+        os.rename(node.directory + ".copy", node.directory)
+    node, directory = cluster[0], directory + ".back"
+    restart(lambda: shutil.copytree(node.directory, node.directory + ".copy"))
+    write(cluster, (0, "SET", "{back}lost", 1))
+    run(tool(cluster, "backup", directory))
+    restart(restore)
+    write(cluster, *((0, "SET", f"{{back}}{i}", i) for i in range(20)))
+    run(tool(cluster, "backup", "--export", f"{directory}.cluster.rdb", directory))
+    run([cluster.binary, "export", "--from", directory, f"{directory}.backup.rdb"])
+    check_equal(contents_of(f"{directory}.backup.rdb"), contents_of(f"{directory}.cluster.rdb"), "the contents of the increment")
+
+
 def another_cluster_is_refused(cluster, directory):
     with Cluster(cluster.binary, 1, {"partitions": 16}) as other:
         check_fails(tool(other, "backup", "--every", "1s", directory), "another cluster")
@@ -238,7 +260,8 @@ def body():
         run_claims([each_snapshot_equals_its_export, the_loss_or_damage_of_any_file_is_found, a_part_is_restored_into_a_live_cluster,
                     an_interrupted_backup_is_resumed, a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
                     siblings_do_not_hide_a_write_during_the_restore, retention_frees_a_full_disk,
-                    a_snapshot_from_the_future_is_reported, another_cluster_is_refused], cluster, os.path.join(cluster.root, "backup"))
+                    a_snapshot_from_the_future_is_reported, an_increment_notices_that_the_volumes_have_gone_back,
+                    another_cluster_is_refused], cluster, os.path.join(cluster.root, "backup"))
 
 
 if __name__ == "__main__":

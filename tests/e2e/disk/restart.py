@@ -51,19 +51,26 @@ def identities(cluster):
 def a_graceful_restart_keeps_data_and_actor(cluster):
     write_keys(cluster)
 
-    def keeps_actors():
-        before = identities(cluster)
-        cluster.stop()
-        cluster.start()
-        after = identities(cluster)
-        for name, identity in before.items():
-            check_equal(after[name]["node_id"], identity["node_id"], f"node id of {name}")
-            check_equal(int(after[name]["boot_count"]), int(identity["boot_count"]) + 1, f"boot of {name}")
-        check_keys(cluster)
-        return all(after[name]["actor"] == before[name]["actor"] for name in before)
-    # A node that reaches no peer at startup takes a new actor, because no peer can confirm the old
-    # one.
-    wait_until(keeps_actors, "all nodes keep their actors")
+    before = identities(cluster)
+    cluster.stop()
+    cluster.start()
+    after = identities(cluster)
+    for name, identity in before.items():
+        check_equal(after[name]["node_id"], identity["node_id"], f"node id of {name}")
+        check_equal(int(after[name]["boot_count"]), int(identity["boot_count"]) + 1, f"boot of {name}")
+        check(after[name]["actor"] != identity["actor"], f"{name} keeps its actor although all directories may be copies")
+    check_keys(cluster)
+
+    def keeps_actor():
+        cluster.wait_all_live()
+        actor = identities(cluster)["n2"]["actor"]
+        cluster[1].terminate()
+        cluster[1].start()
+        cluster[1].wait_serving()
+        return identities(cluster)["n2"]["actor"] == actor
+    # A node takes a new actor if some peer is too slow to confirm the old one.
+    wait_until(keeps_actor, "a node that restarts alone keeps its actor")
+    cluster.wait_all_live()
 
 
 def a_lone_node_reports_that_it_is_waiting(cluster):
