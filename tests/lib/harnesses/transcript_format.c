@@ -1,6 +1,7 @@
 /* tests/lib/harnesses/transcript_format.c - formats peer messages for transcripts. */
 #include "node/peer/wire.h"
 #include "quorum/record/attempt.h"
+#include "quorum/record/flush_record.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
 #include "quorum/record/rank.h"
@@ -28,6 +29,9 @@ const char *format_key(struct world *world, struct bytes key)
     if (parts.tag == KEY_TAG_RANGE_TOMBSTONE) {
         return "all keys";
     }
+    if (parts.database == FLUSH_RECORDS_DATABASE) {
+        return "<flush>";
+    }
     if (key_is_job(key)) {
         return "<job>";
     }
@@ -50,6 +54,8 @@ void format_dots(struct world *world, struct buf *out, const struct dot *dots, u
 
 void format_version(struct world *world, struct buf *out, const struct version *version)
 {
+    struct flush_record record;
+
     format_dots(world, out, &version->dot, 1);
     if (version->kind == VERSION_TOMBSTONE) {
         buf_printf(out, (version->flags & VERSION_IMPLIED) != 0 ? " an implied tombstone"
@@ -64,6 +70,8 @@ void format_version(struct world *world, struct buf *out, const struct version *
         buf_printf(out, " the head of a collection");
     } else if (version->payload_absent) {
         buf_printf(out, " of %llu bytes", (unsigned long long)version->payload_size);
+    } else if (flush_record_decode(version->payload, &record)) {
+        buf_printf(out, " the record of a flush");
     } else {
         buf_printf(out, " %s %.*s", version->kind == VERSION_COUNTER ? "counts" : "=",
                    (int)version->payload.size, (char *)version->payload.data);
