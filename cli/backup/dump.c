@@ -103,7 +103,7 @@ static bool write_key(struct dump *dump, const struct key_parts *key, const stru
     bool is_head = version_is_head(shown);
 
     dump->result->keys++;
-    if (export_lacks_siblings(object, shown, dump->result->wall_ms)) {
+    if (object_has_siblings(object, shown, dump->result->wall_ms)) {
         report_key(dump, key,
                    "only the newest sibling was written, because RDB has one value per key");
         dump->result->gaps.siblings_count++;

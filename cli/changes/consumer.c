@@ -39,6 +39,7 @@ struct consumer {
     struct buf unconfirmed;
     size_t unconfirmed_count;
     bool has_failed_over; /* A connection has failed since that batch was read. */
+    bool omits_siblings;  /* The node of the connection lacks the option SIBLINGS. */
     bool has_position, has_warned, is_rolled_back;
 };
 
@@ -173,6 +174,7 @@ static void fail_connection(struct consumer *consumer, const redisReply *reply)
     consumer->client = NULL;
     consumer->node++;
     consumer->has_failed_over = true;
+    consumer->omits_siblings = false;
     consumer->timeout_ms = MIN(2 * consumer->timeout_ms, TIMEOUT_MAX_MS);
 }
 
@@ -276,11 +278,11 @@ static redisReply *call(struct consumer *consumer, const struct bytes *argv, siz
     return reply;
 }
 
-/* Run a subcommand of RF.CHANGES for the consumer's name, with up to two more arguments. */
+/* Run a subcommand of RF.CHANGES for the consumer's name, with up to three more arguments. */
 static redisReply *call_changes(struct consumer *consumer, const char *subcommand,
                                 const struct bytes *more, size_t more_count)
 {
-    struct bytes argv[5] = {BYTES_LITERAL("RF.CHANGES"), bytes_of(subcommand),
+    struct bytes argv[6] = {BYTES_LITERAL("RF.CHANGES"), bytes_of(subcommand),
                             bytes_of(consumer->options.name)};
 
     for (size_t i = 0; i < more_count; i++) {
@@ -388,6 +390,11 @@ bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new)
     *is_new = reply != NULL && !has_code(reply, "BUSYCONSUMER");
     bool is_done = reply != NULL &&
                    (!*is_new || expect(consumer, "RF.CHANGES CREATE", reply, REDIS_REPLY_STATUS));
+    if (is_done && !*is_new && consumer->options.saves_position && !consumer->has_position) {
+        (void)refuse(consumer, "warning: cannot tell whether the cluster has gone back in time",
+                     "no earlier run has left its position in XDG_STATE_HOME or ~/.local/state. In "
+                     "a container, set XDG_STATE_HOME to a directory of a volume");
+    }
     if (is_done && (*is_new || !consumer->has_position)) {
         set_position(consumer, (struct bytes){NULL, 0});
     }
@@ -545,6 +552,7 @@ static bool parse_entry(const redisReply *reply, struct arena *arena, struct ent
         if (is_set) {
             change->type = fields[3]->str;
             change->expiry_ms = MAX(fields[4]->integer, 0);
+            change->has_siblings = has_shape(reply, "set", "issivi") && fields[6]->integer != 0;
             entry->needs_value = fields[5]->str == NULL;
             change->value = encode_string(bytes_of_reply(fields[5]), arena);
         }
@@ -722,12 +730,28 @@ static bool visit_entries(struct consumer *consumer, const redisReply *list,
     return is_done;
 }
 
+/* A node of release 2.0 answers the option SIBLINGS with a syntax error. */
+static redisReply *request_batch(struct consumer *consumer, unsigned block_ms)
+{
+    char digits[RDB_INTEGER_TEXT_SIZE];
+    const struct bytes options[] = {BYTES_LITERAL("SIBLINGS"), BYTES_LITERAL("BLOCK"),
+                                    rdb_format_integer(block_ms, digits)};
+    size_t count = block_ms > 0 ? 3 : 1;
+
+    if (!consumer->omits_siblings) {
+        redisReply *reply = call_changes(consumer, "READ", options, count);
+        if (reply == NULL || !has_code(reply, "ERR")) {
+            return reply;
+        }
+        freeReplyObject(reply);
+        consumer->omits_siblings = true;
+    }
+    return call_changes(consumer, "READ", options + 1, count - 1);
+}
+
 bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_visitor visitor,
                    struct consumer_batch *batch)
 {
-    char digits[RDB_INTEGER_TEXT_SIZE];
-    const struct bytes block[] = {BYTES_LITERAL("BLOCK"), rdb_format_integer(block_ms, digits)};
-
     ASSERT(block_ms < TIMEOUT_MIN_MS);
     buf_clear(&consumer->token);
     if (consumer->has_failed_over && consumer->unconfirmed_count > 0) {
@@ -739,7 +763,7 @@ bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_v
         consumer->node = nodes_refresh(&consumer->nodes, consumer->node, consumer->client);
         consumer->refreshed_ms = progress_now_ms();
     }
-    redisReply *reply = call_changes(consumer, "READ", block, block_ms > 0 ? 2 : 0);
+    redisReply *reply = request_batch(consumer, block_ms);
     consumer->has_failed_over = false;
     bool is_done = reply != NULL && expect(consumer, "RF.CHANGES READ", reply, REDIS_REPLY_ARRAY);
     if (is_done && (reply->elements < 3 || reply->element[1]->type != REDIS_REPLY_INTEGER ||

@@ -32,6 +32,7 @@ struct change {
     int64_t expiry_ms;  /* Unix ms; 0: never. */
     struct bytes value; /* An RDB object with its type byte (redis/rdb/object.h). */
     const char *error;  /* Why the value is missing, or NULL. */
+    bool has_siblings;  /* The key has further values. Nodes of release 2.0 do not say so. */
     uint16_t first_slot, last_slot;
     const char *reason; /* Of a reset: "new", "flush" or "behind". */
 };
@@ -84,7 +85,7 @@ bool consumer_has_position(const struct consumer *consumer);
 /* Set `*exists` to whether the cursor exists and the user may read it. */
 MUST_CHECK bool consumer_exists(struct consumer *consumer, bool *exists);
 /* Create the cursor unless it exists, and set `*is_new` accordingly. A new cursor delivers all
- * keys first, unless it `starts_now`. */
+ * keys first, unless it `starts_now`. Print a warning if an existing one has no saved position. */
 MUST_CHECK bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new);
 /* Delete the cursor, even if the cluster has gone back in time, and set `*has_existed`. */
 MUST_CHECK bool consumer_delete(struct consumer *consumer, bool *has_existed);

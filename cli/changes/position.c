@@ -4,16 +4,26 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* Some service managers do not set HOME. */
+static const char *home_directory(void)
+{
+    const char *home = getenv("HOME");
+    const struct passwd *user = home == NULL ? getpwuid(getuid()) : NULL;
+
+    return user != NULL ? user->pw_dir : home;
+}
+
 void position_init(struct position *position, const char *cluster_id, const char *name)
 {
     const char *state = getenv("XDG_STATE_HOME");
     bool has_state = state != NULL && state[0] == '/';
-    const char *base = has_state ? state : getenv("HOME");
+    const char *base = has_state ? state : home_directory();
 
     position->path[0] = '\0';
     if (base == NULL || base[0] != '/' || cluster_id[0] == '\0') {

@@ -24,7 +24,7 @@ bool cut_over_mark(const struct consumer_options *options)
     return is_ok;
 }
 
-bool cut_over_check(const struct consumer_options *options, bool *is_written)
+bool cut_over_check(const struct consumer_options *options, enum cut_over_state *state)
 {
     struct consumer *consumer = consumer_new(options);
     struct consumer_batch batch = {.pending_count = 1};
@@ -34,7 +34,9 @@ bool cut_over_check(const struct consumer_options *options, bool *is_written)
     while (is_ok && exists && batch.pending_count > 0 && batch.changes_count == 0) {
         is_ok = consumer_read(consumer, 0, (struct change_visitor){ignore, NULL}, &batch);
     }
-    *is_written = batch.changes_count > 0;
+    *state = !exists                   ? CUT_OVER_UNKNOWN
+             : batch.changes_count > 0 ? CUT_OVER_WRITTEN
+                                       : CUT_OVER_UNCHANGED;
     consumer_free(consumer);
     return is_ok;
 }

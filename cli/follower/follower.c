@@ -2,11 +2,13 @@
 
 #include "base/hash.h"
 #include "base/map.h"
+#include "cli/bulk/snapshot.h"
 #include "cli/changes/consumer.h"
 #include "cli/follower/cut_over.h"
 #include "cli/follower/key_file.h"
 #include "cli/follower/large_keys.h"
 #include "cli/follower/stale_keys.h"
+#include "quorum/record/cursor.h"
 #include "redis/rdb/file.h"
 
 #include <hiredis/hiredis.h>
@@ -44,9 +46,11 @@ struct follower {
     struct large_keys *large;
     struct key_file file;
     struct batch batch;
-    uint16_t used_databases;    /* Those of the target that may have keys. */
-    uint16_t guarded_databases; /* Those that no reset may empty until the run has caught up. */
-    bool is_exact;              /* The target must lose what the source lacks, even if it is new. */
+    uint16_t used_databases;      /* Those of the target that may have keys. */
+    uint16_t guarded_databases;   /* Those that no reset may empty until the run has caught up. */
+    enum cut_over_state cut_over; /* Of the target, at the start. */
+    struct map siblings;          /* A set of the hashes of the work list's keys with siblings. */
+    bool is_exact; /* The target must lose what the source lacks, even if it is new. */
     uint64_t keys_counts[QUORUM_DATABASES]; /* Of the target, at the start. */
     struct buf functions; /* The libraries that the target was last given, as FUNCTION DUMP. */
 
@@ -120,6 +124,20 @@ static void add_value(struct follower *follower, const struct change *change)
     }
 }
 
+/* The application may yet merge the siblings, so they are only reported at the end. */
+static void note_siblings(struct follower *follower, const struct change *change, uint64_t hash)
+{
+    const struct work_list_entry entry = {(unsigned)change->database, WORK_LIST_SIBLINGS,
+                                          change->key};
+
+    if (change->kind == CHANGE_SET && change->has_siblings) {
+        (void)map_set(&follower->siblings, hash, follower);
+        work_list_add(&follower->work_list, entry);
+    } else if (map_remove(&follower->siblings, hash) != NULL) {
+        work_list_remove(&follower->work_list, entry);
+    }
+}
+
 static void on_key(struct follower *follower, const struct change *change)
 {
     unsigned database = (unsigned)change->database;
@@ -133,6 +151,7 @@ static void on_key(struct follower *follower, const struct change *change)
         follower->used_databases |= (uint16_t)(1U << database);
         stale_keys_on_write(&follower->stale, database, change->key);
     }
+    note_siblings(follower, change, hash);
     if (change->error != NULL || large_keys_has(follower->large, database, change->key)) {
         large_keys_add(follower->large, database, change->key);
         return;
@@ -162,6 +181,8 @@ static void refuse(struct follower *follower, const char *reason)
 /* A new consumer has written nothing yet, and leaves the target's other keys alone. */
 static void on_reset(struct follower *follower, const struct change *change)
 {
+    bool is_flush = strcmp(change->reason, "flush") == 0;
+
     if (strcmp(change->reason, "new") == 0) {
         follower->batch.is_new = true;
         return;
@@ -170,18 +191,17 @@ static void on_reset(struct follower *follower, const struct change *change)
         if (change->database != CHANGE_ALL_DATABASES && change->database != (int)database) {
             continue;
         }
-        if ((follower->guarded_databases >> database & 1) != 0) {
+        if ((follower->guarded_databases >> database & 1) != 0 &&
+            (is_flush || follower->cut_over != CUT_OVER_UNCHANGED)) {
             refuse(follower,
-                   strcmp(change->reason, "flush") == 0
-                       ? "the source has been flushed since the last run"
-                       : "the source no longer knows what has changed since the last run");
+                   is_flush ? "the source has been flushed since the last run"
+                            : "the source no longer knows what has changed since the last run");
             return;
         }
         if ((follower->used_databases >> database & 1) != 0) {
             large_keys_invalidate(follower->large, database);
             stale_keys_add(&follower->stale, database,
-                           (struct stale_slots){change->first_slot, change->last_slot,
-                                                strcmp(change->reason, "flush") == 0});
+                           (struct stale_slots){change->first_slot, change->last_slot, is_flush});
         }
     }
 }
@@ -401,6 +421,8 @@ static void on_work_list_entry(void *context, struct work_list_entry entry)
                        (struct stale_slots){.last = SLOTS_COUNT - 1});
     } else if (entry.kind == WORK_LIST_LARGE_KEY && entry.key.size <= KEY_USER_MAX) {
         large_keys_add(follower->large, entry.database, entry.key);
+    } else if (entry.kind == WORK_LIST_SIBLINGS) {
+        (void)map_set(&follower->siblings, hash_seeded(entry.key, entry.database), follower);
     } else if (entry.kind == WORK_LIST_INCOMPLETE) {
         follower->was_incomplete = true;
     }
@@ -447,7 +469,7 @@ static bool check_sizes(struct follower *follower)
 static bool may_resume(struct follower *follower)
 {
     const struct consumer_options mark = mark_of(follower);
-    bool exists, is_written = false;
+    bool exists;
 
     if (!consumer_exists(follower->consumer, &exists)) {
         return false;
@@ -456,16 +478,12 @@ static bool may_resume(struct follower *follower)
         refuse(follower, "the target is not empty, and the source has no consumer for it");
         return false;
     }
-    if (!loader_is_redis(follower->loader) && !cut_over_check(&mark, &is_written)) {
+    if (!loader_is_redis(follower->loader) && !cut_over_check(&mark, &follower->cut_over)) {
         return false;
     }
-    if (is_written) {
+    if (follower->cut_over == CUT_OVER_WRITTEN) {
         refuse(follower, "the target has been written to since the last run caught up and stopped");
         return false;
-    }
-    if (!consumer_has_position(follower->consumer)) {
-        fprintf(stderr, "ringfort import: warning: this machine has no position from an earlier "
-                        "run, so it cannot tell whether the source has gone back in time\n");
     }
     follower->guarded_databases = follower->used_databases;
     return check_sizes(follower);
@@ -563,7 +581,8 @@ static bool open_connections(struct follower *follower)
                                       "consumer needs a name from --name");
         return false;
     }
-    snprintf(follower->mark_name, sizeof(follower->mark_name), "after-%.120s", follower->name);
+    snprintf(follower->mark_name, sizeof(follower->mark_name), CURSOR_CUT_OVER_PREFIX "%.110s",
+             follower->name);
     follower->consumer =
         consumer_new(&(struct consumer_options){.subcommand = "import",
                                                 .name = follower->name,
@@ -601,6 +620,47 @@ static bool verify(struct follower *follower)
     return is_running && loader_tick(loader);
 }
 
+/* A key that has expired or was flushed has caused no change of its own. */
+static void report_siblings(void *context, struct work_list_entry entry)
+{
+    struct follower *follower = context;
+    int64_t expiry;
+
+    if (entry.kind != WORK_LIST_SIBLINGS || follower->has_failed) {
+        return;
+    }
+    if (!consumer_read_expiries(follower->consumer, entry.database, &entry.key, 1, &expiry)) {
+        follower->has_failed = true;
+    } else if (expiry == -2) {
+        work_list_remove(&follower->work_list, entry);
+    } else {
+        loader_report_key(follower->loader, entry.database, entry.key,
+                          "only the newest sibling is copied; merge the siblings in the source, "
+                          "and run the same command again");
+    }
+}
+
+/* Report what the target lacks because of the source's present state. A later run can make up for
+ * it, so the work list does not note it as incomplete. */
+static void report_gaps(struct follower *follower)
+{
+    const struct bytes marker = BYTES_LITERAL(RESTORE_MARKER_KEY);
+    int64_t expiry;
+
+    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
+        if ((follower->used_databases >> database & 1) != 0) {
+            work_list_read(&follower->work_list, database, report_siblings, follower);
+        }
+    }
+    if (follower->has_failed || !loader_tick(follower->loader) ||
+        !consumer_read_expiries(follower->consumer, 0, &marker, 1, &expiry)) {
+        follower->has_failed = true;
+    } else if (expiry != -2) {
+        loader_report(follower->loader,
+                      "a restore into the source has not finished, so keys may be missing");
+    }
+}
+
 static enum follower_result run(struct follower *follower)
 {
     const char *directory = follower->options.temporary_directory;
@@ -615,6 +675,9 @@ static enum follower_result run(struct follower *follower)
     follower->has_failed = !open_stream(follower);
     follow(follower);
     follower->has_failed = follower->has_failed || !verify(follower);
+    if (!follower->has_failed) {
+        report_gaps(follower);
+    }
     progress_clear(loader_progress(follower->loader));
     key_file_release(&follower->file);
     large_keys_free(follower->large);
@@ -625,15 +688,13 @@ static enum follower_result run(struct follower *follower)
         return FOLLOWER_FAILED;
     }
     const struct consumer_options mark = mark_of(follower);
-    bool is_marked = !loader_is_redis(follower->loader) && cut_over_mark(&mark);
+    if (!loader_is_redis(follower->loader) && !cut_over_mark(&mark)) {
+        fprintf(stderr, "ringfort import: warning: a later run will not notice if others have "
+                        "written to the target\n");
+    }
     printf("Stopped with a lag of 0 after %" PRIu64 " changes. The same command resumes. If it is "
            "not needed again, run `ringfort changes --delete %s` on the source.\n",
            follower->changes_count, follower->name);
-    if (is_marked) {
-        printf("Then also run `ringfort changes --delete %s` on the target. That consumer shows a "
-               "later run whether others have written there.\n",
-               follower->mark_name);
-    }
     return is_incomplete(follower) ? FOLLOWER_INCOMPLETE : FOLLOWER_CAUGHT_UP;
 }
 
@@ -643,12 +704,14 @@ enum follower_result follower_run(const struct follower_options *options)
 
     follower->options = *options;
     map_init(&follower->batch.keys);
+    map_init(&follower->siblings);
     buf_init(&follower->batch.expiries, SIZE_MAX);
     buf_init(&follower->functions, SIZE_MAX);
     enum follower_result result = open_connections(follower) ? run(follower) : FOLLOWER_FAILED;
     buf_release(&follower->functions);
     buf_release(&follower->batch.expiries);
     map_release(&follower->batch.keys);
+    map_release(&follower->siblings);
     consumer_free(follower->consumer);
     loader_free(follower->large_loader);
     loader_free(follower->loader);

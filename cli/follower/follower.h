@@ -36,5 +36,6 @@ enum follower_result {
  *  - the source has no consumer for it, or has gone back in time,
  *  - others have written to it since the cut-over (cut_over.h),
  *  - the source has lost most keys of a database, or
- *  - a reset arrives before the run has caught up. */
+ *  - a reset arrives before the run has caught up, unless it has only fallen behind and the target
+ *    is known to be unchanged. */
 enum follower_result follower_run(const struct follower_options *options);

@@ -226,6 +226,7 @@ static void on_key(void *context, uint64_t index, const void *answer)
     } else if (result->found) {
         key->exists = true;
         key->type = result->type;
+        key->has_siblings = result->has_siblings;
         key->expiry_ms = result->expiry_ms;
         key->has_value = result->type == VALUE_STRING && result->value.size <= CHANGE_VALUE_MAX;
         if (key->has_value) {

@@ -91,6 +91,8 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     result->timestamp = winner->timestamp;
     result->dot = winner->dot;
     result->type = winner->type;
+    result->has_siblings =
+        !result->plain && object_has_siblings(&merged->object, winner, request->wall_ms);
     if (request->op.wants_access) {
         result->access = access_of(&coordinator->rounds->layer->access, request->op.key,
                                    object_written_ms(&merged->object));

@@ -40,7 +40,7 @@ struct changes_query {
 /* The state of a key that has changed. */
 struct changed_key {
     struct bytes key; /* The stored key. */
-    bool exists, has_value;
+    bool exists, has_value, has_siblings;
     uint8_t type; /* An enum value_type. */
     int64_t expiry_ms;
     struct bytes value;

@@ -22,6 +22,10 @@ enum {
     CURSOR_ALL_DATABASES = 0xffff,
 };
 
+/* The start of the name of a consumer that only shows whether a client has written since it was
+ * created (cli/follower/cut_over.h). */
+#define CURSOR_CUT_OVER_PREFIX "ringfort:cut-over:"
+
 /* The first byte of the name in the key of a cursor. */
 enum cursor_kind { CURSOR_OF_BACKUP = 'b', CURSOR_OF_CONSUMER = 'c' };
 

@@ -314,7 +314,8 @@ FIELDS_OF(changed_key, true,
     FIELD_NUMBER(3, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */
     FIELD_NUMBER(4, int64_t, expiry_ms)                          /* Unix ms; 0: never. */
     FIELD_NUMBER(5, bool, has_value) /* Only a small string has one. */
-    FIELD_BYTES(6, value, .max = CHANGE_VALUE_MAX))
+    FIELD_BYTES(6, value, .max = CHANGE_VALUE_MAX)
+    FIELD_NUMBER(7, bool, has_siblings) /* Release 2.0 does not set it. */)
 
 /* -- Messages. */
 

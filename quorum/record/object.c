@@ -593,3 +593,19 @@ enum err object_decode(struct bytes record, struct bytes key, struct arena *aren
     }
     return object_decode_verified(record, arena, out);
 }
+
+bool object_has_siblings(const struct object *object, const struct version *value, int64_t wall_ms)
+{
+    uint32_t count = version_is_head(value);
+    bool is_causal = false;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_VALUE && !version_is_head(version) &&
+            !version_is_gone(version, wall_ms)) {
+            is_causal |= (version->flags & VERSION_CAUSAL) != 0;
+            count++;
+        }
+    }
+    return is_causal && count > 1;
+}

@@ -177,3 +177,5 @@ MUST_CHECK enum err object_decode(struct bytes record, struct bytes key, struct 
 /* Like object_decode, for a record in memory whose format and checksum are known to be right. */
 MUST_CHECK enum err object_decode_verified(struct bytes record, struct arena *arena,
                                            struct object *out);
+/* Return true if a key has live siblings at `wall_ms` besides the `value` that GET returns. */
+bool object_has_siblings(const struct object *object, const struct version *value, int64_t wall_ms);

@@ -119,14 +119,15 @@ struct replica_view {
 /* The result of an operation. Everything is borrowed for the duration of the callback. */
 struct op_result {
     enum outcome outcome;
-    bool settled;     /* One-round GET: every replica has the result or something newer. */
-    bool held;        /* The result, or the write, is durable on W replicas. */
-    bool plain;       /* GET: the value comes from one SET, without increments or TTL updates. */
-    bool valueless;   /* GET: counters or a convergent collection, which add to older versions. */
-    bool found;       /* GET, SET ... GET, DEL: a live value existed. */
-    bool needs_write; /* OP_STEP_QUERY: see `timestamp`, `context`, and for a flush `value`. */
-    bool only_reads;  /* The operation, or this step of it, writes nothing. Not on the wire. */
-    uint8_t type;     /* The enum value_type of the value found. */
+    bool settled;      /* One-round GET: every replica has the result or something newer. */
+    bool held;         /* The result, or the write, is durable on W replicas. */
+    bool plain;        /* GET: the value comes from one SET, without increments or TTL updates. */
+    bool valueless;    /* GET: counters or a convergent collection, which add to older versions. */
+    bool found;        /* GET, SET ... GET, DEL: a live value existed. */
+    bool needs_write;  /* OP_STEP_QUERY: see `timestamp`, `context`, and for a flush `value`. */
+    bool only_reads;   /* The operation, or this step of it, writes nothing. Not on the wire. */
+    bool has_siblings; /* GET: the key has further values. Not on the wire. */
+    uint8_t type;      /* The enum value_type of the value found. */
     uint16_t slot;
     uint16_t partition;
     uint16_t blocking_partition; /* BLOCKED: the partition without a quorum. */

@@ -18,9 +18,17 @@ int64_t holds_max_age_ms(const struct vnodes *vnodes)
     return MIN(config->log_hold_max_age_s, config->deleted_data_max_age_s / 2) * INT64_C(1000);
 }
 
-static bool is_young(const struct vnodes *vnodes, const struct log_hold *hold)
+static bool marks_cut_over(const struct log_hold *hold)
 {
-    return vnodes->env->now.wall_ms - hold->cursor.renewed_ms < holds_max_age_ms(vnodes);
+    const struct bytes prefix = BYTES_LITERAL(CURSOR_CUT_OVER_PREFIX);
+
+    return hold->name_size > prefix.size && memcmp(hold->name + 1, prefix.data, prefix.size) == 0;
+}
+
+static bool may_hold(const struct vnodes *vnodes, const struct log_hold *hold)
+{
+    return !hold->is_overtaken &&
+           vnodes->env->now.wall_ms - hold->cursor.renewed_ms < holds_max_age_ms(vnodes);
 }
 
 /* Give the vnode the dots that all active cursors have. */
@@ -32,7 +40,7 @@ static void publish(struct vnodes *vnodes, uint16_t partition)
     for (struct log_hold *hold = vnodes->holds.partitions[partition]; hold != NULL;
          hold = hold->next) {
         vnodes->holds.count -= hold->is_active;
-        hold->is_active = is_young(vnodes, hold);
+        hold->is_active = may_hold(vnodes, hold);
         vnodes->holds.count += hold->is_active;
         if (hold->is_active) {
             (is_held ? dotset_intersect : dotset_copy)(&common, &hold->cursor.dots);
@@ -48,7 +56,7 @@ void holds_expire(struct vnodes *vnodes, uint16_t partition)
 {
     for (struct log_hold *hold = vnodes->holds.partitions[partition]; hold != NULL;
          hold = hold->next) {
-        if (hold->is_active != is_young(vnodes, hold)) {
+        if (hold->is_active != may_hold(vnodes, hold)) {
             publish(vnodes, partition);
         }
     }
@@ -113,11 +121,41 @@ static void on_record(void *context, struct bytes key, const struct object *obje
                           replace(vnodes, partition, parts.user, encoded) ? &encoded : NULL);
 }
 
+/* A write from before the cursor's renewal may arrive late, and the cursor has yet to pass it. */
+static bool has_later_write(const struct object *object, const struct log_cursor *cursor)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if ((int64_t)(object->versions[i].timestamp >> 16) > cursor->renewed_ms &&
+            !dotset_has(&cursor->dots, object->versions[i].dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void end_cut_overs(struct vnodes *vnodes, struct bytes key, const struct object *object)
+{
+    uint16_t partition = partition_of_key(vnodes->env, key);
+
+    for (struct log_hold *hold = vnodes->holds.partitions[partition]; hold != NULL;
+         hold = hold->next) {
+        if (hold->is_active && marks_cut_over(hold) && has_later_write(object, &hold->cursor)) {
+            hold->is_overtaken = true;
+            publish(vnodes, partition);
+        }
+    }
+}
+
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {
+    struct vnodes *vnodes = context;
+
     (void)before;
-    on_record(context, key, after);
+    on_record(vnodes, key, after);
+    if (vnodes->holds.count > 0 && after != NULL && key_has_slot(key) && !key_is_internal(key)) {
+        end_cut_overs(vnodes, key, after);
+    }
 }
 
 void holds_recover(struct vnodes *vnodes, struct bytes key, struct bytes value)
@@ -174,7 +212,9 @@ uint64_t holds_oldest_ms(const struct vnodes *vnodes)
     for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
         for (const struct log_hold *hold = vnodes->holds.partitions[i]; hold != NULL;
              hold = hold->next) {
-            age_ms = MAX(age_ms, vnodes->env->now.wall_ms - hold->cursor.renewed_ms);
+            if (!marks_cut_over(hold)) {
+                age_ms = MAX(age_ms, vnodes->env->now.wall_ms - hold->cursor.renewed_ms);
+            }
         }
     }
     return (uint64_t)age_ms;

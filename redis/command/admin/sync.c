@@ -116,7 +116,7 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
         transfer->database = key.database;
         rdb_file_put_database(&transfer->item, key.database);
     }
-    if (export_lacks_siblings(object, &value, transfer->reader->sources->wall_ms)) {
+    if (object_has_siblings(object, &value, transfer->reader->sources->wall_ms)) {
         rdb_file_put_lacks_siblings(&transfer->item);
     }
     if (export_has_field_ttls(&value)) {

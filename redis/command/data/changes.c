@@ -29,6 +29,7 @@ struct reading {
     uint8_t name[1 + CURSOR_NAME_MAX];
     size_t name_size;
     uint32_t count;
+    bool reports_siblings;
     uint64_t block_until_ns;
     uint64_t settle_until_ns; /* Until then, the call also waits while partitions are pending. */
     uint64_t pause_ms;
@@ -355,14 +356,14 @@ static size_t reply_ranges(struct reply *reply, const char *kind, uint16_t datab
     return count;
 }
 
-static size_t reply_key(struct reply *reply, const struct changed_key *key)
+static size_t reply_key(struct reply *reply, const struct changed_key *key, bool reports_siblings)
 {
     struct key_parts parts;
 
     if (key_is_internal(key->key) || key_decode(key->key, &parts) != OK) {
         return 0;
     }
-    reply_array(reply, key->exists ? 6 : 3);
+    reply_array(reply, key->exists ? 6U + reports_siblings : 3U);
     reply_bulk_text(reply, key->exists ? "set" : "del");
     reply_integer(reply, parts.database);
     reply_bulk(reply, parts.user);
@@ -374,12 +375,15 @@ static size_t reply_key(struct reply *reply, const struct changed_key *key)
         } else {
             reply_null(reply);
         }
+        if (reports_siblings) {
+            reply_integer(reply, key->has_siblings);
+        }
     }
     return 1;
 }
 
 static void reply_entries(struct reply *reply, uint32_t partitions,
-                          const struct changes_result *result)
+                          const struct changes_result *result, bool reports_siblings)
 {
     static const char *const REASONS[] = {
         [RESET_NEW] = "new", [RESET_FLUSH] = "flush", [RESET_BEHIND] = "behind"};
@@ -394,7 +398,7 @@ static void reply_entries(struct reply *reply, uint32_t partitions,
         count +=
             reply_ranges(reply, "reset", changes->reset_databases, slots, REASONS[changes->reason]);
         for (uint32_t j = 0; j < changes->keys_count; j++) {
-            count += reply_key(reply, &changes->keys[j]);
+            count += reply_key(reply, &changes->keys[j], reports_siblings);
             has_functions = has_functions || key_is_internal(changes->keys[j].key);
         }
         count += reply_ranges(reply, "complete", changes->complete_databases, slots, NULL);
@@ -467,7 +471,7 @@ static void on_read(struct call *call, const void *answer)
         reply_array(&reply, 3);
         reply_token(&reply, (struct bytes){reading->name, reading->name_size}, result);
         reply_integer(&reply, MIN(result->pending_count, partitions));
-        reply_entries(&reply, partitions, result);
+        reply_entries(&reply, partitions, result, reading->reports_siblings);
     }
     call_finish(call);
 }
@@ -476,15 +480,21 @@ enum run run_rf_changes_read(struct invocation *in)
 {
     uint64_t now_ns = in->clients->now.ns;
     int64_t count = COUNT_DEFAULT, block_ms = -1;
+    bool reports_siblings = false;
     struct bytes name;
 
-    for (uint32_t i = 3; i < in->argc; i += 2) {
+    for (uint32_t i = 3; i < in->argc; i++) {
+        if (bytes_match_option(in->argv[i], "SIBLINGS")) {
+            reports_siblings = true;
+            continue;
+        }
         bool is_count = bytes_match_option(in->argv[i], "COUNT");
         if (i + 1 == in->argc || (!is_count && !bytes_match_option(in->argv[i], "BLOCK"))) {
             return invocation_syntax_error(in);
         }
-        if (is_count ? !parse_number(in, in->argv[i + 1], "COUNT", 1, COUNT_MAX, &count)
-                     : !parse_number(in, in->argv[i + 1], "BLOCK", 0, INT32_MAX, &block_ms)) {
+        i++;
+        if (is_count ? !parse_number(in, in->argv[i], "COUNT", 1, COUNT_MAX, &count)
+                     : !parse_number(in, in->argv[i], "BLOCK", 0, INT32_MAX, &block_ms)) {
             return RUN_REPLIED;
         }
     }
@@ -494,6 +504,7 @@ enum run run_rf_changes_read(struct invocation *in)
     struct reading *reading = call_set_state(in->call, mem_alloc(sizeof(*reading)), NULL);
     *reading = (struct reading){
         .count = (uint32_t)count,
+        .reports_siblings = reports_siblings,
         .block_until_ns =
             block_ms == 0 ? UINT64_MAX : now_ns + (uint64_t)MAX(block_ms, 0) * NS_PER_MS,
         .settle_until_ns =

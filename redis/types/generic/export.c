@@ -302,23 +302,6 @@ bool export_find_value(const struct object *object, int64_t wall_ms, struct aren
            !page_head_has_ended(value->type, value->payload, wall_ms);
 }
 
-bool export_lacks_siblings(const struct object *object, const struct version *value,
-                           int64_t wall_ms)
-{
-    uint32_t count = version_is_head(value);
-    bool is_causal = false;
-
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_VALUE && !version_is_head(version) &&
-            !version_is_gone(version, wall_ms)) {
-            is_causal |= (version->flags & VERSION_CAUSAL) != 0;
-            count++;
-        }
-    }
-    return is_causal && count > 1;
-}
-
 bool export_has_field_ttls(const struct version *value)
 {
     return page_head_ttls(value->type, value->payload).count > 0;

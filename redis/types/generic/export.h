@@ -28,9 +28,6 @@ struct export_pages {
  * Return false if the key does not exist then. */
 MUST_CHECK bool export_find_value(const struct object *object, int64_t wall_ms, struct arena *arena,
                                   struct version *value);
-/* Return true if a key has siblings besides its `value` at `wall_ms`, which RDB cannot express. */
-bool export_lacks_siblings(const struct object *object, const struct version *value,
-                           int64_t wall_ms);
 /* Return whether a value is a hash that has no encoding in the dialect RDB_COMMON. */
 bool export_has_field_ttls(const struct version *value);
 

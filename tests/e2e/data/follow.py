@@ -4,6 +4,7 @@
 import base64
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -107,6 +108,14 @@ def a_consumer_outlives_its_node(source, _):
     finally:
         check_equal(stop(process), 0, "the status after SIGTERM")
     source.wait_all_live()
+
+
+def a_saved_position_raises_no_false_alarm(source, _):
+    write(source[0], ("RF.CHANGES", "DELETE", "types"), ("RF.CHANGES", "CREATE", "types", "NOW"))
+    command, elsewhere = changes_command(source[0], "--once", "types"), {"XDG_STATE_HOME": os.path.join(source.root, "elsewhere")}
+    for environment, warns in (({}, False), (elsewhere, True), (elsewhere, False)):
+        result = subprocess.run(command, capture_output=True, timeout=60, env=os.environ | environment)
+        check_equal((result.returncode, b"cannot tell" in result.stderr), (0, warns), f"the status and the warning in {result.stderr}")
 
 
 def only_a_named_consumer_stays(source, _):
@@ -287,6 +296,8 @@ def log_size(node):
 def consumers_that_are_too_far_behind_get_everything(source, target):
     write(source[0], EVERYWHERE)
     read_changes(source[0], "late")
+    with Follower(source, target[0].port, "--overwrite", "--name", "killed") as follower:
+        follower.wait_for("has caught up")
     with Follower(source, target[0].port, "--overwrite") as follower:
         follower.cut_over()
     configure(source, "log-hold-max-age-s", 1)
@@ -295,9 +306,26 @@ def consumers_that_are_too_far_behind_get_everything(source, target):
     configure(source, "log-hold-max-age-s", 1000)
     lines = read_changes(source[0], "late")
     check("behind" in [line.get("reason") for line in lines] and by_key(lines)["300"]["value"] == "new", f"the lines: {lines[:9]}")
-    status, output = exit_of(Follower(source, target[0].port).command, 60)
+    status, output = exit_of(Follower(source, target[0].port, "--name", "killed").command, 60)
     check(status == 1 and "no longer knows what has changed" in output, output)
-    with Follower(source, target[0].port, "--overwrite") as follower:
+    with Follower(source, target[0].port) as follower:  # The target is known to be unchanged.
+        follower.cut_over()
+
+
+def siblings_are_reported_until_they_are_merged(source, target):
+    write(source[0], *(("RF.SET", key, value) for key in ("cart", "merged") for value in (1, 2)), ("RF.SET", "alone", 1))
+    for change in (("SET", "merged", 3), ("PING",)):
+        with Follower(source, target[0].port) as follower:
+            follower.wait_for("has caught up")
+            write(source[0], change)
+            follower.finish(3)
+        check_equal(re.findall(r'key "(\w+)"', read_text(follower.log)), ["cart"], f"the keys in: {read_text(follower.log)}")
+    write(source[0], ("SET", "cart", 3), ("SET", "ringfort:restore-in-progress", 1))
+    with Follower(source, target[0].port) as follower:
+        follower.finish(3)
+        follower.wait_for("has not finished")
+    write(source[0], ("DEL", "ringfort:restore-in-progress"))
+    with Follower(source, target[0].port) as follower:
         follower.cut_over()
 
 
@@ -444,12 +472,12 @@ def body():
             Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}) as target:
         run_claims([every_type_is_printed, a_value_that_is_too_large_is_reported,
                     nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
-                    a_flush_is_a_reset, a_consumer_outlives_its_node,
+                    a_flush_is_a_reset, a_consumer_outlives_its_node, a_saved_position_raises_no_false_alarm,
                     only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
                     a_hot_large_key_delays_no_other_and_survives_a_kill, a_restart_destroys_nothing_unasked,
                     a_flush_is_followed,
                     an_unfinished_scan_deletes_the_keys_that_the_source_lacks, consumers_that_are_too_far_behind_get_everything,
-                    an_emptied_target_gets_everything_again,
+                    siblings_are_reported_until_they_are_merged, an_emptied_target_gets_everything_again,
                     a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
                     redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed,
                     a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged,
