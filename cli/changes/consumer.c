@@ -624,6 +624,21 @@ static bool take_value(struct consumer *consumer, const redisReply *reply, struc
     return true;
 }
 
+bool consumer_has_state(struct consumer *consumer, const struct change *change, bool *is_same)
+{
+    struct pipeline pipeline = pipeline_new();
+    struct change own = {.kind = CHANGE_SET};
+
+    pipeline_add_read(&pipeline, &consumer->nodes,
+                      (struct key_read){"DUMP", NULL, change->database, change->key});
+    bool is_done = pipeline_run(consumer, &pipeline) &&
+                   take_value(consumer, pipeline_reply(&pipeline, 0), &own);
+    *is_same = is_done && own.kind == change->kind && own.error == NULL && change->error == NULL &&
+               (own.kind == CHANGE_DELETE || bytes_equal(own.value, change->value));
+    pipeline_release(&pipeline);
+    return is_done;
+}
+
 /* Visit the first entries, whose missing values fill one window. Return their number, or 0. */
 static size_t visit_window(struct consumer *consumer, struct entry *entries, size_t count,
                            struct change_visitor visitor)

@@ -98,6 +98,10 @@ MUST_CHECK bool consumer_acknowledge(struct consumer *consumer);
 /* Read what PEXPIRETIME returns for `count` keys into `times`. */
 MUST_CHECK bool consumer_read_expiries(struct consumer *consumer, unsigned database,
                                        const struct bytes *keys, size_t count, int64_t *times);
+/* Set `*is_same` to whether the key of another cluster's change has that state here too. Equal
+ * values in different encodings count as different. */
+MUST_CHECK bool consumer_has_state(struct consumer *consumer, const struct change *change,
+                                   bool *is_same);
 /* Set `*count` to the number of keys in a database. */
 MUST_CHECK bool consumer_count_keys(struct consumer *consumer, unsigned database, uint64_t *count);
 /* Run a command without keys, whose reply must have the hiredis type `type`. The caller frees it.

@@ -24,21 +24,48 @@ bool cut_over_mark(const struct consumer_options *options)
     return is_ok;
 }
 
-bool cut_over_check(const struct consumer_options *options, enum cut_over_state *state)
+struct examination {
+    struct consumer *source;
+    bool is_written, has_failed;
+};
+
+/* The expiry of a large collection or of a hash's field causes a change too. */
+static void examine(void *context, const struct change *change)
+{
+    struct examination *examination = context;
+    bool may_be_expiry = change->kind == CHANGE_DELETE ||
+                         (change->kind == CHANGE_SET && strcmp(change->type, "hash") == 0);
+    bool is_same = false;
+
+    if (examination->is_written) {
+        return;
+    }
+    if (may_be_expiry) {
+        examination->has_failed = !consumer_has_state(examination->source, change, &is_same);
+    }
+    examination->is_written = !is_same;
+}
+
+bool cut_over_check(const struct consumer_options *options, struct consumer *source,
+                    enum cut_over_state *state)
 {
     struct consumer *consumer = consumer_new(options);
     struct consumer_batch batch = {.pending_count = 1};
+    struct examination examination = {.source = source};
     bool exists = false;
     bool is_ok = consumer != NULL && consumer_exists(consumer, &exists);
 
-    while (is_ok && exists && batch.pending_count > 0 && batch.changes_count == 0) {
-        is_ok = consumer_read(consumer, 0, (struct change_visitor){ignore, NULL}, &batch);
+    while (is_ok && exists && batch.pending_count > 0 && !examination.is_written) {
+        is_ok = consumer_read(consumer, 0, (struct change_visitor){examine, &examination}, &batch);
+        if (is_ok && !examination.is_written) {
+            is_ok = consumer_acknowledge(consumer);
+        }
     }
-    *state = !exists                   ? CUT_OVER_UNKNOWN
-             : batch.changes_count > 0 ? CUT_OVER_WRITTEN
-                                       : CUT_OVER_UNCHANGED;
+    *state = !exists                  ? CUT_OVER_UNKNOWN
+             : examination.is_written ? CUT_OVER_WRITTEN
+                                      : CUT_OVER_UNCHANGED;
     consumer_free(consumer);
-    return is_ok;
+    return is_ok && !examination.has_failed;
 }
 
 bool cut_over_unmark(const struct consumer_options *options)

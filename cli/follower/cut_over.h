@@ -18,7 +18,8 @@ enum cut_over_state {
 
 /* Create the consumer, and move it past the follower's own writes. */
 MUST_CHECK bool cut_over_mark(const struct consumer_options *options);
-/* Set `*state` to what the consumer shows. */
-MUST_CHECK bool cut_over_check(const struct consumer_options *options, enum cut_over_state *state);
+/* Set `*state` to what the consumer shows. Expiry does not count if `source` shows it too. */
+MUST_CHECK bool cut_over_check(const struct consumer_options *options, struct consumer *source,
+                               enum cut_over_state *state);
 /* Delete the consumer, if it exists. */
 MUST_CHECK bool cut_over_unmark(const struct consumer_options *options);

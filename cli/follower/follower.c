@@ -435,6 +435,7 @@ static struct consumer_options mark_of(struct follower *follower)
                                      .host = follower->options.host,
                                      .port = follower->options.port,
                                      .client = follower->options.client,
+                                     .value_size_max = LARGE_SIZE,
                                      .progress = loader_progress(follower->loader),
                                      .is_interrupted = follower->options.is_interrupted};
 }
@@ -478,7 +479,8 @@ static bool may_resume(struct follower *follower)
         refuse(follower, "the target is not empty, and the source has no consumer for it");
         return false;
     }
-    if (!loader_is_redis(follower->loader) && !cut_over_check(&mark, &follower->cut_over)) {
+    if (!loader_is_redis(follower->loader) &&
+        !cut_over_check(&mark, follower->consumer, &follower->cut_over)) {
         return false;
     }
     if (follower->cut_over == CUT_OVER_WRITTEN) {

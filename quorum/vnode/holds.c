@@ -5,6 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
+#include "quorum/record/page.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -121,25 +122,40 @@ static void on_record(void *context, struct bytes key, const struct object *obje
                           replace(vnodes, partition, parts.user, encoded) ? &encoded : NULL);
 }
 
-/* A write from before the cursor's renewal may arrive late, and the cursor has yet to pass it. */
-static bool has_later_write(const struct object *object, const struct log_cursor *cursor)
+static bool has_field_ttls(const struct object *object)
 {
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if ((int64_t)(object->versions[i].timestamp >> 16) > cursor->renewed_ms &&
-            !dotset_has(&cursor->dots, object->versions[i].dot)) {
-            return true;
+    const struct version *top = object != NULL ? object_top(object) : NULL;
+
+    return top != NULL && top->kind == VERSION_VALUE && top->type == VALUE_HASH &&
+           page_head_ttls(top->type, top->payload).count > 0;
+}
+
+/* Return true if a client has certainly caused a change. Expiry also writes tombstones and hashes.
+ * A write from before the cursor's renewal may arrive late, and the cursor has yet to pass it. */
+static bool is_later_write(const struct object *before, const struct object *after,
+                           const struct log_cursor *cursor)
+{
+    for (uint32_t i = 0; i < after->versions_count; i++) {
+        const struct version *version = &after->versions[i];
+        if (version->kind != VERSION_TOMBSTONE &&
+            (int64_t)(version->timestamp >> 16) > cursor->renewed_ms &&
+            !dotset_has(&cursor->dots, version->dot) &&
+            (before == NULL || object_find(before, version->dot) == NULL)) {
+            return !has_field_ttls(before);
         }
     }
     return false;
 }
 
-static void end_cut_overs(struct vnodes *vnodes, struct bytes key, const struct object *object)
+static void end_cut_overs(struct vnodes *vnodes, struct bytes key, const struct object *before,
+                          const struct object *after)
 {
     uint16_t partition = partition_of_key(vnodes->env, key);
 
     for (struct log_hold *hold = vnodes->holds.partitions[partition]; hold != NULL;
          hold = hold->next) {
-        if (hold->is_active && marks_cut_over(hold) && has_later_write(object, &hold->cursor)) {
+        if (hold->is_active && marks_cut_over(hold) &&
+            is_later_write(before, after, &hold->cursor)) {
             hold->is_overtaken = true;
             publish(vnodes, partition);
         }
@@ -151,10 +167,9 @@ static void on_change(void *context, struct bytes key, const struct object *befo
 {
     struct vnodes *vnodes = context;
 
-    (void)before;
     on_record(vnodes, key, after);
     if (vnodes->holds.count > 0 && after != NULL && key_has_slot(key) && !key_is_internal(key)) {
-        end_cut_overs(vnodes, key, after);
+        end_cut_overs(vnodes, key, before, after);
     }
 }
 

@@ -2,6 +2,7 @@
 """The consumers of the change stream: `ringfort changes`, and `ringfort import --follow` from Ringfort."""
 
 import base64
+import itertools
 import json
 import os
 import re
@@ -329,6 +330,24 @@ def siblings_are_reported_until_they_are_merged(source, target):
         follower.cut_over()
 
 
+def expiry_in_the_target_is_no_write(source, target):
+    write(source[0], ("RPUSH", "fading", *[WIDE] * 5), ("HSET", "fields", "a", 1, "b", 2))
+
+    def stops_in_time():
+        with Follower(source, target[0].port, "--overwrite") as follower:
+            write(source[0], ("RPUSH", "fading", WIDE), ("HSET", "fields", "a", 1), ("PEXPIRE", "fading", next(times)),
+                  ("HPEXPIRE", "fields", next(times), "FIELDS", 1, "a"))
+            follower.finish()
+        read_changes(target[0], "--now", "expiry")
+        with target[0].connect() as client:
+            return client.call("EXISTS", "fading") == 1 and client.call("HLEN", "fields") == 2
+    times, expired = itertools.count(3000, 1000), set()
+    wait_until(stops_in_time, "the follower stops before the expiry")
+    wait_until(lambda: expired.update(by_key(read_changes(target[0], "expiry"))) or len(expired) == 2, "the target expires both keys")
+    with Follower(source, target[0].port) as follower:
+        follower.cut_over()
+
+
 def an_emptied_target_gets_everything_again(source, target):
     write(target[0], ("FLUSHALL",))
     with Follower(source, target[0].port) as follower:
@@ -477,7 +496,8 @@ def body():
                     a_hot_large_key_delays_no_other_and_survives_a_kill, a_restart_destroys_nothing_unasked,
                     a_flush_is_followed,
                     an_unfinished_scan_deletes_the_keys_that_the_source_lacks, consumers_that_are_too_far_behind_get_everything,
-                    siblings_are_reported_until_they_are_merged, an_emptied_target_gets_everything_again,
+                    siblings_are_reported_until_they_are_merged, expiry_in_the_target_is_no_write,
+                    an_emptied_target_gets_everything_again,
                     a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
                     redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed,
                     a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged,
