@@ -233,7 +233,7 @@ def fill_with_keys(cluster):
         client.pipeline([("SET", f"session:{i}", profile, "EX", 1800 + 60 * i) for i in range(120)] + [
             ("HSET", "user:1042", "name", "Ada Lovelace", "email", "ada@example.com", "profile", profile, "token", "c0ffee",
              "<b>bio</b>", "<img src=x onerror=alert(1)>\n" * 40, "avatar", bytes(range(256)) * 8000),
-            ("HEXPIRE", "user:1042", 900, "FIELDS", 1, "token"), ("SADD", "tags", "red", "green", "blue"),
+            ("HEXPIRE", "user:1042", 30 * 86400, "FIELDS", 1, "token"), ("SADD", "tags", "red", "green", "blue"),
             ("RPUSH", "queue:mail", *[f'{{"job":{i},"to":"user{i}@example.com"}}' for i in range(3000)]),
             *[("XADD", "orders", f"{1700000000000 + i}-0", "customer", 1000 + i, "item", "teapot", "price", "24.50") for i in range(70)],
             ("SETRANGE", "bitmap:seen", 512 * 2**20 - 3, "end"), ("SET", "thumbnail:7", bytes(range(256)) * 300),
@@ -293,7 +293,7 @@ def a_value_of_any_type_is_shown_in_pages(cluster, browser):
     browser.wait_for("#value tbody tr", "100,000\tplayer:100000")
     browser.screenshot(SHOTS / "keys-zset.png", theme="dark")
     open_key(browser, "user:1042", "ada@example.com")
-    check_equal([row[2] for row in rows(browser, "#value") if row[0] == "token"], ["15 min"], "the TTL of a field")
+    check_equal([row[2] for row in rows(browser, "#value") if row[0] == "token"], ["30 d"], "the TTL of a field")
     browser.click("#value tbody tr:nth-child(5)")
     browser.screenshot(SHOTS / "keys.png")
     browser.screenshot(SHOTS / "keys-narrow.png", width=390)
