@@ -232,6 +232,10 @@ def bad_values_are_refused_with_their_names(release):
     check_equal("needs Kubernetes 1.35" in messages, int(version["minor"]) < 35, f"{messages}\nthe refusal of zones on {version}")
 
 
+def config_may_be_empty(release):
+    release.api.run("helm", "template", "ringfort", CHART, "--set=config=null,backup.location=s3://a,networkPolicy.enabled=true")
+
+
 def thirty_pods_with_every_feature_pass_the_api_server(release):
     values = release.kubelet.scratch / "values.yaml"
     values.write_text("""
@@ -269,10 +273,10 @@ def network_policy_admits_only_those_who_need_a_port(release):
                 if any(source["podSelector"].get("matchLabels", {}).items() <= labels.items() for source in rule["from"]) or not rule["from"]
                 for port in rule["ports"] for number in range(port["port"], port["endPort"] + 1)}
     text = release.api.run("helm", "template", "ringfort", CHART, "--set=networkPolicy.enabled=true,instances=2,backup.location=s3://a",
-                           "--set=networkPolicy.clients[0].podSelector.matchLabels.app=shop")
+                           "--set=networkPolicy.clients[0].podSelector.matchLabels.app=shop,config.sentinel-listen=0.0.0.0:26379")
     objects = [each for each in yaml.safe_load_all(text) if each]
     policy, = (each for each in objects if each["kind"] == "NetworkPolicy")
-    clients = {("TCP", port) for port in (6379, 6380, 6381, 7379, 7380)}
+    clients = {("TCP", port) for port in (6379, 6380, 6381, 7379, 7380, 26379, 26380)}
     peers = {(protocol, port) for protocol in ("TCP", "UDP") for port in (8379, 8380)}
     for each in (each for each in objects if each["kind"] in ("StatefulSet", "Job", "CronJob")):
         labels = each["spec"].get("jobTemplate", each)["spec"]["template"]["metadata"]["labels"]
@@ -563,7 +567,7 @@ def forced_scale_down_to_one_pod_is_reversible(release):
 
 
 GROUPS = {
-    "values": [bad_values_are_refused_with_their_names, thirty_pods_with_every_feature_pass_the_api_server,
+    "values": [bad_values_are_refused_with_their_names, config_may_be_empty, thirty_pods_with_every_feature_pass_the_api_server,
                network_policy_admits_only_those_who_need_a_port],
     "scale": [chart_of_2_0_is_upgraded_with_its_values, backup_user_can_do_nothing_else,
               restore_job_names_the_snapshot_before_an_accident, update_with_the_old_values_removes_no_member,

@@ -21,14 +21,14 @@
 {{ .Values.backup.existingSecret | default (printf "%s-backup" (include "ringfort.name" .)) }}
 {{- end }}
 
-{{/* The permissions that `ringfort backup` needs. */}}
+{{/* The permissions that `ringfort backup` needs. INFO counts the keys on nodes of release 2.0. */}}
 {{- define "ringfort.backupRules" -}}
-+rf.snapshot +rf.users +acl|list +rf.config|list
++rf.snapshot +rf.users +acl|list +rf.config|list +info
 {{- end }}
 
 {{/* Not empty if the nodes read the user of the backup from its Secret. */}}
 {{- define "ringfort.hasBackupUser" -}}
-{{ if and .Values.backup.location (not (hasKey .Values.config "users-file")) }}yes{{ end }}
+{{ if and .Values.backup.location (not (hasKey (.Values.config | default dict) "users-file")) }}yes{{ end }}
 {{- end }}
 
 {{/* The names of all members, separated by commas. */}}

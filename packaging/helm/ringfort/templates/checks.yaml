@@ -14,7 +14,7 @@
 {{- end }}
 {{- $members := mul .Values.replicas .Values.instances }}
 {{- if and .Values.scaleDown.to (ne (int64 .Values.scaleDown.to) $members) }}
-  {{- fail (printf "scaleDown.to is %d, but replicas times instances is %d. If it remains from an earlier upgrade, delete it from your values, where it could remove members later" (int64 .Values.scaleDown.to) $members) }}
+  {{- fail (printf "scaleDown.to is %d, but replicas times instances is %d. If it remains from an earlier upgrade, delete it from your values, where it could remove members later. Only with --reuse-values, add `--set scaleDown.to=0` instead" (int64 .Values.scaleDown.to) $members) }}
 {{- end }}
 {{- /* The job in scale-down.yaml refuses this too, but its reason is only in its log, and it needs the cluster to see all pods. */}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
@@ -44,7 +44,7 @@
   {{- fail "the NetworkPolicy would keep Prometheus out: select its pods in `networkPolicy.http`" }}
 {{- end }}
 {{- if and .Values.backup.location (not .Values.backup.existingSecret) }}
-  {{- if hasKey .Values.config "users-file" }}
+  {{- if hasKey (.Values.config | default dict) "users-file" }}
     {{- fail (printf "the chart cannot add the user of the backup to config.users-file. Add the line `user NAME on >PASSWORD %s` to that file, and set `backup.existingSecret` to a Secret with the keys username and password" (include "ringfort.backupRules" .)) }}
   {{- end }}
   {{- /* A tool that only renders the chart sees no Secret. It would generate a password each time, which the nodes do not know. */}}
