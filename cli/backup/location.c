@@ -15,6 +15,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <pwd.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -536,6 +537,21 @@ void location_end_writing(struct location *location)
     location->directory = -1;
 }
 
+/* An operator may run a backup with sudo in the directory of ringfort-backup.service, which must be
+ * able to read the new files. The owner of any other directory is not trusted with the data. */
+static void give_to_service(int directory, int file)
+{
+    struct stat status;
+
+    if (geteuid() != 0 || fstat(directory, &status) != 0 || status.st_uid == 0) {
+        return;
+    }
+    const struct passwd *owner = getpwuid(status.st_uid);
+    if (owner != NULL && strcmp(owner->pw_name, "ringfort") == 0) {
+        (void)!fchown(file, status.st_uid, status.st_gid); /* Some file systems have no owners. */
+    }
+}
+
 static bool put_in_directory(struct location *location, const char *name, struct bytes contents)
 {
     int directory = location->directory;
@@ -544,6 +560,9 @@ static bool put_in_directory(struct location *location, const char *name, struct
     snprintf(temporary, sizeof(temporary), "%s.tmp", name);
     (void)unlinkat(directory, temporary, 0); /* It could be a link to any file, or a FIFO. */
     int file = openat(directory, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (file >= 0) {
+        give_to_service(directory, file);
+    }
     bool is_ok = file >= 0 && file_write_all(file, contents) && fsync(file) == 0 &&
                  renameat(directory, temporary, directory, name) == 0;
     if (!is_ok) {

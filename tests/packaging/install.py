@@ -145,6 +145,29 @@ def backup_unit_works_with_the_documented_user(prefix):
     service.stop()
 
 
+def service_and_other_users_keep_their_access_to_backups(prefix):
+    if os.geteuid() != 0:
+        print("Only root can change the owners of files.")
+        return
+    (prefix / "users").write_text("ringfort:x:64001:64001::/:\nother:x:64002:64002::/:\n")
+    (prefix / "groups").write_text("ringfort:x:64001:\n")
+    with_users = ["unshare", "--mount", "sh", "-ec", 'mount --bind users /etc/passwd; mount --bind groups /etc/group; exec "$@"', "sh"]
+    unit = (prefix / "lib/systemd/system/ringfort-backup.service").read_text().replace("\\\n", " ")
+    preparation = re.search(r"^ExecStartPre=\+(.*)", unit, re.MULTILINE)[1]
+    service = Service(prefix, "owners")
+    service.receive_until("READY=1")
+    (prefix / "theirs").mkdir()
+    (prefix / "theirs/file").touch()
+    os.chown(prefix / "theirs", 64002, 64002)
+    for name, owners in (("new", (64001, {64001})), ("theirs", (64002, {0}))):
+        run([*with_users, *shlex.split(preparation.replace("/var/backups/ringfort", name))], cwd=prefix)
+        (prefix / name / "file").unlink(missing_ok=True)
+        run([*with_users, prefix / "bin/ringfort", "backup", "--full", "-p", str(service.port), name], 120, cwd=prefix)
+        check_equal(((prefix / name).stat().st_uid, {file.stat().st_uid for file in (prefix / name).iterdir()}), owners,
+                    f"the owners of the directory '{name}' and of its files, after a backup by root")
+    service.stop()
+
+
 def second_installation_keeps_the_configuration(prefix):
     files = [prefix / "etc/ringfort" / name for name in ("ringfort.conf", "backup.conf")]
     for file in files:
@@ -160,7 +183,8 @@ def body():
                     bash_completes_subcommands_flags_and_values, chaos_scripts_need_no_source_tree,
                     node_serves_when_it_reports_readiness, node_without_its_peers_reports_why_it_is_not_ready,
                     node_reports_that_its_start_has_failed, backup_unit_is_valid_and_as_confined_as_the_node,
-                    backup_unit_works_with_the_documented_user, second_installation_keeps_the_configuration], pathlib.Path(name))
+                    backup_unit_works_with_the_documented_user, service_and_other_users_keep_their_access_to_backups,
+                    second_installation_keeps_the_configuration], pathlib.Path(name))
 
 
 if __name__ == "__main__":
