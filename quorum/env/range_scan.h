@@ -1,5 +1,8 @@
 /* quorum/env/range_scan.h - reads ranges of keys from the disk, and passes each result to its
- * waiter. */
+ * waiter.
+ *
+ * A scan sees all earlier writes, including those in the open batch, and may see later ones. What
+ * it returns need not be durable yet. */
 #pragma once
 
 #include "base/bytes.h"

@@ -33,6 +33,8 @@ if(TARGET ringfort-sim)
   sim_regression(start_during_set_n --aim members --with kill --nodes 4 --shape 3,2,2 --ops 10)
   # A node whose clone has advanced their store epoch must be told to rebuild.
   sim_regression(hello_with_stale_store_epoch --aim clone)
+  # A scan must see the open batch (node/env/event.h), or it lists a key that was just deleted.
+  sim_regression(SCAN_WAITS --aim scans)
   # The checkers must accept three correct outcomes: a write that only one of two clones holds, a
   # graceful stop that ends after the faults, and a context too small to name every sibling.
   sim_regression(write_held_by_one_clone --aim clone)

@@ -52,6 +52,7 @@
     X(SKEW_DETECTED, "node detected that its wall clock is skewed")                                \
     X(CLOCKS_SET, "all wall clocks corrected after the faults")                                    \
     X(DISK_SLOW, "disk slowed down")                                                               \
+    X(SCAN_WAITS, "scan waited for the open batch")                                                \
     X(DISK_MISS, "read missed the block cache")                                                    \
     X(READ_ERROR, "disk read failed")                                                              \
     X(READ_CORRUPT, "disk read returned corrupt bytes")                                            \

@@ -220,15 +220,14 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
         disk_scan(sim, node->index, &effect->disk_scan);
         break;
     case EFFECT_DISK_PUT:
-        storage_put(node->storage, effect->disk_put.family, effect->disk_put.key,
-                    effect->disk_put.value);
+        disk_put(sim, node->index, &effect->disk_put);
         if (bytes_equal(effect->disk_put.key, BYTES_LITERAL(NODE_CONFIGURATION_RECORD))) {
             members_on_configuration(sim, node->index, effect->disk_put.value);
         }
         invariants_on_put(sim, node->index, &effect->disk_put);
         break;
     case EFFECT_DISK_DELETE:
-        storage_delete(node->storage, effect->disk_delete.family, effect->disk_delete.key);
+        disk_delete(sim, node->index, &effect->disk_delete);
         invariants_on_delete(sim, node->index, &effect->disk_delete);
         break;
     case EFFECT_DISK_COMMIT:
@@ -672,6 +671,8 @@ struct sim_disk {
     struct sim *sim;
     unsigned index;
     struct sim_event sync;
+    bool is_batch_open;        /* There are writes since the last commit. */
+    struct list scans_waiting; /* Requests that begin when the open batch is committed. */
     struct commit_marker markers[MARKER_STAGES];
     struct commit_marker old[MARKERS_OLD]; /* Ring buffer of earlier commit markers. */
     unsigned old_count;
@@ -784,13 +785,41 @@ void disk_read(struct sim *sim, unsigned index, const struct effect_disk_read *e
 
 void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect)
 {
+    struct sim_disk *disk = sim->nodes[index].disk;
     struct sim_request *request = request_new(sim, index, effect->id);
     request->is_scan = true;
     request->range = *effect->range;
     request->range.from = arena_copy_bytes(&request->arena, effect->range->from);
     request->range.to = arena_copy_bytes(&request->arena, effect->range->to);
     request->range.prefixes = arena_copy_bytes(&request->arena, effect->range->prefixes);
-    request_begin(sim, request, true);
+    if (!disk->is_batch_open) {
+        request_begin(sim, request, true /* miss */);
+        return;
+    }
+    sim_mark(sim, MARK_SCAN_WAITS);
+    list_remove(&request->link);
+    list_push_back(&disk->scans_waiting, &request->link);
+}
+
+static void begin_waiting_scans(struct sim *sim, struct sim_node *node)
+{
+    LIST_FOR_SAFE (item, after, &node->disk->scans_waiting) {
+        list_remove(item);
+        list_push_back(&node->requests, item);
+        request_begin(sim, CONTAINER_OF(item, struct sim_request, link), true /* miss */);
+    }
+}
+
+void disk_put(struct sim *sim, unsigned index, const struct effect_disk_put *effect)
+{
+    sim->nodes[index].disk->is_batch_open = true;
+    storage_put(sim->nodes[index].storage, effect->family, effect->key, effect->value);
+}
+
+void disk_delete(struct sim *sim, unsigned index, const struct effect_disk_delete *effect)
+{
+    sim->nodes[index].disk->is_batch_open = true;
+    storage_delete(sim->nodes[index].storage, effect->family, effect->key);
 }
 
 static void sync_begin(struct sim *sim, struct sim_node *node)
@@ -863,6 +892,8 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
         return false;
     }
     node->committed = effect->sequence;
+    node->disk->is_batch_open = false;
+    begin_waiting_scans(sim, node);
     node->disk->markers[MARKER_COMMITTED] = *effect->commit_marker;
     node->disk->last_commit = (struct last_commit){effect->sequence, effect->commit_marker->hash};
     if (MUTANT(commit_marker_before_sync)) {
@@ -881,6 +912,10 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     LIST_FOR_SAFE (item, after, &node->requests) {
         request_free(sim, CONTAINER_OF(item, struct sim_request, link));
     }
+    LIST_FOR_SAFE (item, after, &node->disk->scans_waiting) {
+        request_free(sim, CONTAINER_OF(item, struct sim_request, link));
+    }
+    node->disk->is_batch_open = false;
     sim_cancel(sim, &node->disk->sync);
     enum memory_crash how = MEMORY_CRASH_PROCESS;
     if (power) {
@@ -1039,6 +1074,7 @@ void disk_init(struct sim *sim, unsigned index)
     }
     node->disk = mem_alloc_zero(1, sizeof(*node->disk));
     *node->disk = (struct sim_disk){.sim = sim, .index = index, .sync.run = sync_run};
+    list_init(&node->disk->scans_waiting);
 }
 
 void disk_release(struct sim *sim, unsigned index)

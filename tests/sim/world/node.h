@@ -122,7 +122,11 @@ void disk_release(struct sim *sim, unsigned index);
 /* Begin the read that `effect` requests. The node later gets EVENT_DISK_READ. */
 void disk_read(struct sim *sim, unsigned index, const struct effect_disk_read *effect);
 
-/* Begin the scan that `effect` requests. The node later gets EVENT_DISK_SCAN. */
+/* Add a record or a deletion to the open batch. */
+void disk_put(struct sim *sim, unsigned index, const struct effect_disk_put *effect);
+void disk_delete(struct sim *sim, unsigned index, const struct effect_disk_delete *effect);
+/* Begin the scan that `effect` requests, once the open batch has been committed. The node later
+ * gets EVENT_DISK_SCAN. */
 void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect);
 /* Commit the open batch and schedule a sync. Return false if the commit failed; the process must
  * then exit without executing further effects. */

@@ -532,6 +532,24 @@ TEST(a_scan_sees_the_batch_that_precedes_it)
     ck_assert_uint_eq(scans, 2);
 }
 
+static void a_scan_behind_a_deferred_delete(void)
+{
+    const struct commit_marker commit_marker = {.name = "n1", .commit = 1};
+
+    disk_delete(&disk, STORAGE_DATA, BYTES_LITERAL("k"));
+    scan(7);
+    ck_assert(disk_is_idle(&disk));
+    disk_commit(&disk, &(struct effect_disk_commit){
+                           .sequence = 1, .commit_marker = &commit_marker, .is_deferred = true});
+}
+
+TEST(a_scan_waits_for_the_commit_of_a_delete_but_for_no_sync)
+{
+    run(a_scan_behind_a_deferred_delete, 1);
+    ck_assert_int_eq(events[0].type, EVENT_DISK_SCAN);
+    ck_assert_uint_eq(store.commits_at_scan, 1);
+}
+
 /* Run in a child process and return its exit status, which is 0 if EVENT_DURABLE arrives. */
 static int status_of_run(void)
 {
@@ -569,4 +587,5 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
           large_records_are_read_a_few_at_a_time,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
+          a_scan_waits_for_the_commit_of_a_delete_but_for_no_sync,
           a_scan_sees_the_batch_that_precedes_it, the_first_failed_commit_or_sync_ends_the_process)
