@@ -12,7 +12,6 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
-#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
@@ -484,12 +483,6 @@ static void scan(struct page *page)
                             page->keys_max - page->keys_count, PAGE_BYTES});
 }
 
-static void on_durable(void *context, const struct durable_waiter *waiter)
-{
-    (void)waiter;
-    scan(context);
-}
-
 static bool majority_has_flushes(const struct page *page)
 {
     const struct env *env = page->source->env;
@@ -511,8 +504,6 @@ static bool majority_has_flushes(const struct page *page)
 
 static void begin_listing(struct page *page)
 {
-    struct group_commit *commit = page->source->vnodes->commit;
-
     if (!majority_has_flushes(page)) {
         respond(page, false /* has_moved */);
         return;
@@ -523,12 +514,7 @@ static void begin_listing(struct page *page)
         return;
     }
     page->scanned_to = page->cursor.position;
-    if (group_commit_newest(commit) <= commit->durable) {
-        scan(page);
-    } else { /* A scan would miss the records of the open batch. */
-        group_commit_wait(commit, group_commit_newest(commit),
-                          (struct durable_waiter){.on_durable = on_durable, .context = page});
-    }
+    scan(page);
 }
 
 /* -- Requests. */

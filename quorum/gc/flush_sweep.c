@@ -8,7 +8,6 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/gc/sweep.h"
-#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/kept_flushes.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -26,8 +25,7 @@ enum {
     SEEK_KEYS = 3,       /* A scan counts as this many keys more. */
     COPY_BYTES = 8192,   /* So many bytes that are set aside for an undo count as a key. */
     PAUSE_MS = 10,
-    WRITTEN_MS = 1, /* The wait for the open batch to close. */
-    IDLE_MS = 250,  /* The polling interval while nothing is due. */
+    IDLE_MS = 250, /* The polling interval while nothing is due. */
 };
 
 static void advance(struct flush_sweep *flush);
@@ -237,11 +235,6 @@ static bool begin_pass(struct flush_sweep *flush)
         const struct vnode *vnode = &sweep->vnodes->partitions[index];
         if (!sweep_schedule_flush_is_due(sweep->schedule, index)) {
             continue;
-        }
-        /* A scan would miss the keys that precede the range tombstone in the open batch. */
-        if (vnode->range_tombstones_sequence == sweep->commit->sequence) {
-            sleep_ms(flush, WRITTEN_MS);
-            return false;
         }
         flush->databases = 0;
         for (uint32_t j = 0; j < vnode->range_tombstones_held; j++) {

@@ -8,7 +8,6 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/convergent.h"
-#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
@@ -78,7 +77,6 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
 {
     *sweep = (struct sweep){
         .env = layer->env,
-        .commit = &layer->commit,
         .vnodes = &layer->vnodes,
         .schedule = &layer->schedule,
         .summary = &layer->summary,

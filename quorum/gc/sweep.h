@@ -14,7 +14,6 @@
 #include "quorum/gc/field_expiry.h"
 #include "quorum/vnode/due_index.h"
 
-struct group_commit;
 struct coordinator;
 struct env;
 struct health;
@@ -32,7 +31,6 @@ enum sweep_lane { SWEEP_EXPIRIES, SWEEP_FIELDS, SWEEP_RETRIES, SWEEP_BACKLOGS, S
 /* The progress of the sweep. vnode/sweep_schedule.h says which records are due. */
 struct sweep {
     struct env *env;
-    struct group_commit *commit;
     struct vnodes *vnodes;
     struct sweep_schedule *schedule;
     struct summary *summary;

@@ -19,7 +19,6 @@ enum {
     WINDOW_BYTES = 256 * 1024,
     WINDOW_TIMEOUT_MS = 5000,
     RETRY_MS = 1000, /* The delay after a refusal or a read error. */
-    WRITTEN_MS = 1,  /* The delay until the open batch has been written. */
 };
 
 /* A hint that was sent and not yet acknowledged. */
@@ -307,7 +306,6 @@ static void window_read(struct hints *hints, uint16_t index)
 
     ASSERT(target->scan_id == 0);
     ASSERT(target->sent_count == 0);
-    ASSERT(!hints->commit->batch_open);
     hint_forget_notes(hints, index); /* Hints in flight must not be merged. */
     target->scan_id = ++hints->scan_next;
     hint_key(index, target->cursor, from);
@@ -333,13 +331,8 @@ static void deliver(struct hints *hints)
         if (target->sent_count > 0 && target->window_end_ns <= env->now.ns) {
             window_abandon(target);
         }
-        bool due = env->serving && deliverable(hints, i) && target->sent_count == 0 &&
-                   target->retry_at_ns <= env->now.ns && hints->tokens > 0;
-        if (due && hints->commit->batch_open) {
-            /* A scan could still find hints that the open batch deletes, and they would be dropped
-             * twice. */
-            target->retry_at_ns = env->now.ns + WRITTEN_MS * NS_PER_MS;
-        } else if (due) {
+        if (env->serving && deliverable(hints, i) && target->sent_count == 0 &&
+            target->retry_at_ns <= env->now.ns && hints->tokens > 0) {
             window_read(hints, i);
         }
     }

@@ -117,25 +117,11 @@ static void scan_rest(struct bulk_write *write)
                                    .bytes_max = BULK_SIZE_MAX});
 }
 
-static void on_durable(void *context, const struct durable_waiter *waiter)
-{
-    scan_rest(write_of(context, waiter->id));
-}
-
-/* A scan does not see the open batch, and on_change reports only the writes from now on. */
 static void scan_all(struct bulk_write *write)
 {
-    struct group_commit *commit = &write->writes->layer->commit;
-    const struct durable_waiter waiter = {
-        .on_durable = on_durable, .context = write->writes, .id = write->id};
-
     write->known = 0;
     write->is_stale = false;
-    if (group_commit_is_open(commit)) {
-        group_commit_wait(commit, commit->sequence, waiter);
-    } else {
-        scan_rest(write);
-    }
+    scan_rest(write);
 }
 
 /* Keep the records of the keys that a scan has passed. Return false if one is unreadable, or if

@@ -32,7 +32,6 @@ enum {
     SCAN_ENTRIES_MAX = 512,
     SCAN_BYTES_MAX = 256 * 1024,
     ENTRY_COST = 64,  /* The bytes that the rate limit adds per entry. */
-    WRITTEN_MS = 1,   /* The wait for the open batch to close. */
     FAILED_MS = 1000, /* The pause after a failed scan. */
     IDLE_MS = 250,    /* The polling interval while there is no work. */
     BUSY = 64,        /* With this many requests in flight, the scan is BUSY_TIMES slower. */
@@ -52,7 +51,7 @@ void disk_scan_wake(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
 
-    timer_set_by(env->background, &disk_scan->timer, env->now.ns + WRITTEN_MS * NS_PER_MS);
+    timer_set_by(env->background, &disk_scan->timer, env->now.ns);
 }
 
 /* Schedule a partition ahead of the regular pass, after a read error or a rebuild. */
@@ -549,9 +548,7 @@ static void on_timer(void *context, struct timer *timer)
         env->options.io.discard_store(env->options.io.context);
         return;
     }
-    if (disk_scan->commit->batch_open) { /* The scan must see all earlier writes. */
-        timer_set(env->background, timer, env->now.ns + WRITTEN_MS * NS_PER_MS);
-    } else if (disk_scan->reading) {
+    if (disk_scan->reading) {
         scan_next(disk_scan);
     } else if (!begin_next_partition(disk_scan)) {
         save_largest(disk_scan);

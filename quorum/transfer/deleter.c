@@ -20,7 +20,6 @@ struct deleter {
     struct buf cursor;
     struct pending_request scan;
     bool scanning;      /* The next keys have not been read yet. */
-    bool scan_deferred; /* That scan starts when the open batch closes. */
     bool has_skipped;   /* This pass has left a key behind, so another one must follow. */
     uint64_t failed_ns; /* When a scan last failed; 0: never. */
 };
@@ -119,20 +118,15 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     }
 }
 
-void deleter_resume_scan(struct deleter *deleter)
+static void scan_next(struct deleter *deleter)
 {
     struct env *env = deleter->options.layer->env;
     uint16_t partition = deleter->options.partition;
     uint32_t first, end;
 
-    if (!deleter->scan_deferred) {
-        return;
-    }
-    if (deleter->options.layer->commit.batch_open) { /* The scan must see all writes so far. */
-        transfer_schedule_after_batch(deleter->options.schedule);
-        return;
-    }
-    deleter->scan_deferred = false;
+    pending_remove(env, &deleter->scan); /* The scan gets a new id. */
+    pending_add(env, &deleter->scan, &SCAN, NULL, UINT64_MAX);
+    deleter->scanning = true;
     partition_slots(env, partition, &first, &end);
     struct scan_range range = transfer_range(env, partition, buf_bytes(&deleter->cursor), end);
     transfer_limit_range(env, &range, UINT32_MAX, SCAN_BYTES_MAX);
@@ -150,10 +144,7 @@ bool deleter_step(struct deleter *deleter)
         return false;
     }
     throttle_begin(env, deleter->options.throttle);
-    pending_remove(env, &deleter->scan); /* The scan gets a new id. */
-    pending_add(env, &deleter->scan, &SCAN, NULL, UINT64_MAX);
-    deleter->scanning = deleter->scan_deferred = true;
-    deleter_resume_scan(deleter);
+    scan_next(deleter);
     return true;
 }
 

@@ -29,7 +29,5 @@ void deleter_free(struct deleter *deleter);
 /* Begin to scan and delete the next keys. Return false, and do nothing, if a scan is in flight or
  * has just failed, or if the throttle forbids it. */
 bool deleter_step(struct deleter *deleter);
-/* Start the scan that has waited for the open batch to close, if there is one. */
-void deleter_resume_scan(struct deleter *deleter);
-/* Return true if a scan is in flight or waits for the open batch. */
+/* Return true if a scan is in flight. */
 bool deleter_is_scanning(const struct deleter *deleter);

@@ -94,7 +94,6 @@ struct receiver {
     struct chunk_merge merge;
     struct pending_request scan;  /* The latest local scan, and the loads that follow it. */
     bool scanning;                /* The local keys have not been read yet. */
-    bool scan_deferred;           /* That scan starts when the open batch closes. */
     bool needs_other_source;      /* In a drain: another leaving member must be read first. */
     uint64_t saved, saved_before; /* The last two batches that hold merged keys or a cursor. */
 };
@@ -110,7 +109,7 @@ static void release_chunk(struct receiver *receiver)
         mem_free(receiver->merge.written);
     }
     receiver->merge = (struct chunk_merge){0};
-    receiver->scanning = receiver->scan_deferred = false;
+    receiver->scanning = false;
 }
 
 /* Forget the latest request and free its response. A response that arrives later is ignored. */
@@ -805,7 +804,10 @@ static void scan_own(struct receiver *receiver)
     uint32_t first, end;
 
     ASSERT(chunk != NULL);
-    ASSERT(!receiver->commit->batch_open);
+    ASSERT(!receiver->scanning);
+    pending_remove(env, &receiver->scan); /* The scan gets a new id. */
+    pending_add(env, &receiver->scan, &LOCAL_SCAN, NULL, UINT64_MAX);
+    receiver->scanning = true;
     partition_slots(env, receiver->partition, &first, &end);
     struct scan_range range = transfer_range(receiver->env, receiver->partition,
                                              buf_bytes(&receiver->position.cursor), end);
@@ -815,28 +817,6 @@ static void scan_own(struct receiver *receiver)
     range.entries_max = OWN_KEYS_FACTOR * env->config->transfer_chunk_keys;
     range.bytes_max = OWN_BYTES_MAX;
     range_scan(env, (struct scan_waiter){on_scan, env, receiver->scan.id}, range);
-}
-
-void receiver_resume_scan(struct receiver *receiver)
-{
-    if (!receiver->scan_deferred) {
-        return;
-    }
-    if (receiver->commit->batch_open) { /* The scan must see all writes so far. */
-        transfer_schedule_after_batch(receiver->schedule);
-        return;
-    }
-    receiver->scan_deferred = false;
-    scan_own(receiver);
-}
-
-static void schedule_scan(struct receiver *receiver)
-{
-    ASSERT(!receiver->scanning);
-    pending_remove(receiver->env, &receiver->scan); /* The scan gets a new id. */
-    pending_add(receiver->env, &receiver->scan, &LOCAL_SCAN, NULL, UINT64_MAX);
-    receiver->scanning = receiver->scan_deferred = true;
-    receiver_resume_scan(receiver);
 }
 
 /* -- Steps. */
@@ -875,7 +855,7 @@ static void begin_merge(struct receiver *receiver)
         return;
     }
     prefetch(receiver);
-    schedule_scan(receiver);
+    scan_own(receiver);
 }
 
 /* Act on the response that has arrived, now that no chunk is being merged. */

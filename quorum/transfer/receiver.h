@@ -101,8 +101,6 @@ bool receiver_step(struct receiver *receiver);
 /* Ask the sender for keys if receiver_wants_keys, which the throttle must permit, and otherwise for
  * digests. The receiver must be idle and have a sender. */
 void receiver_request(struct receiver *receiver);
-/* Start the local scan that has waited for the open batch to close, if there is one. */
-void receiver_resume_scan(struct receiver *receiver);
 /* Note that a record of the partition changes. If the current chunk covers the key, it is merged
  * again. */
 void receiver_on_change(struct receiver *receiver, struct bytes key);

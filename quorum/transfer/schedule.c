@@ -25,11 +25,6 @@ void transfer_schedule_after_sync(struct transfer_schedule *schedule)
     schedule->waits_for_sync = true;
 }
 
-void transfer_schedule_after_batch(struct transfer_schedule *schedule)
-{
-    schedule->waits_for_batch = true;
-}
-
 bool transfer_schedule_permits(struct transfer_schedule *schedule, struct throttle_stream *stream)
 {
     uint64_t retry_ns;
@@ -48,14 +43,6 @@ bool transfer_schedule_begin_step(struct transfer_schedule *schedule)
     }
     schedule->at_ns = schedule->env->now.ns + POLL_MS * NS_PER_MS;
     return true;
-}
-
-void transfer_schedule_on_batch_closed(struct transfer_schedule *schedule)
-{
-    if (schedule->waits_for_batch) {
-        schedule->waits_for_batch = false;
-        transfer_schedule_by(schedule, 0);
-    }
 }
 
 void transfer_schedule_on_durable(struct transfer_schedule *schedule)

@@ -11,10 +11,9 @@ struct throttle_stream;
 
 struct transfer_schedule {
     struct env *env;
-    struct timer *timer;  /* Borrowed. Its owner takes the step. */
-    uint64_t at_ns;       /* When the next step is due. The owner of the timer may read it. */
-    bool waits_for_sync;  /* It is also due as soon as another batch is durable. */
-    bool waits_for_batch; /* And as soon as the open batch closes. */
+    struct timer *timer; /* Borrowed. Its owner takes the step. */
+    uint64_t at_ns;      /* When the next step is due. The owner of the timer may read it. */
+    bool waits_for_sync; /* It is also due as soon as another batch is durable. */
 };
 
 /* Initialize a schedule whose first step is due. The arguments must outlive it. */
@@ -24,15 +23,11 @@ void transfer_schedule_init(struct transfer_schedule *schedule, struct env *env,
 void transfer_schedule_by(struct transfer_schedule *schedule, uint64_t at_ns);
 /* Ask for a step as soon as another batch is durable. */
 void transfer_schedule_after_sync(struct transfer_schedule *schedule);
-/* Ask for a step as soon as the open batch closes. */
-void transfer_schedule_after_batch(struct transfer_schedule *schedule);
 /* Return true if the throttle permits more work now. Otherwise ask for a step when it does. */
 bool transfer_schedule_permits(struct transfer_schedule *schedule, struct throttle_stream *stream);
 
 /* Return true if a step is due, which the caller then takes. The next one is due after a polling
  * interval. The caller sets the timer. */
 bool transfer_schedule_begin_step(struct transfer_schedule *schedule);
-/* Record that the open batch has closed. */
-void transfer_schedule_on_batch_closed(struct transfer_schedule *schedule);
 /* Record that another batch is durable. */
 void transfer_schedule_on_durable(struct transfer_schedule *schedule);

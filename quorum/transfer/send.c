@@ -2,8 +2,8 @@
  *
  * One request causes one chunk, and usually one scan. The chunk's dot set must not be newer than
  * what the scan sees, or it would declare unseen versions replaced (chunk_live_vector in
- * model/partition_model.py). So the dot set is copied while no batch is open, and the scan starts
- * afterwards. An older dot set is safe: a version outside it is merged as one of unknown ancestry.
+ * model/partition_model.py). So the dot set is copied before the scan starts.
+ * An older dot set is safe: a version outside it is merged as one of unknown ancestry.
  *
  * A token bucket enforces transfer-bytes-per-second, and the throttle (env/throttle.h) paces the
  * chunks while the node has clients. A request for digests (digest.h) needs no scan and
@@ -44,15 +44,14 @@ struct send_job {
     struct dotset held;       /* The requester needs no values of these dots. */
     struct dotset vector;     /* The chunk's dot set. It is never newer than what the scan sees. */
     struct send_check *check; /* Borrowed; NULL if the request is for digests. */
-    bool clock_ready;
-    bool hands_over;      /* The response has the commits and receipts of the partition. */
-    bool awaits_locks;    /* It waits for the locks that the partition had at the request. */
-    bool rebuilding;      /* The requester has discarded its own dot set. */
-    bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
-    bool suspended;       /* The requester cannot be sent anything at the moment. */
-    bool awaits_durable;  /* The chunk is built, and waits until its contents are durable. */
-    uint64_t scan_id;     /* 0: the scan has not started. */
-    uint64_t sequence;    /* The scan sees all batches before this one. */
+    bool hands_over;          /* The response has the commits and receipts of the partition. */
+    bool awaits_locks;        /* It waits for the locks that the partition had at the request. */
+    bool rebuilding;          /* The requester has discarded its own dot set. */
+    bool vnode_was_reset;     /* The local dot set was discarded after the request arrived. */
+    bool suspended;           /* The requester cannot be sent anything at the moment. */
+    bool awaits_durable;      /* The chunk is built, and waits until its contents are durable. */
+    uint64_t scan_id;         /* 0: the scan has not started. */
+    uint64_t sequence;        /* The batch that was open when the scan began. */
 };
 
 /* Return how many of the scanned entries go into one chunk. The chunk ends at a slot boundary
@@ -134,7 +133,7 @@ static void check_remove(struct transfers *transfers, uint16_t member, uint16_t 
     check_free(map_remove(&transfers->sender.checks, check_id(member, partition)));
 }
 
-/* Prepare the check for a job's next scan. No batch may be open. */
+/* Prepare the check for a job's next scan. */
 static void check_begin_scan(const struct transfers *transfers, const struct send_job *job)
 {
     struct send_check *check = job->check;
@@ -247,7 +246,7 @@ static void job_restart(struct transfers *transfers, struct send_job *job)
 {
     ASSERT(job->scan_id != 0);
     job->scan_id = 0;
-    job->clock_ready = job->awaits_durable = false;
+    job->awaits_durable = false;
     job->check = job->slot_end > 0 ? check_of(transfers, job->member, job->partition) : NULL;
     wake(transfers);
 }
@@ -419,25 +418,13 @@ static void pin_residual(const struct transfers *transfers, const struct send_jo
     }
 }
 
-/* Fix the state that a job's scan will at least see. No batch may be open. */
+/* Fix the state that a job's scan will at least see. */
 static void job_prepare(const struct transfers *transfers, struct send_job *job)
 {
     dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
     pin_residual(transfers, job);
-    job->clock_ready = true;
     if (job->check != NULL) {
         check_begin_scan(transfers, job);
-    }
-}
-
-void transfer_send_on_batch_closed(struct transfers *transfers)
-{
-    ASSERT(!transfers->commit->batch_open);
-    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        struct send_job *job = &transfers->sender.jobs[i];
-        if (job->scan_id == 0) {
-            job_prepare(transfers, job);
-        }
     }
 }
 
@@ -688,7 +675,6 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     const struct message_vector withheld = vector;
     struct message chunk = job_response(transfers, job, &vector);
 
-    ASSERT(job->clock_ready);
     ASSERT(!job->vnode_was_reset);
     ASSERT(!job->suspended);
     size_t bytes = 0;
@@ -794,7 +780,6 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     struct scan_range range =
         transfer_range(transfers->env, job->partition, buf_bytes(&job->from), slot_end);
 
-    ASSERT(job->clock_ready);
     ASSERT(job->scan_id == 0);
     ASSERT(job->slot_end > 0);
     job->scan_id = env_next_id(transfers->env);
@@ -841,14 +826,10 @@ static void start_scans(struct transfers *transfers)
                               &transfers->sender.retry_ns)) {
             return;
         }
-        if (!transfers->commit->batch_open) {
-            job_prepare(transfers, job);
-        }
-        if (job->clock_ready) {
-            throttle_begin(transfers->env, &transfers->sender.stream);
-            job_scan(transfers, job);
-            scans++;
-        }
+        throttle_begin(transfers->env, &transfers->sender.stream);
+        job_prepare(transfers, job);
+        job_scan(transfers, job);
+        scans++;
     }
 }
 

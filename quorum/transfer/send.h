@@ -25,8 +25,6 @@ struct transfer_sender {
  * (handoff_on_confirmation). */
 void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                               const struct message *request_id);
-/* Snapshot the dot set for each queued request, now that no batch is open. */
-void transfer_send_on_batch_closed(struct transfers *transfers);
 /* Start the scans of queued requests, as far as the rate limit and the throttle allow. */
 void transfer_send_step(struct transfers *transfers);
 /* Suspend the requests of a suspect member, and resume them when it is live. They are dropped if

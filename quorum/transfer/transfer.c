@@ -1576,18 +1576,15 @@ static void step_all(struct transfers *transfers)
     uint32_t partitions = transfers->env->options.partitions_count;
     struct in_flight in_flight = {0};
 
-    /* Deferred scans go first, before a merge opens another batch. */
     for (uint32_t p = 0; p < partitions; p++) {
         struct transfer *transfer = transfers->by_partition[p];
         if (transfer == NULL) {
             continue;
         }
         if (transfer->progress.reason == TRANSFER_DROPPING) {
-            deleter_resume_scan(transfer->deleter);
             in_flight.cleanups += deleter_is_scanning(transfer->deleter);
             continue;
         }
-        receiver_resume_scan(transfer->receiver);
         enum receiver_activity activity = receiver_activity(transfer->receiver);
         in_flight.comparisons += activity == RECEIVER_COMPARING;
         in_flight.copies += activity == RECEIVER_COPYING;
@@ -1644,13 +1641,6 @@ void transfer_on_member(struct transfers *transfers, uint16_t member, bool live,
             receiver_on_member_lost(transfer->receiver, member);
         }
     }
-}
-
-void transfer_on_batch_closed(struct transfers *transfers)
-{
-    ASSERT(!transfers->commit->batch_open);
-    transfer_send_on_batch_closed(transfers);
-    transfer_schedule_on_batch_closed(&transfers->schedule);
 }
 
 void transfers_set_paused(struct transfers *transfers, bool paused)

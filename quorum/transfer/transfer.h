@@ -115,8 +115,6 @@ void transfers_release(struct transfers *transfers);
 void transfers_set_paused(struct transfers *transfers, bool paused);
 /* Handle a change in a member's liveness. `fresh` means that the connection is new. */
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
-/* Wake the scans that wait for the open batch to close. */
-void transfer_on_batch_closed(struct transfers *transfers);
 /* Wake the transfers that wait for a batch to become durable. */
 void transfers_on_durable(struct transfers *transfers);
 

@@ -126,11 +126,6 @@ void due_index_add(struct due_index *index, struct due_entry entry)
     if (entry.time < queue->stored) {
         store_bound(index, entry.queue, entry.time);
     }
-    if (queue->batch != index->commit->sequence) {
-        queue->batch = index->commit->sequence;
-        queue->batch_first = DUE_NEVER;
-    }
-    queue->batch_first = MIN(queue->batch_first, entry.time);
     queue->unseen = MIN(queue->unseen, entry.time);
     queue->latest = MAX(queue->latest, entry.time);
 }
@@ -160,8 +155,7 @@ static void scan(struct due_reader *reader, int64_t end, uint32_t count_max,
 
     ASSERT(queue->cursor < end);
     reader->end = end;
-    /* A scan does not see the open batch. */
-    queue->unseen = queue->batch == index->commit->sequence ? queue->batch_first : DUE_NEVER;
+    queue->unseen = DUE_NEVER;
     range_scan_family(index->env, QUORUM_FAMILY_DUE, waiter,
                       (struct scan_range){from, to, count_max, SCAN_BYTES_MAX});
 }

@@ -45,10 +45,8 @@ struct due_queue {
     struct buf cursor_key; /* No entry at the time `cursor` has a lower key. */
     int64_t latest;        /* No entry is later. */
     int64_t stored;        /* The bound in the meta family; DUE_NEVER: there is none. */
-    int64_t unseen;        /* The earliest entry that the scan in flight may have missed. */
-    int64_t batch_first;   /* The earliest entry that batch `batch` has added. */
-    uint64_t batch;
-    uint64_t active_ns; /* When a scan last found an entry, or the first scan began. */
+    int64_t unseen;        /* The earliest entry that was added since the last scan began. */
+    uint64_t active_ns;    /* When a scan last found an entry, or the first scan began. */
 };
 
 struct due_index {

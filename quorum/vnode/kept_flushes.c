@@ -225,7 +225,6 @@ static void give_up(struct kept_flushes *kept, struct kept_entry *entry)
     list_remove(&entry->link);
     list_push_back(&kept->given_up, &entry->link);
     kept->given_up_count++;
-    kept->given_up_sequence = entry->sequence;
     wake(kept, GATHER_MS);
 }
 
@@ -429,9 +428,7 @@ static void delete_next(struct kept_flushes *kept)
     if (kept->is_scanning || kept->given_up_count == 0) {
         return;
     }
-    /* A scan would miss the entries in the open batch. */
-    if (kept->work >= WORK_MAX || (list_empty(&kept->deleting) &&
-                                   kept->given_up_sequence == kept->health->commit->sequence)) {
+    if (kept->work >= WORK_MAX) {
         wake(kept, is_disk_short(kept) ? PAUSE_SHORT_MS : PAUSE_MS);
         return;
     }
@@ -846,7 +843,7 @@ static void list(const struct kept_flushes *kept, uint32_t partition, struct buf
                 continue;
             }
             if (entry_at(link)->sequence > kept->health->commit->durable) {
-                shown.state = KEPT_SWEEPING; /* A scan could still miss entries. */
+                shown.state = KEPT_SWEEPING; /* A crash could still lose entries. */
             }
             kept_flush_encode(&shown, &descriptions);
         }

@@ -49,9 +49,8 @@ struct kept_flushes {
     /* The deletion of entries. */
     struct list given_up;
     struct list deleting; /* The given-up flushes in the range from `from_key` to `last_number`. */
-    uint32_t given_up_count;    /* In both lists. */
-    uint64_t given_up_sequence; /* The batch in which a flush was last given up. */
-    uint64_t deleting_size;     /* What the range still adds to `stored_size`. */
+    uint32_t given_up_count; /* In both lists. */
+    uint64_t deleting_size;  /* What the range still adds to `stored_size`. */
     struct buf from_key;
     uint64_t last_number;
     bool is_scanning;

@@ -68,7 +68,7 @@ struct log_listing {
     struct vnodes *vnodes;
     uint16_t partition;
     struct dotset dots;
-    uint64_t block, end;
+    uint64_t end; /* Of the blocks that are being read. */
     struct callback waiter;
 };
 
@@ -618,18 +618,6 @@ static void scan_blocks(struct vnodes *vnodes, uint16_t index, uint64_t block, u
                                           (uint32_t)(READ_SIZE_IN_BLOCKS * block_bytes(vnodes))});
 }
 
-/* Call `waiter` as soon as a scan finds all blocks of the archive, which it does not while they are
- * in the open batch. */
-static void when_saved(struct vnodes *vnodes, const struct partition_archive *archive,
-                       struct durable_waiter waiter)
-{
-    if (archive->saved <= vnodes->commit->durable) {
-        waiter.on_durable(waiter.context, &waiter);
-    } else {
-        group_commit_wait(vnodes->commit, archive->saved, waiter);
-    }
-}
-
 /* Advance `*block` to the first run, from there on, of which `theirs` lacks something, and set
  * `*end` to the end of that run. Return false if there is none. */
 static bool seek(const struct vnode *vnode, const struct partition_archive *archive,
@@ -691,14 +679,6 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     dotset_release(&vector.vector);
 }
 
-static void on_saved(void *context, const struct durable_waiter *waiter)
-{
-    const struct archive_reader *reader = reader_by_id(context, waiter->id);
-
-    scan_blocks(context, (uint16_t)(waiter->id / VNODE_REPLICAS_MAX), reader->block, reader->end,
-                (struct scan_waiter){on_scan, context, waiter->id});
-}
-
 /* Make `pull` the reader's last pull. Return false if it overlaps with another one. */
 static bool reader_accept(const struct env *env, struct archive_reader *reader, uint16_t from,
                           const struct message *pull)
@@ -753,8 +733,8 @@ enum archive_result log_archive_read(struct vnodes *vnodes, uint16_t from,
     }
     uint64_t id = (uint64_t)pull->partition * VNODE_REPLICAS_MAX + (unsigned)replica;
     reader->is_reading = true;
-    when_saved(vnodes, archive,
-               (struct durable_waiter){.on_durable = on_saved, .context = vnodes, .id = id});
+    scan_blocks(vnodes, pull->partition, reader->block, reader->end,
+                (struct scan_waiter){on_scan, vnodes, id});
     return ARCHIVE_WAITING;
 }
 
@@ -813,15 +793,6 @@ static void on_listed(void *context, uint64_t id, enum err err, const struct quo
     listing_free(listing);
 }
 
-static void on_listing_saved(void *context, const struct durable_waiter *waiter)
-{
-    struct log_listing *listing = context;
-
-    (void)waiter;
-    scan_blocks(listing->vnodes, listing->partition, listing->block, listing->end,
-                (struct scan_waiter){on_listed, listing, 0});
-}
-
 static void list_tail(const struct vnode *vnode, const struct dotset *dots, uint64_t position,
                       struct callback waiter)
 {
@@ -857,13 +828,9 @@ void log_archive_list(struct vnodes *vnodes, const struct log_query *query, stru
         return;
     }
     struct log_listing *listing = mem_alloc(sizeof(*listing));
-    *listing = (struct log_listing){.vnodes = vnodes,
-                                    .partition = query->partition,
-                                    .block = block,
-                                    .end = end,
-                                    .waiter = waiter};
+    *listing = (struct log_listing){
+        .vnodes = vnodes, .partition = query->partition, .end = end, .waiter = waiter};
     dotset_copy(&listing->dots, query->dots);
     list_push_back(&vnodes->archive.listings, &listing->link);
-    when_saved(vnodes, archive,
-               (struct durable_waiter){.on_durable = on_listing_saved, .context = listing});
+    scan_blocks(vnodes, query->partition, block, end, (struct scan_waiter){on_listed, listing, 0});
 }
