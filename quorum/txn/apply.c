@@ -28,7 +28,9 @@ static bool is_ready(const struct entry_item *item)
 
 static void set_state(struct entry_part *part, struct entry_item *item, enum item_state state)
 {
+    ASSERT(part->entry->outcome == TXN_COMMIT);
     ASSERT(item->state != ITEM_FINISHED);
+    ASSERT(item->state == ITEM_AWAITS_DOT || state == ITEM_FINISHED);
     part->ready_count -= is_ready(item);
     item->state = (uint8_t)state;
     part->ready_count += is_ready(item);
@@ -60,6 +62,8 @@ static bool has_other_issuer(const struct env *env, const struct attempt_header 
 
 static void decide(struct txn_voter *voter, struct entry *entry, enum txn_verdict outcome)
 {
+    ASSERT(outcome != TXN_UNDECIDED);
+    ASSERT(!entry->only_reads);
     if (entry->outcome == TXN_UNDECIDED) {
         vote_close(voter, entry);
         entry->outcome = outcome;
@@ -182,6 +186,7 @@ static void store_version(struct txn_voter *voter, const struct attempt_item *it
     uint32_t count = (uint32_t)(it->replaced.size / sizeof(struct dot));
     struct dot *replaced = count > 0 ? ARENA_ARRAY(step, struct dot, count) : NULL;
 
+    ASSERT(it->version.dot.counter != 0);
     for (uint32_t i = 0; i < count; i++) {
         replaced[i] = txn_dot_at(it->replaced, i * sizeof(struct dot));
     }
@@ -215,6 +220,8 @@ static bool apply_item(struct txn_voter *voter, struct entry *entry,
     struct object object;
     uint64_t sequence;
 
+    ASSERT(it->writes);
+    ASSERT(item->state == ITEM_HAS_DOT || entry->has_yes);
     if (key_is_job(it->key)) {
         txn_receipts_add(&voter->receipts, it);
         return true;
@@ -323,6 +330,7 @@ void apply_continue(struct txn_voter *voter, struct entry *entry)
     if (!entry->is_applied && (entry->outcome == TXN_ABORT || entry->unfinished_count == 0)) {
         finish(voter, entry);
     }
+    entry_check(entry);
     if (entry->is_applied && entry->ack_request != 0) {
         uint64_t request = entry->ack_request;
         entry->ack_request = 0;

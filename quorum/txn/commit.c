@@ -1,8 +1,14 @@
 /* quorum/txn/commit.c - the coordinator of one attempt at a transaction.
  *
- *     send a part --> count its votes --+--> all yes ------------------------------> committed
- *         ^                             +--> a quorum of yes --> the second round --> decided
- *         +--- a large attempt ---------+
+ *     VOTING <-----------+
+ *                        v        all have said yes, or the attempt only reads
+ *     WRITING <-----> SENDING --+----------------------------------------------> ENDED
+ *                        ^      |                                                  ^
+ *     AWAITING_TIME <----+      +--> DECIDING (the second round) ------------------+
+ *
+ * SENDING chooses the next step, and never waits. An attempt can be aborted, or learn the outcome
+ * from a recovery, in any phase. An abort that needs the second round leads from VOTING to
+ * DECIDING.
  *
  * A large attempt sends its guards first, then makes its direct writes, and then sends the other
  * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
@@ -33,6 +39,18 @@ enum {
 enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8, IS_SPARE = 16 };
 
 enum phase { SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, ENDED };
+
+#define TO(phase) (1U << (phase))
+
+/* An attempt with direct writes or a time is two-round, so it is aborted without DECIDING. */
+static const unsigned TRANSITIONS[] = {
+    [SENDING] = TO(VOTING) | TO(WRITING) | TO(AWAITING_TIME) | TO(DECIDING) | TO(ENDED),
+    [VOTING] = TO(SENDING) | TO(DECIDING) | TO(ENDED),
+    [WRITING] = TO(SENDING) | TO(ENDED),
+    [AWAITING_TIME] = TO(SENDING) | TO(ENDED),
+    [DECIDING] = TO(ENDED),
+    [ENDED] = 0,
+};
 
 struct transaction {
     struct pending_request pending;
@@ -79,6 +97,19 @@ struct transaction {
 static const struct pending_kind TRANSACTION;
 
 static void advance(struct transaction *txn);
+static bool has_quorum_of_no(const struct transaction *txn);
+
+static void enter(struct transaction *txn, enum phase phase)
+{
+    ASSERT((TRANSITIONS[txn->phase] & TO(phase)) != 0);
+    txn->phase = phase;
+}
+
+/* Return true if a quorum of every partition has said yes to the latest part. */
+static bool has_quorums_of_yes(const struct transaction *txn)
+{
+    return attempt_find_short_group(&txn->header, txn->votes, SAID_YES) == NULL;
+}
 
 /* The speed of a bulk commit depends on all others, so it fails only if it stands still. */
 static void note_progress(struct transaction *txn)
@@ -105,8 +136,8 @@ static void transaction_free(struct transaction *txn)
 
 static void end(struct transaction *txn, enum outcome outcome)
 {
-    ASSERT(txn->phase != ENDED);
-    txn->phase = ENDED;
+    ASSERT(outcome != OUTCOME_UNCERTAIN || txn->phase == DECIDING);
+    enter(txn, ENDED);
     txn->decision = NULL;
     txn->result.outcome = outcome;
     txn->result.refusals =
@@ -151,7 +182,11 @@ static void conclude(struct transaction *txn, enum txn_verdict outcome)
 {
     struct txn_decisions *decisions = &txn->protocol->decisions;
 
+    /* The opposite of a proposal could differ from what the second round chooses. */
+    ASSERT(txn->phase != DECIDING || outcome == txn->proposal);
     if (txn->decision != NULL) {
+        ASSERT(outcome == TXN_COMMIT || txn->header.is_two_round || has_quorum_of_no(txn) ||
+               MUTANT(txn_abort_without_round));
         txn_decision_conclude(txn->decision, outcome);
     }
     /* The voters watch the keys until they have had the last part. */
@@ -165,7 +200,8 @@ static void conclude(struct transaction *txn, enum txn_verdict outcome)
 
 static void propose(struct transaction *txn, enum txn_verdict proposal)
 {
-    txn->phase = DECIDING;
+    ASSERT(txn->parts_count > 0);
+    enter(txn, DECIDING);
     txn->proposal = proposal;
     trace_scope_stage(&txn->pending.trace, "second round");
     uint64_t outer =
@@ -309,7 +345,12 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     struct part part = encode_part(txn, last);
     uint64_t left_ns = txn->pending.deadline_ns - MIN(txn->pending.deadline_ns, env->now.ns);
 
+    ASSERT(txn->failure == OUTCOME_DONE);
+    ASSERT(!rechecks || txn->header.only_reads);
     if (txn->parts_count > 0) {
+        /* A recovery sees only the votes on the first part, so it must not be able to commit. */
+        ASSERT(txn->header.is_two_round || txn->header.only_reads);
+        ASSERT(has_quorums_of_yes(txn));
         pending_renumber(env, &txn->pending);
     }
     txn->has_sent_last = (txn->next == txn->count || txn->order.direct_end == txn->count) &&
@@ -321,7 +362,7 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         txn->has_left_voter |= is_out && txn->header.voters[i].is_asked;
         txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
     }
-    txn->phase = VOTING;
+    enter(txn, VOTING);
     txn->sent_ns = env->now.ns;
     txn->late_ns = 0;
     trace_scope_stage(&txn->pending.trace, txn->header.only_reads ? "validate" : "vote");
@@ -354,6 +395,7 @@ static void on_written(void *context, uint64_t index, const void *answer)
     struct transaction *txn = context;
     const struct op_result *result = answer;
 
+    ASSERT(txn->writing_cost >= txn_plan_cost(&txn->accesses[index]));
     txn->writing_cost -= txn_plan_cost(&txn->accesses[index]);
     if (result->outcome == OUTCOME_DONE) {
         note_progress(txn);
@@ -376,6 +418,7 @@ static bool write_directly(struct transaction *txn)
            txn->writing_cost < cost_max && started_cost < cost_max) {
         uint32_t index = txn->order.indexes[txn->next++];
         const struct txn_access *access = &txn->accesses[index];
+        ASSERT(access->role == TXN_ROLE_DIRECT);
         /* The caller has admitted the transaction, so a quorum may use the disk's reserve. */
         bool needs_reserve = !vnode_has_space(
             txn->protocol->vnodes, partition_of_key(env, access->read.key), DISK_SPACE_OK);
@@ -405,8 +448,7 @@ static bool is_unanimous(const struct transaction *txn)
 {
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
         if ((txn->votes[i] & SAID_YES) == 0) {
-            return MUTANT(txn_quorum_is_fast) &&
-                   attempt_find_short_group(&txn->header, txn->votes, SAID_YES) == NULL;
+            return MUTANT(txn_quorum_is_fast) && has_quorums_of_yes(txn);
         }
     }
     return !txn->header.is_two_round;
@@ -539,7 +581,7 @@ static bool count_votes(struct transaction *txn)
     txn->result.stale_count = 0;
     txn->refusals = NULL;
     note_progress(txn);
-    txn->phase = SENDING;
+    enter(txn, SENDING);
     return true;
 }
 
@@ -640,6 +682,9 @@ static void note_publications(struct transaction *txn, const struct message_txn_
 
 static void commit(struct transaction *txn)
 {
+    ASSERT(txn->next == txn->count);
+    ASSERT(txn->writing_cost == 0);
+    ASSERT(has_quorums_of_yes(txn));
     for (unsigned i = 0; txn->decision != NULL && i < txn->header.voters_count; i++) {
         if ((txn->votes[i] & SAID_YES) != 0) {
             txn_decision_add_issuer(txn->decision, i);
@@ -665,7 +710,7 @@ static bool has_reached_time(struct transaction *txn)
         return false;
     }
     txn->awaits_time = false;
-    txn->phase = SENDING;
+    enter(txn, SENDING);
     if (ahead_ms > 0) { /* The clock has been set back. */
         txn->failure = OUTCOME_CONFLICT;
     } else if (txn->header.only_reads && txn->parts_count > 0) {
@@ -680,7 +725,7 @@ static void send_next(struct transaction *txn)
     if (txn->next < txn->count && !may_go_on(txn)) {
         txn->failure = OUTCOME_CONFLICT;
     } else if (txn->next >= txn->order.guards_end && txn->next < txn->order.direct_end) {
-        txn->phase = WRITING;
+        enter(txn, WRITING);
         trace_scope_stage(&txn->pending.trace, "write pages");
     } else if (txn->next < txn->count) {
         send_part(txn, part_end(txn), false /* ignores_fields */);
@@ -688,7 +733,7 @@ static void send_next(struct transaction *txn)
         txn->needs_recheck = false;
         send_part(txn, txn->next, false /* ignores_fields */);
     } else if (txn->awaits_time) {
-        txn->phase = AWAITING_TIME;
+        enter(txn, AWAITING_TIME);
     } else {
         commit(txn);
     }
@@ -712,8 +757,10 @@ static bool step(struct transaction *txn)
     } else if (txn->phase == VOTING) {
         return count_votes(txn);
     } else if (txn->phase == WRITING) {
-        txn->phase = write_directly(txn) ? SENDING : WRITING;
-        return txn->phase == SENDING;
+        if (!write_directly(txn)) {
+            return false;
+        }
+        enter(txn, SENDING);
     } else if (txn->phase == AWAITING_TIME) {
         return has_reached_time(txn);
     } else {

@@ -1,4 +1,15 @@
-/* quorum/txn/decision.c - finds the outcome of an attempt, and tells its voters. */
+/* quorum/txn/decision.c - finds the outcome of an attempt, and tells its voters.
+ *
+ *     the coordinator:  VOTING ------------------------------+
+ *                                                            | ballot 0
+ *                                                            v
+ *     any other node:   PAUSED --> ASKING --> INQUIRING <--> ACCEPTING --> SPREADING --> done
+ *                        ^ |                   ^  |           |
+ *                        | +-------------------+  | outbid    | outbid
+ *                        +------------------------+-----------+
+ *
+ * A round that takes too long begins again in INQUIRING, with a higher ballot. Every phase leads
+ * directly to SPREADING once the outcome is known. */
 #include "quorum/txn/decision.h"
 
 #include "base/mutant.h"
@@ -28,6 +39,18 @@ enum {
 };
 
 enum phase { VOTING, ASKING, PAUSED, INQUIRING, ACCEPTING, SPREADING };
+
+#define TO(phase) (1U << (phase))
+
+/* Every decision is created in VOTING. That of another node's attempt goes to PAUSED at once. */
+static const unsigned TRANSITIONS[] = {
+    [VOTING] = TO(PAUSED) | TO(ACCEPTING) | TO(SPREADING),
+    [ASKING] = TO(INQUIRING) | TO(SPREADING),
+    [PAUSED] = TO(ASKING) | TO(INQUIRING) | TO(SPREADING),
+    [INQUIRING] = TO(PAUSED) | TO(INQUIRING) | TO(ACCEPTING) | TO(SPREADING),
+    [ACCEPTING] = TO(PAUSED) | TO(INQUIRING) | TO(SPREADING),
+    [SPREADING] = 0,
+};
 
 /* What a voter has answered in the current phase. An absence lasts for the whole round. */
 enum {
@@ -115,6 +138,7 @@ static struct txn_decision *decision_new(struct txn_decisions *decisions,
     struct env *env = decisions->env;
     struct arena arena;
 
+    ASSERT(!header->only_reads);
     arena_init(&arena, ARENA_SIZE);
     struct txn_decision *decision = arena_alloc_zero(&arena, sizeof(*decision));
     decision->arena = arena;
@@ -138,9 +162,10 @@ static uint64_t size_at_voter(const struct txn_decision *decision)
 static void discharge(struct txn_decision *decision, unsigned voter)
 {
     if ((decision->flags[voter] & IS_CHARGED) != 0) {
+        struct txn_peer *peer = &decision->all->peers[decision->header.voters[voter].member];
+        ASSERT(peer->unconfirmed_size >= size_at_voter(decision));
         decision->flags[voter] &= (uint8_t)~IS_CHARGED;
-        decision->all->peers[decision->header.voters[voter].member].unconfirmed_size -=
-            size_at_voter(decision);
+        peer->unconfirmed_size -= size_at_voter(decision);
     }
 }
 
@@ -166,6 +191,7 @@ static void wake_in(struct txn_decision *decision, uint64_t delay_ns)
 /* Responses to the earlier phases are ignored from now on. */
 static void enter(struct txn_decision *decision, enum phase phase, uint8_t kept_flags)
 {
+    ASSERT((TRANSITIONS[decision->phase] & TO(phase)) != 0);
     if (decision->phase != VOTING) {
         pending_renumber(decision->all->env, &decision->pending);
     }
@@ -312,6 +338,7 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
     bool awaits_live =
         decision->awaits_coordinator && is_live(decisions->env, header->id.coordinator);
 
+    ASSERT(decision->phase == SPREADING);
     decision->is_sending = true;
     if (only == QUORUM_MEMBER_NONE && (own < 0 || (decision->flags[own] & HAS_ACKNOWLEDGED) == 0)) {
         learn.request = own < 0 ? 0 : learn.request;
@@ -347,7 +374,6 @@ static void spread(struct txn_decision *decision, enum txn_verdict outcome)
     int coordinator = attempt_voter_index(header, header->id.coordinator);
 
     ASSERT(outcome != TXN_UNDECIDED);
-    ASSERT(decision->phase != SPREADING);
     trace_scope_stage(&decision->pending.trace, NULL);
     decision->pending.trace.span = 0;
     uint64_t outer = tracer_enter(&decisions->env->tracer, 0);
@@ -484,6 +510,10 @@ static void propose(struct txn_decision *decision, enum txn_verdict proposal)
 {
     const struct attempt_header *header = &decision->header;
 
+    ASSERT(proposal != TXN_UNDECIDED);
+    /* Only the coordinator may skip the first phase, and only once: no ballot is below its 0. */
+    ASSERT((decision->ballot == 0) == (decision->phase == VOTING));
+    ASSERT(decision->ballot > 0 || decision->is_own);
     enter(decision, ACCEPTING, IS_ABSENT);
     decision->verdict = proposal;
     decision->is_sending = true;
@@ -547,11 +577,13 @@ static uint8_t *plan_round(struct txn_decision *decision)
 static void inquire(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
+    uint64_t previous = decision->ballot;
 
     enter(decision, INQUIRING, 0);
     decision->ballot = decision->highest_ballot =
         ((decision->highest_ballot >> BALLOT_MEMBER_BITS) + 1) << BALLOT_MEMBER_BITS |
         env->options.self;
+    ASSERT(decision->ballot > previous);
     env->stats.txn_recoveries += decision->recovery == NULL;
     const uint8_t *is_asked = plan_round(decision);
     decision->is_sending = true;
@@ -652,7 +684,9 @@ static void on_promise(struct txn_decision *decision, uint16_t from, int voter,
     struct recovery *recovery = decision->recovery;
     bool is_voter = voter >= 0 && !promise->abstains;
 
-    decision->highest_ballot = MAX(decision->highest_ballot, promise->promised);
+    /* This node's own promise may be from a damaged log, and the next ballot must not overflow. */
+    decision->highest_ballot =
+        MAX(decision->highest_ballot, MIN(promise->promised, (uint64_t)INT64_MAX));
     if (promise->outcome != TXN_UNDECIDED) {
         decision->known = promise->outcome;
         return;
@@ -750,6 +784,8 @@ struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
 {
     struct txn_decision *decision = decision_new(decisions, header, encoded);
 
+    ASSERT(header->id.coordinator == decisions->env->options.self);
+    ASSERT(waiter.on_decided != NULL);
     decision->is_own = true;
     decision->waiter = waiter;
     return decision;
@@ -758,6 +794,8 @@ struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
 void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter)
 {
     ASSERT(voter < decision->header.voters_count);
+    ASSERT(decision->header.voters[voter].is_asked);
+    ASSERT(decision->phase == VOTING);
     decision->flags[voter] |= MAY_ISSUE;
 }
 
@@ -770,6 +808,9 @@ void txn_decision_propose(struct txn_decision *decision, enum txn_verdict propos
 
 void txn_decision_conclude(struct txn_decision *decision, enum txn_verdict outcome)
 {
+    ASSERT(decision->is_own);
+    /* A recovery that finds no proposal aborts a two-round attempt, even if all have said yes. */
+    ASSERT(outcome == TXN_ABORT || !decision->header.is_two_round || MUTANT(txn_quorum_is_fast));
     spread(decision, outcome);
 }
 
@@ -904,6 +945,7 @@ void txn_decisions_release(struct txn_decisions *decisions)
         decision_free(pending->context);
     }
     for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
+        ASSERT(decisions->peers[i].unconfirmed_size == 0);
         buf_release(&decisions->peers[i].done);
     }
     mem_free(decisions->peers);

@@ -1,17 +1,9 @@
 /* quorum/txn/decision.h - finds the outcome of an attempt, and tells its voters.
  *
- *     the coordinator:  VOTING ------------------------------+
- *                          |                                 v
- *                          +---------------> ACCEPTING --> SPREADING --> done
- *                                             ^   |          ^
- *     any other voter:  ASKING --> INQUIRING -+   |          |
- *                                   |   ^---------+          |
- *                                   +------------------------+
- *
  * Rules 6 to 11, 13 and 14 of model/txn_model.py. INQUIRING and ACCEPTING are the phases of Paxos
  * (Lamport, The Part-Time Parliament, TOCS 1998), with the quorums of Howard, Malkhi and
  * Spiegelman, Flexible Paxos (OPODIS 2016). A decision goes on until the attempt is done, however
- * long that takes. */
+ * long that takes. decision.c has a drawing of the phases. */
 #pragma once
 
 #include "base/map.h"

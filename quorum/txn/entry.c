@@ -92,11 +92,54 @@ void entry_free(struct entries *entries, struct entry *entry)
     txn_log_drop(&entries->log, &entry->slot);
     budget_shrink(&entry->claim, 0);
     entries->size -= entry_size(&entry->decoded, entry->header);
-    (void)map_remove(&entries->by_id, attempt_id_key(entry->id));
+    struct entry *removed = map_remove(&entries->by_id, attempt_id_key(entry->id));
+    ASSERT(removed == entry);
     list_remove(&entry->link);
     list_remove(&entry->checked);
     list_remove(&entry->runnable);
     mem_free(entry);
+}
+
+/* Return true if the newest part has no vote yet. Votes are given in the order of the parts. */
+static bool is_voting(const struct entry *entry)
+{
+    return !list_empty(&entry->parts) &&
+           CONTAINER_OF(entry->parts.prev, const struct entry_part, link)->vote == PART_OPEN;
+}
+
+void entry_check(const struct entry *entry)
+{
+    bool is_decided = entry->outcome != TXN_UNDECIDED;
+    bool is_acceptor = entry->promised > 0 || entry->accepted != TXN_UNDECIDED;
+
+    ASSERT(entry->accepted_ballot <= entry->promised);
+    ASSERT(entry->accepted_ballot == 0 || entry->accepted != TXN_UNDECIDED);
+    ASSERT(entry->holder.is_decided == is_decided);
+    if (entry->has_yes || is_acceptor) { /* Other nodes rely on these answers after a restart. */
+        ASSERT(entry->slot.segment != NULL);
+    }
+    if (is_decided || (is_acceptor && !MUTANT(txn_inquiry_leaves_vote_open))) {
+        ASSERT(entry->has_no); /* A later yes could contradict the outcome or the recovery. */
+    }
+    if (is_decided) {
+        ASSERT(!is_voting(entry));
+        ASSERT(!entry->holder.is_blocked);
+    }
+    if (entry->is_applied) {
+        ASSERT(is_decided);
+        ASSERT(list_empty(&entry->parts));
+    }
+    if (list_empty(&entry->parts)) {
+        ASSERT(entry->holder.first == NULL);
+        ASSERT(entry->unfinished_count == 0);
+    }
+    if (entry->only_reads) {
+        ASSERT(entry->slot.segment == NULL);
+        ASSERT(entry->unfinished_count == 0);
+        ASSERT(!is_decided);
+    } else if (entry->holder.first != NULL && !is_voting(entry)) {
+        ASSERT(entry->has_yes); /* Only a logged entry is recovered if its coordinator fails. */
+    }
 }
 
 void entry_log(struct entries *entries, struct entry *entry)
@@ -149,6 +192,7 @@ void entry_add_part(struct entries *entries, struct entry *entry, struct entry_p
 {
     struct list *next = &entry->parts;
 
+    ASSERT(!entry->is_applied);
     while (next->prev != &entry->parts &&
            CONTAINER_OF(next->prev, struct entry_part, link)->number > part->number) {
         next = next->prev;
@@ -199,6 +243,7 @@ static bool recover_state(struct entries *entries, struct attempt_id id, struct 
     struct attempt_header header;
 
     if (in->failed || accepted > TXN_COMMIT || outcome > TXN_COMMIT ||
+        accepted_ballot > (accepted != TXN_UNDECIDED ? promised : 0) ||
         !attempt_header_decode(encoded, env->options.partitions_count, &env->step, &header) ||
         attempt_id_key(header.id) != attempt_id_key(id) || header.only_reads) {
         return false;
@@ -297,6 +342,9 @@ bool entries_end_recovery(struct entries *entries)
         mem_free(early);
     }
     list_init(&entries->early_parts);
+    LIST_FOR (link, &entries->all) {
+        entry_check(CONTAINER_OF(link, struct entry, link));
+    }
     return is_valid;
 }
 
@@ -324,6 +372,7 @@ void entries_release(struct entries *entries)
     while (!list_empty(&entries->all)) {
         entry_free(entries, CONTAINER_OF(entries->all.next, struct entry, link));
     }
+    ASSERT(entries->size == 0);
     txn_log_release(&entries->log);
     map_release(&entries->by_id);
     mem_free(entries->floors);

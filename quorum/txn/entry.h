@@ -118,6 +118,9 @@ struct entry *entry_new(struct entries *entries, const struct attempt_header *he
                         struct bytes encoded);
 /* Free an entry, release its locks, drop it from the log, and raise its coordinator's floor. */
 void entry_free(struct entries *entries, struct entry *entry);
+/* Assert the invariants of an entry, in constant time. They hold whenever the voter answers or
+ * waits, whatever its peers have sent and whatever its log contained. */
+void entry_check(const struct entry *entry);
 /* Write the state of an entry into the open batch. */
 void entry_log(struct entries *entries, struct entry *entry);
 
@@ -136,7 +139,7 @@ void entry_lock_item(struct entries *entries, struct entry *entry, struct entry_
 void entry_drop_parts(struct entries *entries, struct entry *entry);
 
 /* Restore a slot of the log that has `size` bytes. `in` is positioned after `kind`. Return false if
- * the slot is malformed. */
+ * the slot is malformed, or has a state that no voter can reach. */
 MUST_CHECK bool entries_recover_slot(struct entries *entries, uint8_t kind, struct reader *in,
                                      size_t size);
 /* After the last slot, take the locks of the recovered entries. Return false if a part is

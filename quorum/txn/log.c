@@ -103,6 +103,7 @@ void txn_log_drop(struct txn_log *log, struct txn_log_slot *slot)
     struct env *env = log->commit->env;
 
     if (slot->segment != NULL) {
+        ASSERT(log->current_size >= slot->size);
         list_remove(&slot->link);
         slot->segment = NULL;
         log->current_size -= slot->size;

@@ -104,11 +104,14 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_acc
     uint32_t groups_max = MIN(count, env->options.partitions_count);
     bool has_values = false;
 
+    ASSERT(header->voters_count == 0);
+    ASSERT(header->groups_count == 0);
     header->groups = ARENA_ARRAY(arena, struct attempt_group, groups_max);
     header->voters = ARENA_ARRAY(arena, struct attempt_voter,
                                  MIN(groups_max * QUORUM_REPLICAS_MAX, env->options.members_count));
     for (uint32_t i = 0; i < count; i++) {
         if (accesses[i].role != TXN_ROLE_DIRECT) {
+            ASSERT(!accesses[i].writes || !header->only_reads);
             groups[i] = group_of(protocol, header, partition_of_key(env, accesses[i].read.key));
             has_values |=
                 accesses[i].writes && accesses[i].write.live && !key_is_job(accesses[i].read.key);
@@ -137,6 +140,10 @@ static struct rank rank_of_write(struct env *env, const struct txn_access *acces
                            : rank_max(access->read.rank, settling_gap_end(env));
 
     rank.revision++;
+    if (!access->blind && !MUTANT(txn_fresh_rank)) {
+        /* A faulty replica can report the highest revision. The voters refuse the revision 0. */
+        ASSERT(rank_compare(rank, access->read.rank) > 0 || rank.revision == 0);
+    }
     return rank;
 }
 
@@ -146,6 +153,7 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
     struct attempt_item item = {
         .key = read->key, .reads = !access->blind, .writes = access->writes, .job = access->job};
 
+    ASSERT(access->role != TXN_ROLE_DIRECT);
     if (item.reads) {
         item.was_live = read->live;
         item.latest_hlc = read->latest_hlc;
@@ -226,6 +234,7 @@ struct txn_order txn_plan_order(const struct txn_access *accesses, uint32_t coun
         order.guards_end = stage == STAGE_GUARD ? at : order.guards_end;
         order.direct_end = stage == STAGE_DIRECT ? at : order.direct_end;
     }
+    ASSERT(at == count);
     return order;
 }
 
@@ -243,6 +252,7 @@ uint64_t txn_plan_window(const struct txn_protocol *protocol)
     uint64_t cost = MIN(env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR,
                         txn_cost(TXN_PART_ITEMS_MAX, 0));
 
+    ASSERT(protocol->bulk_count > 0);
     cost /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
     return MAX(MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count,
                (uint64_t)SHARE_COST_MIN);

@@ -71,8 +71,9 @@ static struct receipt *insert(struct txn_receipts *receipts, struct bytes key, u
                               struct bytes reply)
 {
     struct env *env = receipts->env;
-    struct receipt *receipt = map_get(&receipts->by_key, id_of(key));
 
+    ASSERT(key_is_job(key));
+    struct receipt *receipt = map_get(&receipts->by_key, id_of(key));
     if (receipt != NULL) {
         return receipt;
     }
@@ -101,10 +102,13 @@ static struct receipt *insert(struct txn_receipts *receipts, struct bytes key, u
 
 static void receipt_free(struct txn_receipts *receipts, struct receipt *receipt)
 {
+    ASSERT(receipts->count > 0);
+    ASSERT(receipts->size >= receipt->claim.size);
     txn_log_drop(receipts->log, &receipt->slot);
     receipts->size -= receipt->claim.size;
     budget_shrink(&receipt->claim, 0);
-    (void)map_remove(&receipts->by_key, id_of(key_of(receipt)));
+    struct receipt *removed = map_remove(&receipts->by_key, id_of(key_of(receipt)));
+    ASSERT(removed == receipt);
     list_remove(&receipt->link);
     receipts->count--;
     mem_free(receipt);
@@ -157,6 +161,7 @@ bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item
     const struct receipt *receipt = map_get(&receipts->by_key, id_of(job->key));
     *reply = NULL;
     if (receipt != NULL && !MUTANT(txn_no_receipt)) {
+        ASSERT(receipt->slot.segment != NULL); /* After a restart the job could commit again. */
         *reply = &receipt->reply;
         return false;
     }
@@ -168,6 +173,7 @@ bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item
 
 void txn_receipts_add(struct txn_receipts *receipts, const struct attempt_item *job)
 {
+    ASSERT(job->writes);
     txn_log_put(receipts->log,
                 &insert(receipts, job->key, job->job.end, job->version.payload)->slot);
 }
@@ -244,6 +250,8 @@ void txn_receipts_clear(struct txn_receipts *receipts)
             receipt_free(receipts, receipt_at(origin->receipts.next));
         }
     }
+    ASSERT(receipts->count == 0);
+    ASSERT(receipts->size == 0);
 }
 
 void txn_receipts_release(struct txn_receipts *receipts)

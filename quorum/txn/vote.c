@@ -325,6 +325,7 @@ static void recheck(struct check *check)
     const struct entry *entry = check->entry;
     int64_t now_ms = check->voter->env->now.wall_ms;
 
+    ASSERT(entry->only_reads);
     if (entry->holder.is_broken && !MUTANT(txn_no_watch)) {
         object_to(check, OUTCOME_CONFLICT);
     }
@@ -361,11 +362,13 @@ static struct entry_part *first_open_part(const struct entry *entry)
 static void say_no(struct txn_voter *voter, struct entry *entry, struct entry_part *part,
                    struct message_txn_vote no)
 {
+    ASSERT(part->vote == PART_OPEN);
     if (part->has_begun) {
         locks_drop(&voter->layer->locks, &entry->holder, part->earlier);
     }
     part->vote = PART_NO;
     entry->has_no = true;
+    entry_check(entry);
     send_no(voter, entry->id.coordinator, part->request, no);
 }
 
@@ -390,6 +393,10 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
 {
     struct group_commit *commit = &voter->layer->commit;
 
+    ASSERT(part->vote == PART_OPEN);
+    ASSERT(part->rechecks || part->checked == part->count);
+    ASSERT(!entry->has_no);
+    ASSERT(part->number == 0 || entry->has_yes || entry->only_reads);
     part->vote = PART_YES;
     if (!entry->only_reads && !entry->has_yes) {
         entry->has_yes = true;
@@ -401,6 +408,7 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     entry->sequence = MAX(entry->sequence, entry->only_reads || MUTANT(txn_yes_unsynced)
                                                ? part->sequence
                                                : group_commit_newest(commit));
+    entry_check(entry);
     struct message_txn_vote yes = {.reason = OUTCOME_DONE};
     if (entry->decoded.publication != 0) {
         yes = name_publications(voter, part);
@@ -552,6 +560,7 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
         mem_free(part);
         if (entry != NULL) {
             entry->has_no = true;
+            entry_check(entry);
         }
         send_no(voter, from, message->request, no_for(refusal));
         return NULL;

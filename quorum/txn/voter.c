@@ -31,6 +31,14 @@ static void watch_entries(struct txn_voter *voter)
     timer_set_by(voter->env->background, &voter->check, voter->env->now.ns + CHECK_MS * NS_PER_MS);
 }
 
+/* Drop an entry whose locks nobody relies on: it has applied its outcome, or has logged no yes. */
+static void forget(struct txn_voter *voter, struct entry *entry)
+{
+    vote_close(voter, entry);
+    ASSERT(entry->only_reads || entry->holder.first == NULL);
+    entry_free(&voter->entries, entry);
+}
+
 /* -- Continuing with an entry. */
 
 /* Send the dots that this node has issued to the other voters of its partitions. */
@@ -40,6 +48,7 @@ static void send_dots(struct txn_voter *voter, const struct attempt_header *head
     uint8_t *shares = arena_alloc_zero(&env->step, header->voters_count);
     unsigned self = (unsigned)attempt_voter_index(header, env->options.self);
 
+    ASSERT(self < header->voters_count); /* entry_part_decode admits items only for a voter. */
     for (unsigned i = 0; i < header->groups_count; i++) {
         const struct attempt_group *group = &header->groups[i];
         for (unsigned j = 0; j < ARRAY_COUNT(group->sets) && attempt_group_has(group, self); j++) {
@@ -63,6 +72,7 @@ static void send_dots(struct txn_voter *voter, const struct attempt_header *head
 
 static void run(struct txn_voter *voter, struct entry *entry)
 {
+    entry_check(entry);
     if (entry->outcome == TXN_UNDECIDED) {
         vote_continue(voter, entry);
         return;
@@ -178,6 +188,7 @@ static void on_inquire(struct txn_voter *voter, uint16_t from, const struct mess
         promise->accepted = entry->accepted;
         promise->accepted_ballot = entry->accepted_ballot;
         entry_log(&voter->entries, entry);
+        entry_check(entry);
     }
     voter_answer(voter, from, &response,
                  MUTANT(txn_promise_unsynced) ? 0 : group_commit_newest(&voter->layer->commit));
@@ -197,9 +208,12 @@ static void on_accept(struct txn_voter *voter, uint16_t from, const struct messa
         voter_answer(voter, from, &response, group_commit_newest(commit));
         return;
     }
+    ASSERT(entry->outcome == TXN_UNDECIDED);
+    ASSERT(body->ballot >= entry->accepted_ballot || MUTANT(txn_promise_ignored));
     entry->promised = entry->accepted_ballot = body->ballot;
     entry->accepted = body->proposal;
     entry_log(&voter->entries, entry);
+    entry_check(entry);
     voter_acknowledge(voter, from, message->request,
                       MUTANT(txn_accept_unsynced) ? 0 : commit->sequence);
 }
@@ -219,6 +233,7 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
         return NULL; /* The sender repeats the outcome. */
     }
     if (entry != NULL && !entry->only_reads) {
+        enum txn_verdict known = entry->outcome;
         if (body->dots.size > 0) {
             apply_take_dots(voter, entry, from, body->dots);
         }
@@ -227,6 +242,7 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
             entry->ack_member = from; /* An earlier sender asks again. */
             entry->ack_request = message->request;
         }
+        ASSERT(known == TXN_UNDECIDED || entry->outcome == known);
         return entry->outcome != TXN_UNDECIDED ? entry : NULL;
     }
     if (body->outcome != TXN_UNDECIDED && message->request != 0) {
@@ -261,8 +277,7 @@ static void on_done(struct txn_voter *voter, struct bytes ids)
         }
         struct entry *entry = entry_find(&voter->entries, id);
         if (entry != NULL && (entry->is_applied || !entry->has_yes)) {
-            vote_close(voter, entry);
-            entry_free(&voter->entries, entry);
+            forget(voter, entry);
         }
     }
 }
@@ -322,6 +337,7 @@ static void note_blocked(struct txn_voter *voter, struct entry *entry)
 {
     uint64_t age_ms = (voter->env->now.ns - entry->holder.since_ns) / NS_PER_MS;
 
+    ASSERT(entry->outcome == TXN_UNDECIDED);
     entry->holder.is_blocked = false;
     if (entry->holder.first == NULL || age_ms < BLOCKED_AFTER_MS) {
         return;
@@ -337,6 +353,7 @@ static void note_blocked(struct txn_voter *voter, struct entry *entry)
 
 static void await_done(struct txn_voter *voter, struct entry *entry)
 {
+    ASSERT(entry->is_applied);
     entry->news_ns = voter->env->now.ns;
     list_remove(&entry->checked);
     list_push_back(&voter->entries.applied, &entry->checked);
@@ -393,8 +410,7 @@ static bool check_entry(struct txn_voter *voter, struct entry *entry)
     }
     if (!has_duties) {
         if (quiet_ms >= UNCONFIRMED_MS && env->now.ns >= entry->until_ns) {
-            vote_close(voter, entry);
-            entry_free(&voter->entries, entry);
+            forget(voter, entry);
         }
         return false;
     }
@@ -489,6 +505,7 @@ static bool take_over_commit(struct txn_voter *voter, struct bytes encoded)
         voter_run_later(voter, entry);
     }
     entry_log(&voter->entries, entry);
+    entry_check(entry);
     watch_entries(voter);
     return true;
 }
@@ -571,6 +588,7 @@ void txn_voter_on_log_loss(struct txn_voter *voter, uint32_t epoch)
         vote_close(voter, entry);
         entry_free(&voter->entries, entry);
     }
+    ASSERT(list_empty(&voter->runnable));
     txn_receipts_clear(&voter->receipts);
     txn_log_clear(&voter->entries.log);
     voter->log_epoch = epoch;
