@@ -11,7 +11,8 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    /* By then the other replicas have the write too, and have published the event of an expiry. */
+    /* A collection is checked so long after a change. By then the other replicas have the write
+     * too, and have published the event of an expiry. */
     CANDIDATE_DELAY_MS = 1000,
     /* The period of the attempts at a reclaim, and the head start of the responsible replica. */
     RETRY_MS = 5000,
@@ -97,7 +98,9 @@ static void on_entry(void *context, const struct due_entry *entry)
         gc->read_ns = MAX(gc->read_ns, gc->env->now.ns) + CANDIDATE_NS;
     }
     struct page_reclaim *reclaim = page_reclaims_find(&gc->reclaims, &id);
-    if (reclaim != NULL && reason != REASON_RETRY) { /* The reclaim may have read too early. */
+    /* The running reclaim may have read the collection before this change, and would then take it
+     * for live. The collection is therefore checked again. */
+    if (reclaim != NULL && reason != REASON_RETRY) {
         (void)enqueue(gc, &id, REASON_CHANGED, CANDIDATE_DELAY_MS);
         return;
     }
@@ -174,7 +177,8 @@ static bool has_value(const struct object *object)
     return top != NULL && !version_deletes(top);
 }
 
-/* Return true if the cache shows that the descriptor is stored. Its removal will invoke rule 2. */
+/* Return true if the cache shows that the descriptor is stored. A new page then needs no check,
+ * because the removal of the descriptor will cause one. */
 static bool has_cached_descriptor(struct page_gc *gc, const struct collection_id *id)
 {
     struct object object;
@@ -225,11 +229,12 @@ static void on_change(void *context, struct bytes key, const struct object *befo
             earn_credit(gc, key, number, after);
         }
         if (number == PAGE_DESCRIPTOR) {
-            /* Rule 2. The transaction that adds a descriptor may also replace the head, which is
-             * then never stored. */
+            /* Case 2 in page_gc.h. A new descriptor needs a check too: the transaction that adds it
+             * may also replace the head, which is then never stored and so never dropped. */
             on_suspect(gc, key, &id, REASON_CHANGED, RETRY_MS);
         } else if (has_value(after) && !has_cached_descriptor(gc, &id)) {
-            /* Rule 3. A reclaim deletes only the pages that are stored here while it runs. */
+            /* Case 3 in page_gc.h. A reclaim deletes only the pages that are stored here while it
+             * runs, so a page that arrives after it would stay. */
             on_suspect(gc, key, &id, REASON_NEW_PAGE, RETRY_MS);
         }
         return;
@@ -240,7 +245,7 @@ static void on_change(void *context, struct bytes key, const struct object *befo
                                      : *before;
     for (uint32_t i = 0; i < stored.versions_count; i++) {
         if (head_id(&stored.versions[i], &id) && !has_head(after, &id)) {
-            on_suspect(gc, key, &id, REASON_CHANGED, 0); /* Rule 1. */
+            on_suspect(gc, key, &id, REASON_CHANGED, 0); /* Case 1 in page_gc.h. */
         }
     }
 }

@@ -126,7 +126,9 @@ static void on_pages_deleted(void *context, uint64_t token, const struct txn_com
         reclaim->all->env->stats.page_gc_pages_deleted += reclaim->pages_count;
         next_batch(reclaim);
     } else if (result->blocker != QUORUM_MEMBER_NONE) {
-        end(reclaim, false /* is_complete */); /* The pages may still be arriving (rule 8). */
+        /* The descriptor is locked, so a transaction may be storing these pages and about to commit
+         * (rule 8). The collection is checked again later. */
+        end(reclaim, false /* is_complete */);
     } else {
         retry(reclaim);
     }
@@ -142,6 +144,8 @@ static void delete_pages(struct page_reclaim *reclaim)
     ASSERT(reclaim->pages_count > 0);
     reclaim->descriptor = (struct txn_record){.key = page_key(arena, &reclaim->id, PAGE_DESCRIPTOR),
                                               .rank = RANK_BOTTOM};
+    /* The pages of a new collection are stored before its descriptor is committed. Without this
+     * guard, which meets that transaction's lock, they would be deleted as garbage. */
     if (!MUTANT(page_gc_absence_unvalidated)) {
         accesses[count++] =
             (struct txn_access){.read = reclaim->descriptor, .role = TXN_ROLE_GUARD};
@@ -286,8 +290,8 @@ static void delete_descriptor(struct page_reclaim *reclaim)
     commit_end(reclaim, 1);
 }
 
-/* Another replica may still hold an expired head, which would return if the clocks were set back.
- * The new tombstone replaces that head. */
+/* The key was read as absent, but another replica may still hold an expired head. That head would
+ * return without its pages if the clocks were set back, so a new tombstone replaces it. */
 static void delete_descriptor_and_key(struct page_reclaim *reclaim)
 {
     commit_end(reclaim, MUTANT(page_gc_head_unvalidated) ? 1 : 2);
@@ -320,9 +324,9 @@ static void on_head_got(void *context, uint64_t token, const void *answer)
     }
 }
 
-/* A key in constant use would fail every validation, but a linearizable GET does not starve. The
- * descriptor is unchanged from before the GET until its deletion, so the head was in no other key.
- */
+/* Confirm that the key holds another value than the head. A validation would always fail on a key
+ * in constant use, but a linearizable GET does not starve. The descriptor is unchanged from before
+ * the GET until its deletion, so the head was in no other key. */
 static void get_head(struct page_reclaim *reclaim)
 {
     const struct op op = {
@@ -353,7 +357,8 @@ static void on_head_read(void *context, uint64_t token, const struct txn_read_re
         reclaim->head.siblings = arena_copy_bytes(&reclaim->arena, head->siblings);
         schedule(reclaim, delete_descriptor_and_key, 0);
     } else if (head->has_siblings || may_be_head(reclaim, head->type, head->value)) {
-        end(reclaim, true /* is_complete */); /* A causal value can hide the head for a time. */
+        /* The collection is live, or may be: a causal value can hide the head for a time. */
+        end(reclaim, true /* is_complete */);
     } else {
         schedule(reclaim, MUTANT(page_gc_head_not_confirmed) ? delete_descriptor : get_head, 0);
     }

@@ -126,7 +126,8 @@ static void on_deleted(void *context, uint64_t token, const void *result)
     }
 }
 
-/* The caller has scheduled another attempt, in case this one is left out or fails. */
+/* Start a quorum delete, unless too many are in flight. The caller has scheduled another attempt,
+ * in case this one is left out or fails. */
 static void start_delete(struct sweep *sweep, const struct op *op)
 {
     if (sweep->deletes <= sweep->env->config->requests_max / DELETES_DIVISOR) {
@@ -186,8 +187,9 @@ static void compact(struct sweep *sweep, uint16_t partition, struct bytes key)
     }
 }
 
-/* Rules 10 and 24 of model/txn_model.py. Return true if a transaction may yet write the key below
- * one of its tombstones. */
+/* Return true if a transaction may yet write the key below one of its tombstones, because the
+ * tombstone is recent or the key is locked. If the tombstone were collected, that write would bring
+ * the deleted key back (rules 10 and 24 of model/txn_model.py). */
 static bool must_outrank_writes(const struct sweep *sweep, struct bytes key,
                                 const struct object *object)
 {
@@ -224,7 +226,9 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     uint32_t residual = object.residual_count;
 
     (void)replicas_of(env, index, &replicas_count);
-    if (self < 0) { /* This node may become a replica again before it deletes the record. */
+    /* This node has left the partition, and may become a replica again before it deletes the
+     * record. The backlog keeps the visit for that case. */
+    if (self < 0) {
         if (!object_is_empty(before)) {
             sweep_schedule_backlog(sweep->schedule, key);
         }
@@ -242,6 +246,8 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
                 expired > 0 ? (uint64_t)(limit_ms + env->config->max_clock_drift_ms) << 16 : 0);
     bool collected = false;
     bool waits = must_outrank_writes(sweep, key, &object);
+    /* A range tombstone stays until the flush sweep has rewritten the records that it hides, which
+     * would otherwise reappear. */
     bool needed =
         waits || (key_is_range_tombstone(key) && !sweep_schedule_is_swept(sweep->schedule, index));
     if (!needed && !handoff_keeps_tombstones(sweep->vnodes, index) &&
@@ -249,7 +255,8 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         const struct object held = object_clone(&object, &env->step);
         collected = vnode_collect_tombstones(partition, &object, replicas_count, (unsigned)self);
         notify_collected(sweep, key, &held, &object);
-        /* An orphan would keep a tombstone here forever. */
+        /* A tombstone whose dot is in no dot set would stay forever, unless it is resolved as an
+         * orphan. */
         orphan_set_note(sweep->orphans, key, &object, NULL);
     }
     vnode_prune_residual(partition, &object);
@@ -314,13 +321,18 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
             return;
         }
     }
-    if (journal_kind_of(&object) == JOURNAL_TOMBSTONE) { /* It may be queued only in memory. */
+    /* The entry in the due index is gone, and the tombstone may next be queued only in memory. The
+     * journal keeps it known across a restart. */
+    if (journal_kind_of(&object) == JOURNAL_TOMBSTONE) {
         journal_add_key(&sweep->vnodes->journal, JOURNAL_TOMBSTONE, key);
     }
-    if (sweep->reader.queue == DUE_RETRY) { /* A start passes on the keys of orphans in this way. */
+    /* A start puts the keys that had orphans into this queue, because the set of orphans is only in
+     * memory. */
+    if (sweep->reader.queue == DUE_RETRY) {
         orphan_set_note(sweep->orphans, key, &object, NULL);
     }
-    sweep_schedule_expiry(sweep->schedule, key, &object); /* The clock may have been set back. */
+    /* If the clock was set back, the value has not expired yet, and needs a new entry. */
+    sweep_schedule_expiry(sweep->schedule, key, &object);
     clean_key(sweep, key, &object);
 }
 
@@ -417,8 +429,8 @@ bool sweep_has_clients(const struct sweep *sweep)
     return sweep->env->now.ns - sweep->env->last_request_ns < BUSY_MS * NS_PER_MS;
 }
 
-/* An entry can lead to a visit in each lane: an expired counter is retried, and leaves a tombstone.
- */
+/* Give every lane credit for the entries that writes have added. One entry can lead to a visit in
+ * each lane: an expired counter is retried, and leaves a tombstone. */
 static void earn_credit(struct sweep *sweep)
 {
     uint64_t added_count = due_index_added_count(sweep->reader.index);
@@ -534,7 +546,8 @@ void sweep_key(struct sweep *sweep, struct bytes key)
     if (sweep_cached_key(sweep, key)) {
         return;
     }
-    if (sweep->loads >= KEYS_FEW) { /* The reads of clients would wait behind these. */
+    /* Further loads would delay the reads of clients, so the key waits in the backlog. */
+    if (sweep->loads >= KEYS_FEW) {
         sweep_schedule_backlog(sweep->schedule, key);
         sweep->added_count++;
     } else if (store_start_load(sweep->store, key, &waiter)) {

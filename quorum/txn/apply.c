@@ -37,8 +37,9 @@ static void set_state(struct entry_part *part, struct entry_item *item, enum ite
     part->entry->unfinished_count -= state == ITEM_FINISHED;
 }
 
-/* Only a lock keeps a later tombstone of the key from being collected, so a voter that has said no
- * must not issue. Nor can it be sure of the outcome (rule 11). */
+/* Go on with an item for which no dot will arrive. A voter that has said no holds no lock, so it
+ * may have collected a later tombstone of the key, and a new dot would bring the deleted value
+ * back. Nor can it be sure of the outcome (rule 11). It leaves the version to anti-entropy. */
 static void do_without_issuer(struct entry_part *part, struct entry_item *item)
 {
     set_state(part, item, part->vote == PART_YES ? ITEM_NEEDS_OWN_DOT : ITEM_FINISHED);
@@ -115,7 +116,9 @@ static struct entry_item *find_item(struct entry_part *part, uint32_t index)
     return low < part->count && part->items[low].it.index == index ? &part->items[low] : NULL;
 }
 
-/* A dot is fenced like any write: its issuer must be a replica, and its actor not retired. */
+/* Take the dot that `from` has issued, if it passes the fence of any other write: the issuer is a
+ * replica, and its actor is not being retired. Actor GC would declare such a dot applied on
+ * replicas that have never got its version. */
 static void take_dot(struct txn_voter *voter, struct entry_part *part, struct entry_item *item,
                      uint16_t from, struct dot dot)
 {
@@ -159,8 +162,9 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
 
 /* -- Applying. */
 
-/* A node that has left the partition since, or has copied it, may have missed a delete of the key.
- * It needs no version from the entry, because the sources of the move have waited for theirs. */
+/* Return false if this node has left or copied the partition since the attempt. It may then have
+ * missed a later delete of the key, which the old version would undo. It needs no version from the
+ * entry, because the sources of the move have waited for theirs. */
 static bool still_replicates(const struct txn_voter *voter, const struct attempt_group *group)
 {
     const struct env *env = voter->env;
@@ -287,7 +291,9 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
     }
 }
 
-/* Rule 1 of model/message_order_model.py. */
+/* Remember the attempt's publication for each key that it has written. The vote on the next write
+ * of the key names it, so that subscribers get the messages in order (rule 1 of
+ * model/message_order_model.py). */
 static void remember_publication(struct txn_voter *voter, const struct entry *entry)
 {
     LIST_FOR (link, &entry->parts) {
@@ -303,7 +309,8 @@ static void remember_publication(struct txn_voter *voter, const struct entry *en
     }
 }
 
-/* An entry that has promised nothing needs no record of its end. */
+/* Release the locks of an entry that has applied its outcome. A logged entry logs that too, or a
+ * restart would lock the keys again. Any other entry has promised nothing, and needs no record. */
 static void finish(struct txn_voter *voter, struct entry *entry)
 {
     if (entry->outcome == TXN_COMMIT && entry->decoded.publication != 0) {
@@ -319,7 +326,8 @@ static void finish(struct txn_voter *voter, struct entry *entry)
 void apply_continue(struct txn_voter *voter, struct entry *entry)
 {
     struct group_commit *commit = &voter->layer->commit;
-    /* The syncs pace a large attempt, and a node that stops has no later batch to wait for. */
+    /* The writes can share a later sync, because the log can repeat them. They do not if the
+     * attempt is large, since the syncs pace it, or if the node stops and has no later batch. */
     bool defers =
         group_commit_defer(commit, entry->parts_count <= 1 && voter->env->drain_ns == UINT64_MAX);
 
@@ -331,6 +339,8 @@ void apply_continue(struct txn_voter *voter, struct entry *entry)
         finish(voter, entry);
     }
     entry_check(entry);
+    /* The confirmation waits for the sync. The other voters forget the outcome after it, so this
+     * node must not return from a crash with its locks. */
     if (entry->is_applied && entry->ack_request != 0) {
         uint64_t request = entry->ack_request;
         entry->ack_request = 0;

@@ -154,9 +154,9 @@ static bool is_reason_of_minority(const struct transaction *txn)
                NULL;
 }
 
-/* Votes can be missing although the partition has a quorum, as when it moves or is slow. A new
- * attempt may then succeed. Waiting for suspect replicas is left to the caller, which knows the
- * request's timeout. */
+/* Return the outcome of an attempt that was aborted. Votes can be missing although the partition
+ * has a quorum, as when it moves or is slow. A new attempt may then succeed. Waiting for suspect
+ * replicas is left to the caller, which knows the request's timeout. */
 static enum outcome outcome_of_failure(const struct transaction *txn)
 {
     enum outcome outcome = is_reason_of_minority(txn)    ? OUTCOME_NO_QUORUM
@@ -189,7 +189,8 @@ static void conclude(struct transaction *txn, enum txn_verdict outcome)
                MUTANT(txn_abort_without_round));
         txn_decision_conclude(txn->decision, outcome);
     }
-    /* The voters watch the keys until they have had the last part. */
+    /* An attempt that only reads may end before its last part. The voters must then be told, or
+     * they would watch its keys until the deadline. */
     for (unsigned i = 0; txn->header.only_reads && txn->parts_count > 0 && !txn->has_sent_last &&
                          i < txn->header.voters_count;
          i++) {
@@ -210,7 +211,9 @@ static void propose(struct transaction *txn, enum txn_verdict proposal)
     tracer_leave(&txn->protocol->env->tracer, outer);
 }
 
-/* Rule 7: only an attempt that a recovery could commit needs a round to be aborted. */
+/* Abort the attempt. Votes may still be on their way, and a recovery that finds a quorum of yes
+ * commits, so the abort must be chosen in the second round. A two-round attempt needs none, because
+ * no recovery commits it unless this node has proposed that (rule 7). */
 static void abort_attempt(struct transaction *txn)
 {
     if (txn->decision != NULL && txn->parts_count == 0) {
@@ -224,6 +227,8 @@ static void abort_attempt(struct transaction *txn)
     }
 }
 
+/* Return false if it is too late to write. The client may have had an uncertain reply long ago, and
+ * the commit could undo its later writes. */
 static bool may_go_on(const struct transaction *txn)
 {
     return txn->header.only_reads ||
@@ -299,8 +304,8 @@ static struct part encode_part(struct transaction *txn, uint32_t last)
     return part;
 }
 
-/* This node votes first. If it has a rival's lock, so have the others, and they are not troubled.
- */
+/* Send a part to the voters that are asked, this node first. If its own voter meets a rival's lock
+ * in the first part, the others probably have that lock too, and the attempt ends without them. */
 static void send_to_voters(struct transaction *txn, const struct part *part,
                            struct message *message)
 {
@@ -341,7 +346,10 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     struct env *env = txn->protocol->env;
     bool rechecks = last == txn->next;
     uint64_t sent_hlc =
-        hlc_next(env, 0); /* No rank of the part is further behind than rule 3 says. */
+        /* The clock is read before the ranks are chosen, so that none is more than RANK_GAP_MS
+         * behind `sent_hlc`. The voters judge the age of the ranks by that time (rules 3 and
+         * 4b). */
+        hlc_next(env, 0);
     struct part part = encode_part(txn, last);
     uint64_t left_ns = txn->pending.deadline_ns - MIN(txn->pending.deadline_ns, env->now.ns);
 
@@ -356,7 +364,8 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     txn->has_sent_last = (txn->next == txn->count || txn->order.direct_end == txn->count) &&
                          !txn->needs_recheck && !txn->awaits_time;
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
-        /* A voter that is still awaited has not watched the keys for the whole time. */
+        /* A voter that has not answered the previous round may have begun to watch the keys late,
+         * so its yes to a further round would prove nothing. */
         bool is_out = (txn->votes[i] & (rechecks ? IS_OUT | IS_AWAITED : IS_OUT)) != 0 ||
                       !txn->header.voters[i].is_asked;
         txn->has_left_voter |= is_out && txn->header.voters[i].is_asked;
@@ -388,8 +397,9 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
 
 /* -- Direct writes. */
 
-/* A write whose outcome is unknown is not repeated, because a late copy could outrank a later
- * change of the page. The next attempt has other pages. */
+/* Handle the end of a direct write. One whose outcome is unknown fails the attempt and is not
+ * repeated, because a late copy could outrank a later change of the page. The next attempt has
+ * other pages. */
 static void on_written(void *context, uint64_t index, const void *answer)
 {
     struct transaction *txn = context;
@@ -444,6 +454,8 @@ static bool write_directly(struct transaction *txn)
 
 /* -- Counting the votes (rules 6 to 8). */
 
+/* Return true if the attempt has committed without a second round (rule 6). A mere quorum of yes
+ * would not do: a recovery could miss one of those voters, find a no, and abort. */
 static bool is_unanimous(const struct transaction *txn)
 {
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
@@ -454,6 +466,8 @@ static bool is_unanimous(const struct transaction *txn)
     return !txn->header.is_two_round;
 }
 
+/* Return true if the attempt has aborted without a second round (rule 6). After fewer votes of no,
+ * a recovery could still find a quorum of yes, and commit. */
 static bool has_quorum_of_no(const struct transaction *txn)
 {
     for (unsigned i = 0; i < txn->header.groups_count; i++) {
@@ -557,7 +571,8 @@ static bool count_votes(struct transaction *txn)
             attempt_find_short_group(header, txn->votes, SAID_YES | IS_AWAITED);
         bool has_answers = attempt_find_short_group(header, txn->votes, SAID_YES | SAID_NO) == NULL;
         txn->result.partition = (hopeless != NULL ? hopeless : lacking)->partition;
-        /* Only a conflict is likely to be the answer of the missing voters too. */
+        /* The missing voters could still make a quorum, so they are awaited. After a conflict they
+         * are awaited only briefly, because they will probably report it too. */
         if (hopeless == NULL &&
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
             /* A new attempt can also use the voters that this one has left behind. */
@@ -570,14 +585,17 @@ static bool count_votes(struct transaction *txn)
         txn->failure = OUTCOME_NO_QUORUM;
         return true;
     }
-    if (txn->has_receipt) { /* One receipt proves a commit, whatever the other voters say. */
+    /* A voter has a receipt, so one of the jobs has committed before. Committing on the yes of the
+     * other voters would apply it twice. */
+    if (txn->has_receipt) {
         txn->failure = OUTCOME_CONFLICT;
         return true;
     }
     if (may_be_fast && !is_unanimous(txn) && !has_any(txn, IS_OUT) && !are_late(txn)) {
         return false;
     }
-    txn->reason = OUTCOME_DONE; /* It was that of a minority. */
+    /* The part has its quorums, so the objections of the other voters no longer count. */
+    txn->reason = OUTCOME_DONE;
     txn->result.stale_count = 0;
     txn->refusals = NULL;
     note_progress(txn);
@@ -619,7 +637,8 @@ static void note_refusal(struct transaction *txn, const struct message_refused_j
     txn->has_receipt |= job->has_receipt;
 }
 
-/* A conflict outweighs the other reasons, because the next attempt may not need that voter. */
+/* Voters can say no for different reasons, and the caller gets the weightiest. A conflict outweighs
+ * a voter's own trouble, because the next attempt may not need that voter. */
 static unsigned weight_of(enum outcome reason)
 {
     return reason == OUTCOME_BLOCKED     ? 4
@@ -635,7 +654,8 @@ static void note_no(struct transaction *txn, const struct message_txn_vote *vote
     struct txn_commit_result *result = &txn->result;
     uint16_t blocking =
         vote->blocking_partition < env->options.partitions_count ? vote->blocking_partition : 0;
-    /* A key may be blocked only because that voter is cut off. */
+    /* A voter that is cut off takes its locks for blocked. If this node sees a quorum of that
+     * partition, the rival can be decided, and this is an ordinary conflict. */
     enum outcome reason =
         vote->reason == OUTCOME_BLOCKED && vnode_has_quorum(txn->protocol->vnodes, blocking)
             ? OUTCOME_CONFLICT
@@ -656,7 +676,7 @@ static void note_no(struct transaction *txn, const struct message_txn_vote *vote
     }
 }
 
-/* Keep each id once, as far as they fit. */
+/* Add the publications that a yes names to the result, each once and as far as they fit. */
 static void note_publications(struct transaction *txn, const struct message_txn_vote *vote)
 {
     uint32_t *count = &txn->result.follows_count;
@@ -769,7 +789,8 @@ static bool step(struct transaction *txn)
     return true;
 }
 
-/* The direct writes that are in flight refer to the transaction, so its end waits for them. */
+/* Take steps until the attempt has to wait, and call the waiter once it has ended. Direct writes in
+ * flight refer to the transaction, so the call waits for them. */
 static void advance(struct transaction *txn)
 {
     if (txn->is_advancing) {
@@ -872,7 +893,8 @@ static void on_wake(struct pending_request *pending)
     advance(pending->context);
 }
 
-/* A voter that is only suspect may still answer. */
+/* Stop waiting for a voter that is down or has a new connection, because the PREPARE or the vote
+ * may be lost, and neither is sent again. A voter that is only suspect may still answer. */
 static void on_member(struct pending_request *pending, struct member_change change)
 {
     struct transaction *txn = pending->context;
@@ -921,7 +943,9 @@ static void describe(struct transaction *txn)
         cost += txn_plan_cost(access);
         keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
         header->only_reads &= !access->writes || access->role == TXN_ROLE_DIRECT;
-        if (!access->blind && !access->read.live) { /* Its replica's clock may be ahead. */
+        /* The key may have expired by a replica's clock that is ahead of this one. At an earlier
+         * time the voters would find it live, and say no. */
+        if (!access->blind && !access->read.live) {
             header->time_ms = MAX(header->time_ms, access->read.expiry_ms);
         }
     }

@@ -28,7 +28,9 @@ enum {
     PATIENCE_MAX_MS = 4000,
     BACKOFF_MS = 20, /* Proposers that compete pause for a random part of a multiple of this. */
     RESEND_MS = 1000,
-    ABSENT_MS = 10000, /* A member that returns wakes the decision, but one that leaves does not. */
+    /* The period of resends while only members that are down are awaited. A member that returns
+     * wakes the decision, but one that leaves the cluster does not. */
+    ABSENT_MS = 10000,
     DONE_DELAY_MS = 50,
     ARENA_SIZE = 960,
     /* The attempts that wait for one member take this part of a voter's memory budget, which is a
@@ -152,8 +154,8 @@ static struct txn_decision *decision_new(struct txn_decisions *decisions,
     return decision;
 }
 
-/* A voter that waits for long has a decision beside its entry, and each has a copy of the header.
- */
+/* Return the memory that the attempt takes at a voter until it is done. A voter that waits for long
+ * has a decision beside its entry, and each has a copy of the header. */
 static uint64_t size_at_voter(const struct txn_decision *decision)
 {
     return 2 * entry_size(&decision->header, decision->encoded) + ARENA_SIZE;
@@ -188,7 +190,8 @@ static void wake_in(struct txn_decision *decision, uint64_t delay_ns)
     pending_wake_at(env, &decision->pending, env->now.ns + delay_ns);
 }
 
-/* Responses to the earlier phases are ignored from now on. */
+/* Begin a phase, and keep only `kept_flags` of what the voters have answered. The request gets a
+ * new id, or a late acknowledgement of an earlier proposal would count for the current one. */
 static void enter(struct txn_decision *decision, enum phase phase, uint8_t kept_flags)
 {
     ASSERT((TRANSITIONS[decision->phase] & TO(phase)) != 0);
@@ -269,6 +272,9 @@ static void note_acknowledged(struct txn_decision *decision, unsigned voter)
     decision->flags[voter] |= HAS_ACKNOWLEDGED;
 }
 
+/* Return true if the voters may forget the attempt. A quorum of confirmations is not enough. A
+ * voter that returns with its locks, or a coordinator that still waits, would start a recovery
+ * among voters that know nothing, and that could abort a commit. */
 static bool is_done(struct txn_decision *decision)
 {
     const struct env *env = decision->all->env;
@@ -366,7 +372,8 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
     evaluate(decision);
 }
 
-/* Nobody waits for the acknowledgements, so they are left out of the trace. */
+/* Tell the voters the outcome. No client waits for their acknowledgements, so the trace ends
+ * here. */
 static void spread(struct txn_decision *decision, enum txn_verdict outcome)
 {
     struct txn_decisions *decisions = decision->all;
@@ -392,7 +399,8 @@ static void spread(struct txn_decision *decision, enum txn_verdict outcome)
     tracer_leave(&decisions->env->tracer, outer);
 }
 
-/* The waiter comes last, so that its next read finds the new records. */
+/* Spread the outcome, and call the waiter afterwards, so that its next read finds the new
+ * records. */
 static void on_outcome(struct txn_decision *decision, enum txn_verdict outcome)
 {
     const struct txn_decision_waiter waiter = decision->waiter;
@@ -410,7 +418,9 @@ static const struct attempt_group *groups_of(const struct txn_decision *decision
     return decision->ballot > 0 ? decision->recovery->groups : decision->header.groups;
 }
 
-/* Return true if no move or rebuild of the partition can have ended since the attempt. */
+/* Return true if no move or rebuild of the partition can have ended since the attempt. Only then
+ * may the remaining voters decide without the absent ones (rule 14). A successor could otherwise
+ * hold a commit that none of them knows of. */
 static bool has_no_successor(const struct txn_decision *decision, const struct attempt_group *group)
 {
     const struct env *env = decision->all->env;
@@ -452,7 +462,9 @@ static bool has_all_quorums(const struct txn_decision *decision, uint8_t mask)
     return true;
 }
 
-/* A partition whose voters are all absent accepts nothing. */
+/* Return true if a quorum of one partition has accepted the proposal. That is enough, because a
+ * recovery asks a quorum of every partition. Absent voters reduce a quorum, but at least one voter
+ * must have accepted, or nobody would remember the proposal. */
 static bool is_chosen(const struct txn_decision *decision)
 {
     for (unsigned i = 0; i < decision->header.groups_count; i++) {
@@ -478,8 +490,10 @@ static bool is_same_set(const struct attempt_header *header, const struct attemp
     return named->count == set->count && named->quorum == MAX(set->r, set->w);
 }
 
-/* Once a move has ended or was cancelled, the set that is left stands for both. The members of the
- * other one may be gone, and every quorum of the move has included a quorum of this one. */
+/* Return the voters of a partition for a recovery. The attempt may name both sets of a move that
+ * has since ended or was cancelled. The members of one set may then be gone, and the recovery would
+ * wait forever. The set that is left stands for both, because every quorum of the move has included
+ * a quorum of it. */
 static struct attempt_group current_group(const struct txn_decision *decision,
                                           const struct attempt_group *named)
 {
@@ -532,8 +546,10 @@ static void propose(struct txn_decision *decision, enum txn_verdict proposal)
     evaluate(decision);
 }
 
-/* Rule 9. A quorum of every partition has promised, so if their votes are not all yes, one is a no.
- */
+/* Return the proposal of a recovery, after a quorum of every partition has promised (rule 9). An
+ * accepted proposal may have been chosen, so it must be repeated. Without one, only a unanimous
+ * vote can have committed the attempt, and the client may know of that. It is ruled out if the
+ * attempt is two-round, or if one of these voters has not said yes. */
 static enum txn_verdict choose(const struct txn_decision *decision)
 {
     if (decision->recovery->accepted != TXN_UNDECIDED && !MUTANT(txn_accepted_ignored)) {
@@ -603,7 +619,8 @@ static void inquire(struct txn_decision *decision)
     evaluate(decision);
 }
 
-/* A recovery always aborts a two-round attempt, which may be large, so that one has more time. */
+/* Return how long `member` may take to answer before a recovery begins. A two-round attempt may be
+ * large, and a recovery aborts it unless commit was proposed, so it gets more time. */
 static uint64_t answer_time_ns(const struct txn_decision *decision, uint16_t member)
 {
     enum { TWO_ROUND_TIMES = 4 };
@@ -740,7 +757,8 @@ static void on_wake(struct pending_request *pending)
     struct txn_decision *decision = pending->context;
 
     if (decision->phase == SPREADING) {
-        /* The coordinator may have restarted since, so this node counts the attempt as well. */
+        /* The coordinator limits the attempts that wait for a voter, but forgets them in a restart.
+         * Any node that has to resend an outcome therefore counts the attempt as well. */
         charge_awaited_voters(decision);
         send_outcome(decision, QUORUM_MEMBER_NONE);
     } else if (decision->known != TXN_UNDECIDED) {
@@ -882,7 +900,8 @@ static void answer_asker(struct txn_decisions *decisions, uint16_t from,
     send_message(decisions->env, from, &response);
 }
 
-/* The sender goes on until the attempt is done, and the voter asks again if it does not. */
+/* Another node has found the outcome. A coordinator takes it over, but a recovery on this node
+ * ends: the sender goes on until the attempt is done, and if it fails, the voter asks again. */
 static void on_learn(struct txn_decisions *decisions, const struct message_txn_learn *learn)
 {
     struct txn_decision *decision = map_get(

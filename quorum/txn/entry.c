@@ -85,6 +85,8 @@ void entry_free(struct entries *entries, struct entry *entry)
 {
     uint64_t *floor = &entries->floors[entry->id.coordinator];
 
+    /* The first PREPARE may still be on its way, and must get a no. A yes would lock keys for an
+     * attempt whose outcome the other voters have forgotten. */
     if (!entry->only_reads && !MUTANT(txn_done_id_forgotten)) {
         *floor = MAX(*floor, MIN(entry->id.stamp, entries->env->hlc));
     }
@@ -251,6 +253,7 @@ static bool recover_state(struct entries *entries, struct attempt_id id, struct 
     struct entry *entry = entry_find(entries, id);
     entry = entry != NULL ? entry : entry_new(entries, &header, encoded);
     entry->has_yes = (flags & HAS_YES) != 0;
+    /* A no is not logged, so the voter must assume that it has said one. */
     entry->has_no = true;
     entry->promised = promised;
     entry->accepted_ballot = accepted_ballot;
@@ -262,7 +265,8 @@ static bool recover_state(struct entries *entries, struct attempt_id id, struct 
     return true;
 }
 
-/* The state of its entry may come later, or may have been deleted, so the part is only kept. */
+/* The log may have a part before the state of its entry, or without it. The part is therefore only
+ * kept here, and entries_end_recovery adds it to the entry. */
 static bool recover_part(struct entries *entries, struct attempt_id id, struct reader *in,
                          size_t size)
 {
@@ -290,7 +294,8 @@ bool entries_recover_slot(struct entries *entries, uint8_t kind, struct reader *
                                   : kind == TXN_LOG_PART && recover_part(entries, id, in, size));
 }
 
-/* The log has the parts of an entry in order, unless it has written some of them again. */
+/* Return the part with this number, or NULL. The search begins at the end, because the log has the
+ * parts in order unless it has written some of them again. */
 static struct entry_part *find_part(const struct entry *entry, uint32_t number)
 {
     for (struct list *link = entry->parts.prev; link != &entry->parts; link = link->prev) {
@@ -327,7 +332,7 @@ static bool restore_part(struct entries *entries, struct entry *entry, struct ea
 }
 
 /* A late message can create an entry for an attempt that is done, whose parts the log may still
- * hold. Such an entry has no yes. */
+ * hold. Such an entry has no yes, and must not lock and apply those parts again. */
 bool entries_end_recovery(struct entries *entries)
 {
     bool is_valid = true;

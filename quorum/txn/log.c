@@ -7,8 +7,9 @@
 
 enum {
     CHECK_MS = 100,
-    /* Nearly all slots are dropped sooner. An older one is written again once most of the log is
-     * garbage, so the copies cost no more than the garbage did. */
+    /* A slot that is still current at this age keeps all later segments from being deleted. It is
+     * written again once most of the log is garbage, so the copies cost no more than the garbage
+     * did. */
     REWRITE_AFTER_MS = 1000,
     /* Garbage may hold deleted values, so none of it stays longer than this. */
     GARBAGE_MAX_MS = 60000,

@@ -132,7 +132,9 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_acc
     return OUTCOME_DONE;
 }
 
-/* No plain write may take effect between a transaction and the version that it has read. */
+/* Return the rank of a new version: directly above the one that was read, or above the gap if that
+ * is old (rule 3). With a fresh rank, the transaction would hide a SET in flight that it has not
+ * read, and that SET would be acknowledged and lost. */
 static struct rank rank_of_write(struct env *env, const struct txn_access *access)
 {
     struct rank rank = access->blind || MUTANT(txn_fresh_rank)
@@ -162,6 +164,8 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
         item.read_dot = read->dot;
         item.expiry_ms = read->live ? read->expiry_ms : 0;
         item.stale_ms = access->stale_ms;
+        /* A value that expires changes without a write. Only an exclusive lock makes readers wait,
+         * who could otherwise see the expiry before this attempt takes effect. */
         item.is_exclusive =
             (has_lead || item.expiry_ms != 0 || item.stale_ms != 0) && !MUTANT(txn_ttl_lock_shared);
     }
@@ -179,8 +183,10 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
     return item;
 }
 
-/* A committed value held from before the round until it was checked. A key may have become absent
- * again since, and a plain version may have reached its quorum only during the round. */
+/* The voters check each key at another time. A live, committed value that passes has held since
+ * before the round, so all such values held when it began. That is not so for an absent key, which
+ * may have existed in between, or for a plain version, which may have reached its quorum only
+ * during the round. */
 bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
 {
     uint32_t reads_count = 0;
@@ -202,7 +208,8 @@ enum {
     WINDOW_QUEUE_DIVISOR = 64, /* Of the queue of a link. */
     WINDOW_YIELD_DIVISOR = 8,
     WINDOW_COST_MIN = 128 * 1024,
-    SHARE_COST_MIN = 16 * 1024, /* Each part carries the whole header. */
+    /* Each part carries the whole header, so smaller parts would be mostly overhead. */
+    SHARE_COST_MIN = 16 * 1024,
 };
 
 enum stage { STAGE_GUARD, STAGE_DIRECT, STAGE_PAGE, STAGE_REST, STAGES };

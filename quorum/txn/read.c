@@ -48,7 +48,8 @@ static struct read *read_of(struct forward *forward)
     return CONTAINER_OF(forward, struct read, forward);
 }
 
-/* A missing quorum is temporary if the partition moves or replicas are only suspect. */
+/* End a read, or begin it again if its quorum may return in time, as when the partition moves or
+ * replicas are only suspect. */
 static void finish(struct forward *forward, const struct message_txn_record *reply)
 {
     struct txn_protocol *protocol = forward->owner;
@@ -80,7 +81,8 @@ static void finish(struct forward *forward, const struct message_txn_record *rep
 
 static void on_reply(struct forward *forward, uint16_t from, const struct message *message)
 {
-    /* A key may be blocked only because that replica is cut off. */
+    /* After any failure another replica is tried. One may report a blocked key only because it is
+     * cut off itself. */
     bool is_served = message->txn_record.outcome == OUTCOME_DONE;
 
     if (forward_settle(forward, from, is_served ? FORWARD_SERVED : FORWARD_REFUSED)) {
@@ -152,7 +154,8 @@ static struct txn_record record_of(struct txn_protocol *protocol, struct bytes k
     return record;
 }
 
-/* The caller would otherwise read what a commit is about to replace, and conflict. */
+/* Return the filter of the locks whose outcome is being applied. A read waits for them, or the
+ * caller would get what a commit is about to replace, and conflict. */
 static struct lock_filter decided_locks(struct bytes key)
 {
     return (struct lock_filter){.key = key, .modes = LOCK_WRITE, .only_decided = true};

@@ -65,8 +65,8 @@ static struct bytes write_receipt(const struct txn_log_slot *slot, struct buf *o
     return receipt->reply;
 }
 
-/* The attempt has paid for the reply, and its commit cannot be refused any more. The claim only
- * makes later attempts fail sooner. */
+/* Return the receipt of a job, after adding it if there is none. The job has committed, so its
+ * receipt cannot be refused. The claim on the budget only makes later attempts fail sooner. */
 static struct receipt *insert(struct txn_receipts *receipts, struct bytes key, uint64_t end,
                               struct bytes reply)
 {
@@ -140,8 +140,8 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
-/* One slow job keeps all later receipts of its origin. Only a repeat, whose receipt is empty, may
- * exceed the limit. */
+/* Return false if the receipts have reached their limit, as when one slow job keeps all later
+ * receipts of its origin. A repeated job whose receipt is empty may exceed the limit. */
 static bool has_room(const struct txn_receipts *receipts, const struct attempt_item *job)
 {
     const struct budget *budget = receipts->env->options.budget;
@@ -165,6 +165,8 @@ bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item
         *reply = &receipt->reply;
         return false;
     }
+    /* A job without a receipt may still have committed, if its receipt has been dropped. Admitting
+     * it would apply its writes twice. */
     bool may_be_forgotten = job->job.sent < receipts->since_hlc[partition_of_key(env, job->key)];
     bool has_ended = key_job_stamp(job->key) < origin->floor || job->job.end < env->hlc;
     return has_room(receipts, job) && !(may_be_forgotten && !MUTANT(txn_job_from_before_start)) &&
@@ -215,7 +217,8 @@ bool txn_receipts_take(struct txn_receipts *receipts, struct reader *in, size_t 
     return true;
 }
 
-/* The sources may have dropped a receipt by a floor that this node has not seen. */
+/* This node has started, or has copied the partition. Receipts may have been dropped by a floor
+ * that it does not know, so it must refuse the jobs that were sent before now. */
 static void on_rebuilt(void *context, uint16_t partition)
 {
     struct txn_receipts *receipts = context;

@@ -75,7 +75,8 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     return record;
 }
 
-/* A token that expired early would let its request be applied twice. */
+/* The wall clock may have jumped forward, and a token that expired early would let its request be
+ * applied twice. */
 struct txn_record txn_record_at(struct env *env, struct bytes key, const struct object *object,
                                 int64_t wall_ms, struct arena *arena)
 {
@@ -115,7 +116,8 @@ static struct rank rank_in(const struct txn_stamp *stamp)
 bool txn_record_has_later_delete(const struct txn_record *record, const struct txn_stamp *stamp)
 {
     ASSERT(!record->live);
-    /* A value that only the caller's clock has expired is not collected. */
+    /* The record may hold a value that has expired only by the caller's clock. That value is still
+     * stored, so it has no time of collection. */
     bool is_stored = (record->stamp.others & ABSENT) == 0;
 
     return (stamp->others & ABSENT) != 0 && (is_stored || is_collected_since(record, stamp)) &&

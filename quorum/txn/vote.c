@@ -50,7 +50,9 @@ static void send_no(struct txn_voter *voter, uint16_t to, uint64_t request,
 
 /* -- Rule 4a and 4b: the attempt as a whole. */
 
-/* A member that has lost its disk may have been rebuilt from this node without the attempt. */
+/* Return false if a voter has lost its disk, or was replaced, since the attempt began. That member
+ * may have said yes, and then been rebuilt from this node without the attempt. A yes from here
+ * could complete a quorum of which only one voter has the locks. */
 static bool names_current_stores(const struct env *env, const struct attempt_header *header)
 {
     for (unsigned i = 0; i < header->voters_count; i++) {
@@ -66,6 +68,9 @@ static bool names_current_stores(const struct env *env, const struct attempt_hea
     return true;
 }
 
+/* Return OUTCOME_DONE if this node counts toward the quorums that the header names. In another
+ * epoch, a move may have copied the partition without this attempt's locks. During a rebuild, this
+ * node may lack the version that makes a read stale. */
 static enum outcome check_groups(const struct check *check)
 {
     struct env *env = check->voter->env;
@@ -91,7 +96,10 @@ static enum outcome check_groups(const struct check *check)
     return self >= 0 ? OUTCOME_DONE : OUTCOME_NO_QUORUM;
 }
 
-/* These conditions can change while the part waits, so they are checked on each turn. */
+/* Return why no item of the attempt can get a yes, or OUTCOME_DONE. That can change while the part
+ * waits, so it is checked on each turn. A PREPARE from below the horizon is refused, because its
+ * versions could rank below a tombstone that this node has collected and another replica still
+ * holds. */
 static enum outcome check_attempt(const struct check *check)
 {
     struct env *env = check->voter->env;
@@ -126,8 +134,10 @@ static bool is_on_quorum(const struct check *check, uint16_t partition, struct d
     return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), holders);
 }
 
-/* A plain version may be on this replica alone, and the absence that it causes then proves nothing.
- * A committed one is as good as any other absence. */
+/* Return true if this replica can confirm an absence that the attempt only reads. A plain delete
+ * may be on one replica alone, and other readers then still find the value. So this replica must
+ * have the plain version that was read, and a different one that it holds must be on a quorum. A
+ * committed delete needs no such proof. */
 static bool confirms_absence(const struct check *check, const struct attempt_item *it,
                              const struct object *object)
 {
@@ -145,8 +155,10 @@ static bool confirms_absence(const struct check *check, const struct attempt_ite
             MUTANT(txn_plain_expiry_is_absence));
 }
 
-/* Any absence is as good as another for the commit, but WATCH needs the latest delete. A quorum
- * read has seen all deletes that were then old enough to have been collected and forgotten. */
+/* Return true if this replica knows a later delete than the one that was read. The key is absent
+ * either way, but WATCH must notice that it was created and deleted in between. A delete does not
+ * count if it was old enough to be collected when the key was read through a quorum, because the
+ * reading replica may have forgotten it. */
 static bool has_later_delete(const struct check *check, const struct attempt_item *it,
                              const struct object *object)
 {
@@ -186,7 +198,9 @@ static bool names_dot(struct bytes dots, struct dot dot)
     return false;
 }
 
-/* Causal versions do not yield to rank, so the item must name them. */
+/* Return true if the new version would replace all that the record holds. Otherwise the commit
+ * would succeed and stay hidden. Causal versions do not yield to rank, so the item must name
+ * them. */
 static bool supersedes(const struct attempt_item *it, const struct object *object)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -254,6 +268,7 @@ static void check_record(struct check *check, const struct attempt_item *it,
 {
     struct vnode_layer *layer = check->voter->layer;
 
+    /* If this node's disk may have lost a record, what it holds confirms no read. */
     if (it->reads &&
         health_may_lack(&layer->health, check->header.groups[it->group].partition, object)) {
         object_to(check, OUTCOME_NO_QUORUM);
@@ -319,7 +334,9 @@ static bool check_items(struct check *check)
     return true;
 }
 
-/* Rule 16: a further round of an attempt that only reads. */
+/* Vote in a further round of an attempt that only reads (rule 16). The first round has checked each
+ * key at another time. All held at one instant only if none has changed, been locked or expired
+ * since. */
 static void recheck(struct check *check)
 {
     const struct entry *entry = check->entry;
@@ -372,7 +389,10 @@ static void say_no(struct txn_voter *voter, struct entry *entry, struct entry_pa
     send_no(voter, entry->id.coordinator, part->request, no);
 }
 
-/* Rule 2 of model/message_order_model.py. The keys of one attempt usually name the same one. */
+/* Return a yes that names the last publications of the written keys. Without them, subscribers
+ * could get this attempt's messages before those of earlier writes (rule 2 of
+ * model/message_order_model.py). Neighbouring keys usually name the same one, which is listed
+ * once. */
 static struct message_txn_vote name_publications(struct txn_voter *voter,
                                                  const struct entry_part *part)
 {
@@ -405,6 +425,8 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     if (!entry->only_reads && part->count > 0) {
         txn_log_put(&voter->entries.log, &part->slot);
     }
+    /* The yes waits for the sync. After a crash this node would otherwise have lost the locks and
+     * versions of an attempt that has committed, or the records that it has compared. */
     entry->sequence = MAX(entry->sequence, entry->only_reads || MUTANT(txn_yes_unsynced)
                                                ? part->sequence
                                                : group_commit_newest(commit));
@@ -472,8 +494,8 @@ void vote_continue(struct txn_voter *voter, struct entry *entry)
     }
 }
 
-/* The coordinator has begun the second round, or another node a recovery. Neither waits for these
- * votes, so they are not sent. */
+/* The votes are closed when the second round or a recovery has begun, or the attempt has ended.
+ * Nobody waits for the open votes then, so no answer is sent. */
 void vote_close(struct txn_voter *voter, struct entry *entry)
 {
     entry->has_no = true;
@@ -515,7 +537,8 @@ static struct entry *entry_for(struct txn_voter *voter, const struct attempt_hea
     return entry;
 }
 
-/* The coordinator's own job has claimed the memory of what it writes. */
+/* Claim the memory of a part. The coordinator's voter claims nothing, because the job on this node
+ * has already claimed the memory of what it writes. */
 static enum outcome claim_memory(const struct txn_voter *voter, struct entry *entry,
                                  const struct entry_part *part)
 {
@@ -529,7 +552,8 @@ static enum outcome claim_memory(const struct txn_voter *voter, struct entry *en
                                     : OUTCOME_MEMORY_LIMIT;
 }
 
-/* The rank of a new version cannot be ahead of the clock that came with it. */
+/* Return false if a new version is ahead of the hybrid clock, which has seen the sender's. Only a
+ * faulty peer sends that, and the version would outrank later writes. */
 static bool has_plausible_ranks(const struct env *env, const struct entry_part *part)
 {
     for (uint32_t i = 0; i < part->count; i++) {

@@ -15,11 +15,15 @@
 
 enum {
     CHECK_MS = 50,
-    STALLED_MS = 250, /* A dot normally arrives within a round trip. */
-    /* The notice that an attempt is done waits for a deferred sync on every voter. */
+    /* A voter that has waited so long for a dot issues its own. One round trip is normal. */
+    STALLED_MS = 250,
+    /* An applied entry waits so long for the notice that the attempt is done, and then collects the
+     * confirmations itself. The notice is slow, because it follows a deferred sync on every
+     * voter. */
     UNCONFIRMED_MS = 2000,
-    /* The coordinator may still end a younger attempt without the partition that lacks a quorum.
-     * Replicas that are only silent may be paused, and are given longer. */
+    /* The locks of an attempt count as blocked after this time if a partition lacks a quorum. Until
+     * then the coordinator may end the attempt without that partition. Replicas that are only
+     * silent may be paused, and are given longer. */
     BLOCKED_AFTER_MS = 500,
     BLOCKED_BY_SILENT_AFTER_MS = 5000,
     STALLED_PER_CHECK = 256,
@@ -105,7 +109,8 @@ static void on_work(void *context, struct timer *timer)
     }
 }
 
-/* Each answer waits for a sync. While the disk hangs, those that nobody needs must not pile up. */
+/* Return false if too many answers wait for a sync, as when the disk hangs. Requests that this node
+ * need not answer are then dropped, or their answers would fill the memory. */
 static bool has_room_for_answer(const struct txn_voter *voter)
 {
     return voter->layer->commit.waiters_count < 2 * (size_t)voter->env->config->requests_max;
@@ -113,6 +118,9 @@ static bool has_room_for_answer(const struct txn_voter *voter)
 
 /* -- Paxos (rules 8, 9, 13 and 14). */
 
+/* Return true if this node has lost its log since the attempt, or is a later member with the same
+ * index. It may have said yes or accepted a proposal, so an answer from its present log could make
+ * a recovery abort what has committed (rule 14). */
 static bool has_lost_log(const struct txn_voter *voter, const struct attempt_voter *named)
 {
     const struct env *env = voter->env;
@@ -121,8 +129,10 @@ static bool has_lost_log(const struct txn_voter *voter, const struct attempt_vot
            named->admitted != env->members[env->options.self].admitted;
 }
 
-/* Return true if this node has copied one of the partitions from replicas that would not let the
- * attempt commit any more without telling it. `self` is its index among the voters, or -1. */
+/* Return true if this node has copied one of the partitions since the attempt began. The sources of
+ * that copy have waited for their locks and handed over their commits, so an attempt that this node
+ * does not know as committed will never commit (rule 13). `self` is its index among the voters, or
+ * -1. */
 static bool is_successor(const struct txn_voter *voter, const struct attempt_header *header,
                          int self)
 {
@@ -161,6 +171,8 @@ static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt
         return NULL;
     }
     entry = entry != NULL ? entry : entry_new(&voter->entries, header, encoded);
+    /* A recovery takes a missing vote for a no, and may abort. A later yes could complete a
+     * unanimous vote, on which the coordinator would commit. */
     if (!MUTANT(txn_inquiry_leaves_vote_open)) {
         vote_close(voter, entry);
     }
@@ -169,7 +181,9 @@ static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt
     return entry;
 }
 
-/* A ballot is promised only once, so that a proposer which has crashed cannot use it again. */
+/* A proposer forgets its ballots in a crash, and could then propose both outcomes with one ballot.
+ * A ballot is therefore granted only once. The answer waits for the sync, or a restart of this node
+ * could break the promise. */
 static void on_inquire(struct txn_voter *voter, uint16_t from, const struct message *message,
                        const struct attempt_header *header)
 {
@@ -202,6 +216,8 @@ static void on_accept(struct txn_voter *voter, uint16_t from, const struct messa
     struct message response = {.type = MESSAGE_TXN_PROMISE, .request = message->request};
     struct entry *entry = find_acceptor(voter, header, body->header, &response.txn_promise);
 
+    /* A recovery with a higher ballot relies on this voter's answer, and may be proposing the
+     * opposite. Accepting a lower ballot now could get both outcomes chosen. */
     if (entry == NULL || (body->ballot < entry->promised && !MUTANT(txn_promise_ignored))) {
         response.txn_promise.promised = entry != NULL ? entry->promised : 0;
         response.txn_promise.wall_ms = wall_clock_reported_ms(voter->env);
@@ -220,7 +236,7 @@ static void on_accept(struct txn_voter *voter, uint16_t from, const struct messa
 
 /* -- Outcomes (rules 10 and 11). */
 
-/* Return the entry if it has work to do. */
+/* Handle a MESSAGE_TXN_LEARN. Return the entry if it has work to do. */
 static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct message *message)
 {
     const struct message_txn_learn *body = &message->txn_learn;
@@ -245,6 +261,8 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
         ASSERT(known == TXN_UNDECIDED || entry->outcome == known);
         return entry->outcome != TXN_UNDECIDED ? entry : NULL;
     }
+    /* The outcome may have overtaken the PREPARE. The attempt can be done after this confirmation,
+     * so the floor must refuse that PREPARE, whose locks would find no outcome. */
     if (body->outcome != TXN_UNDECIDED && message->request != 0) {
         uint64_t *floor = &voter->entries.floors[id.coordinator];
         bool defers = group_commit_defer(commit, true);
@@ -267,7 +285,8 @@ struct bytes txn_voter_learn_first(struct txn_voter *voter, const struct message
     return buf_bytes(&voter->dots);
 }
 
-/* An entry that has locks is never done, whatever a faulty peer says. */
+/* Drop the entries of attempts that are done. An entry that has said yes and has not applied its
+ * outcome stays, whatever a faulty peer says, because it may hold a committed write. */
 static void on_done(struct txn_voter *voter, struct bytes ids)
 {
     for (struct reader in = reader_of(ids); reader_left(&in) > 0;) {
@@ -458,7 +477,9 @@ static bool has_partition(const struct attempt_header *header, uint16_t partitio
     return false;
 }
 
-/* An entry that is not logged may have a wrong outcome, and is not needed for a quorum. */
+/* An entry that is not logged has neither said yes nor accepted anything, so no quorum relies on
+ * it. It is left out, because its outcome may be the wrong one of a recovery that ran after the
+ * attempt was done (rule 11). */
 struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partition)
 {
     struct buf out;
@@ -485,7 +506,8 @@ struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partiti
     return handed;
 }
 
-/* This node may have locks of the attempt in another partition. */
+/* Record a commit that the source of a move has handed over, or this node would answer a recovery
+ * with abort (rule 13). The entry may exist already, with locks in another partition. */
 static bool take_over_commit(struct txn_voter *voter, struct bytes encoded)
 {
     struct env *env = voter->env;

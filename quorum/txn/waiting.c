@@ -14,7 +14,8 @@ void voter_run_later(struct txn_voter *voter, struct entry *entry)
     timer_set_by(voter->env->timers, &voter->work, voter->env->now.ns);
 }
 
-/* This must not be left to a later turn, by which the record could have left the cache again. */
+/* Continue with an entry whose wait has ended. That happens at once, because by a later turn the
+ * record could have left the cache again. */
 static void resume(struct txn_voter *voter, uint64_t id, bool has_failed)
 {
     struct entry *entry = map_get(&voter->entries.by_id, id);
@@ -87,7 +88,8 @@ bool voter_awaits_decided(struct txn_voter *voter, struct entry *entry, struct b
     return entry->is_waiting;
 }
 
-/* This node's votes are timed like those of others, even if the coordinator has gone on. */
+/* Pass an answer to this node's own request. Its latency is recorded like that of a peer, even if
+ * the request has gone on without it. */
 static void deliver(struct env *env, const struct message *message)
 {
     latency_received(&env->members[env->options.self].latencies[LATENCY_ACK], message->request,
