@@ -119,7 +119,10 @@ static void note_failure(struct changes_request *request, const struct op_result
 
 static void task_end(struct task *task)
 {
+    ASSERT(task->forward == NULL);
+    ASSERT(task->request->ended_count < task->request->started_count);
     task->request->keys_left += task->keys_max;
+    ASSERT(task->request->keys_left <= task->request->query.count);
     task->request->ended_count++;
     start_tasks(task->request);
 }
@@ -181,6 +184,9 @@ static void store(struct task *task, struct bytes encoded)
     struct env *env = task->request->env;
     struct op op = change_source_operation(env, OP_CAUSAL_SET, task->key);
 
+    ASSERT(encoded.size > 0);
+    ASSERT(*task->request->stage != STAGE_CHECK);
+    ASSERT(task->request->query.action != CHANGES_VERIFY);
     op.value = task->stored = encoded;
     op.context = task->context;
     op.context_count = task->context_count;
@@ -217,6 +223,9 @@ static void deliver(struct task *task, struct partition_changes changes)
     size_t used = arena->used;
     struct changed_key *keys = arena_copy(arena, changes.keys, changes.keys_count * sizeof(*keys));
 
+    ASSERT(*request->stage == STAGE_DUE);
+    ASSERT(request->result.changes_count < request->tasks_count);
+    ASSERT(changes.reset_databases == 0 || changes.keys_count == 0);
     for (uint32_t i = 0; i < changes.keys_count; i++) {
         keys[i].key = arena_copy_bytes(arena, keys[i].key);
         keys[i].value = arena_copy_bytes(arena, keys[i].value);
@@ -290,7 +299,8 @@ static void on_page(struct forward *forward, uint16_t from, const struct message
         before.phase == CURSOR_LISTING && after.phase != CURSOR_LISTING ? before.databases : 0;
     if (!has_moved) {
         on_no_page(task);
-    } else if (page->keys_count == 0 && complete == 0) {
+    } else if ((page->keys_count == 0 && complete == 0) || *task->request->stage != STAGE_DUE) {
+        /* A CREATE has no result for keys, which only a faulty peer would send it. */
         store(task, arena_copy_bytes(&task->request->arena, page->cursor));
     } else {
         deliver(task, (struct partition_changes){.next.encoded = page->cursor,
@@ -339,6 +349,7 @@ static void continue_reading(struct task *task)
     if (cursor.block != 0 && last >= 0 && (task->due_replicas >> last & 1) != 0) {
         task->member = cursor.member;
     }
+    ASSERT(task->forward == NULL);
     task->has_gap = false;
     task->refusal = OUTCOME_DONE;
     task->forward = mem_alloc(sizeof(*task->forward));
@@ -412,9 +423,11 @@ static void on_cursor(void *context, uint64_t token, const void *answer)
         request->exists = exists;
         task_end(task);
     } else if (action == CHANGES_COLLECT) {
+        ASSERT(!request->exists); /* A consumer without its cursors would be sent everything. */
         bool is_abandoned = exists && head_of(task->stored).renewed_ms <= request->abandoned_ms;
         (is_abandoned ? delete_seen : task_end)(task);
     } else if (action == CHANGES_CREATE) {
+        ASSERT(!request->exists);
         uint16_t databases = request->query.skips_existing ? 0 : CURSOR_ALL_DATABASES;
         store_reset(task, (struct log_cursor){.phase = CURSOR_STARTING, .databases = databases});
     } else if (action == CHANGES_READ) {
@@ -532,6 +545,7 @@ static void task_start(struct task *task)
     enum stage stage = *request->stage;
     bool deletes = request->query.action == CHANGES_DELETE && stage != STAGE_CHECK;
 
+    ASSERT(request->result.refusal != CHANGES_NOT_OWNER);
     if (stage == STAGE_OWNER || stage == STAGE_OWNERS || stage == STAGE_CLAIM ||
         stage == STAGE_DISOWN) {
         start_on_owner(task);
@@ -560,6 +574,8 @@ static void finish(struct changes_request *request)
     struct changes_result *result = &request->result;
     uint32_t kept_count = 0;
 
+    ASSERT(request->ended_count == request->started_count);
+    ASSERT(request->consumers->requests_count > 0);
     list_remove(&request->link);
     request->consumers->requests_count--;
     for (uint32_t i = 0; i < result->summaries_count; i++) {
@@ -625,6 +641,7 @@ static void end_stage(struct changes_request *request)
 {
     bool has_failed = request->result.failure.outcome != OUTCOME_DONE;
 
+    ASSERT(*request->stage != STAGE_END);
     if (has_failed && request->query.action == CHANGES_CREATE &&
         (*request->stage == STAGE_OTHERS || *request->stage == STAGE_FIRST)) {
         undo_creation(request);
@@ -820,6 +837,8 @@ static void begin_stage(struct changes_request *request)
     struct vnode_layer *layer = request->consumers->layer;
     enum stage stage = *request->stage;
 
+    ASSERT(request->ended_count == request->started_count);
+    ASSERT(request->result.failure.outcome == OUTCOME_DONE);
     request->tasks_count = request->started_count = request->ended_count = 0;
     switch (stage) {
     case STAGE_END:

@@ -222,6 +222,7 @@ static void finish_if_answered(struct poll *poll)
 
 static void stop_awaiting(struct poll *poll, uint16_t member)
 {
+    ASSERT(poll->awaited[member]);
     ASSERT(poll->awaited_count > 0);
     poll->awaited[member] = false;
     poll->awaited_count--;

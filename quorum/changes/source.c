@@ -95,6 +95,22 @@ static const struct vnode *vnode_of(const struct page *page)
     return &page->source->vnodes->partitions[page->partition];
 }
 
+#define TO(phase) (1U << CURSOR_##phase)
+
+/* The moves of record/cursor.h that a replica makes. consumers.c makes the others. */
+static const unsigned TRANSITIONS[] = {
+    [CURSOR_FOLLOWING] = TO(RESETTING),
+    [CURSOR_STARTING] = TO(RESETTING) | TO(FOLLOWING),
+    [CURSOR_RESETTING] = 0,
+    [CURSOR_LISTING] = TO(FOLLOWING),
+};
+
+static void enter(struct log_cursor *cursor, enum cursor_phase phase)
+{
+    ASSERT((TRANSITIONS[cursor->phase] >> phase & 1) != 0);
+    cursor->phase = phase;
+}
+
 /* -- The response. */
 
 static void send_page(struct env *env, uint16_t to, struct message *message)
@@ -125,6 +141,11 @@ static void respond(struct page *page, bool has_moved)
                               .changes_page = page->response};
     struct buf cursor;
 
+    ASSERT(page->source->pages_count > 0);
+    ASSERT(page->ended_count == page->started_count);
+    ASSERT(page->response.keys_count <= page->good_count);
+    ASSERT(has_moved || page->response.keys_count == 0);
+    ASSERT(!has_moved || !page->response.has_gap);
     buf_init(&cursor, SIZE_MAX);
     if (has_moved) {
         page->cursor.sequence++;
@@ -165,6 +186,7 @@ static void end_following(struct page *page)
     struct log_cursor *cursor = &page->cursor;
     size_t count = 0, all_count = page->entries.size / sizeof(*entries);
 
+    ASSERT(cursor->phase == CURSOR_FOLLOWING);
     for (; count < all_count && entries[count].keys_count <= page->good_count; count++) {
         add_dot(&cursor->dots, entries[count].dot);
         cursor->databases |= entries[count].flushed;
@@ -179,7 +201,7 @@ static void end_following(struct page *page)
     }
     if (cursor->databases != 0) {
         cursor->sequence = log_cursor_skip(cursor->sequence, hlc_next(page->source->env, 0));
-        cursor->phase = CURSOR_RESETTING;
+        enter(cursor, CURSOR_RESETTING);
         cursor->reason = RESET_FLUSH;
     }
     page->response.keys_count = page->good_count;
@@ -196,8 +218,11 @@ static void end_listing(struct page *page)
     } else if (!page->is_last) {
         cursor->position = page->scanned_to;
     } else {
-        *cursor = (struct log_cursor){
-            .sequence = cursor->sequence, .renewed_ms = cursor->renewed_ms, .dots = cursor->dots};
+        enter(cursor, CURSOR_FOLLOWING);
+        *cursor = (struct log_cursor){.phase = cursor->phase,
+                                      .sequence = cursor->sequence,
+                                      .renewed_ms = cursor->renewed_ms,
+                                      .dots = cursor->dots};
     }
     for (uint32_t i = 0; i < page->good_count; i++) {
         if (page->keys[i].exists) {
@@ -217,6 +242,8 @@ static void on_key(void *context, uint64_t index, const void *answer)
     const struct op_result *result = answer;
     struct changed_key *key = &page->keys[index];
 
+    ASSERT(index < page->started_count);
+    ASSERT(page->ended_count < page->started_count);
     page->ended_count++;
     page->bytes += key->key.size + result->value.size;
     if (result->outcome != OUTCOME_DONE) {
@@ -267,6 +294,8 @@ static void read_keys(struct page *page)
     if (page->ended_count < page->started_count) {
         return;
     }
+    ASSERT(page->failure == OUTCOME_DONE ? page->good_count == page->started_count
+                                         : page->good_count < page->started_count);
     page->response.keys = page->keys;
     if (page->failure != OUTCOME_DONE && page->good_count == 0) {
         fail(page, page->failure);
@@ -292,6 +321,7 @@ static void begin_reading(struct page *page)
 static struct changed_key *add_key(struct page *page, struct bytes key)
 {
     ASSERT(page->keys_count < page->keys_max);
+    ASSERT(page->started_count == 0);
     page->keys[page->keys_count] = (struct changed_key){.key = arena_copy_bytes(&page->arena, key)};
     return &page->keys[page->keys_count++];
 }
@@ -372,6 +402,8 @@ static void on_log(void *context, uint64_t token, const void *answer)
     (void)token;
     take_closing(page);
     page->is_last = has_taken_all && log->is_last;
+    /* The log has ended without some writes that the cursor lacks. Going on would skip them, so
+     * another replica must be asked (rule 1). */
     bool has_gap = page->is_last && !dotset_covers(&page->listed, &vnode_of(page)->vector) &&
                    !MUTANT(changes_gap_ignored);
     if (has_gap || page->listed.count > CURSOR_INTERVALS_MAX) {
@@ -444,7 +476,8 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         fail(page, OUTCOME_UNREADABLE);
         return;
     }
-    /* A vnode that has lost data or is being deleted has lost its version vector too. */
+    /* The vnode may have lost data, or begun to be deleted, during the scan. The scan then lacks
+     * keys whose dots the cursor has, and no log would bring them later. */
     if (!is_served(page->source, page->partition) || !has_dots_of_cursor(page)) {
         fail(page, OUTCOME_NO_QUORUM);
         return;
@@ -471,6 +504,8 @@ static void scan(struct page *page)
     struct env *env = page->source->env;
     uint32_t first, end;
 
+    ASSERT(page->cursor.phase == CURSOR_LISTING);
+    ASSERT(page->keys_count < page->keys_max);
     partition_slots(env, page->partition, &first, &end);
     struct bytes from = key_at_slot(&env->step, first), to = key_at_slot(&env->step, end);
     if (bytes_compare(page->scanned_to, to) >= 0) {
@@ -483,6 +518,9 @@ static void scan(struct page *page)
                             page->keys_max - page->keys_count, PAGE_BYTES});
 }
 
+/* Return true if a majority has this replica's range tombstones. A listing omits the keys that they
+ * have removed. If a flush that only this replica has were then lost, the consumer would never get
+ * those keys (rule 4). */
 static bool majority_has_flushes(const struct page *page)
 {
     const struct env *env = page->source->env;
@@ -509,6 +547,8 @@ static void begin_listing(struct page *page)
         return;
     }
     if (!has_dots_of_cursor(page)) {
+        /* This replica cannot list the writes that it lacks. The cursor gives up their dots, so
+         * that the log brings them after the listing (rule 3). */
         dotset_intersect(&page->cursor.dots, &vnode_of(page)->vector);
         respond(page, true /* has_moved */);
         return;
@@ -533,7 +573,7 @@ static void begin(struct page *page)
     } else if (cursor->phase == CURSOR_STARTING) {
         dotset_copy(&cursor->dots, &vnode_of(page)->vector);
         cursor->renewed_ms = MAX(page->source->env->now.wall_ms, 0);
-        cursor->phase = cursor->databases != 0 ? CURSOR_RESETTING : CURSOR_FOLLOWING;
+        enter(cursor, cursor->databases != 0 ? CURSOR_RESETTING : CURSOR_FOLLOWING);
         respond(page, true /* has_moved */);
     } else {
         respond(page, false /* has_moved */);
