@@ -23,7 +23,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         store_epochs_send(&quorum->store_epochs, member);
         scrub_on_member_live(&quorum->scrub, member);
         readiness_on_live(&quorum->vnode.readiness, member);
-        dataset_on_member_live(&quorum->vnode.dataset);
+        dataset_on_member_live(&quorum->dataset);
         notifier_on_member_live(&quorum->notifier, member);
         subscriber_on_member_live(&quorum->subscriber, member, fresh);
     }

@@ -10,7 +10,8 @@
 #include "quorum/changes/source.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
-#include "quorum/gc/eviction.h"
+#include "quorum/eviction/access.h"
+#include "quorum/eviction/eviction.h"
 #include "quorum/gc/flush_sweep.h"
 #include "quorum/gc/page_gc.h"
 #include "quorum/gc/sweep.h"
@@ -35,6 +36,8 @@
 struct quorum {
     struct env env;
     struct vnode_layer vnode;
+    struct dataset dataset;
+    struct access_table access;
     struct notifier notifier;
     struct subscriber subscriber;
     struct feed_consumer feed_consumer;

@@ -90,7 +90,8 @@ void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall)
 void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_bytes);
 /* Return true if eviction is freeing space on this node's disk, for at most 30 seconds in a row. */
 bool quorum_expects_space(struct quorum *quorum);
-/* Return true if the commands that add data to `database` must be refused (gc/size_limit.h). */
+/* Return true if the commands that add data to `database` must be refused (eviction/size_limit.h).
+ */
 bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database);
 /* Return true if the size is within `bytes` of a limit that refuses writes, on either side. */
 bool quorum_is_near_refusal(struct quorum *quorum, uint64_t bytes);
@@ -100,7 +101,7 @@ bool quorum_evicts_for_disk(const struct quorum *quorum, uint16_t member);
  * such writes of `running_bytes` in flight. Otherwise the caller must ask again soon. */
 bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database, uint64_t bytes,
                         uint64_t running_bytes);
-/* Record that a client has used a key (vnode/access.h). */
+/* Record that a client has used a key (eviction/access.h). */
 void quorum_touch(struct quorum *quorum, struct now now, struct key_use use);
 /* Return what this node knows of the use of an encoded key that was last written at `written_ms`.
  */

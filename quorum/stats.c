@@ -108,7 +108,7 @@ void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
 
 const struct dataset_totals *quorum_dataset(struct quorum *quorum)
 {
-    return dataset_totals(&quorum->vnode.dataset);
+    return dataset_totals(&quorum->dataset);
 }
 
 struct unconfirmed quorum_region_lag(const struct quorum *quorum, uint16_t member)

@@ -3,7 +3,7 @@
 
 #include "quorum/anti_entropy/region_lag.h"
 #include "quorum/env/counters.h"
-#include "quorum/vnode/dataset.h"
+#include "quorum/eviction/dataset.h"
 
 struct quorum;
 

@@ -94,8 +94,9 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     result->has_siblings =
         !result->plain && object_has_siblings(&merged->object, winner, request->wall_ms);
     if (request->op.wants_access) {
-        result->access = access_of(&coordinator->rounds->layer->access, request->op.key,
-                                   object_written_ms(&merged->object));
+        const struct vnode_layer *layer = coordinator->rounds->layer;
+        result->access =
+            layer->access_of(layer->access, request->op.key, object_written_ms(&merged->object));
     }
     if (winner->type == VALUE_HASH && page_head_ttls(winner->type, winner->payload).count > 0) {
         result->wall_ms = wall_clock_reported_ms(coordinator->env); /* The caller hides fields. */

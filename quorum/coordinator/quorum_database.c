@@ -406,7 +406,7 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     return write;
 }
 
-/* -- Eviction (gc/eviction.h). */
+/* -- Eviction (eviction/eviction.h). */
 
 static bool was_sampled(const struct op *op, struct dot dot)
 {

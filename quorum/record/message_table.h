@@ -743,7 +743,7 @@ MESSAGE(58, TXN_ACCEPT, txn_accept, NO_KEY, EPOCH_ANY,
 
 /* The sizes of the partitions whose deletes the sender runs, and that the receiver lacks. */
 MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
-        dataset_on_message, &quorum->vnode.dataset, true,
+        dataset_on_message, &quorum->dataset, true,
     /* The entries of a partition are adjacent. Its other databases are empty. */
     FIELD_LIST(1, message_size, sizes)
     /* By database: the keys that the sender has evicted since its start. Missing ones are 0. */
@@ -753,7 +753,7 @@ MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
 
 /* Clients of the sender have used keys of which the receiver is a replica. */
 MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
-        access_on_message, &quorum->vnode.access, true,
+        access_on_message, &quorum->access, true,
     /* For each use: whether it restores the key, discards the earlier uses and replaces the value
      * (1 bit each), the slot (14 bits), the hash of the key (32 bits) and the database (4 bits).
      * Version 2.0 ignores the first two bits. */

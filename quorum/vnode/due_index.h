@@ -25,7 +25,7 @@ enum due_queue_id {
     DUE_RETRY,  /* A visit has left work undone. The time is that of the next attempt. */
     DUE_PAGES,  /* A collection may have ended: gc/page_gc.h. */
     DUE_FIELDS, /* A field of a hash has expired by this time, in Unix ms: gc/field_expiry.h. */
-    DUE_LIVE,   /* The key exists. The time is its database: gc/live_index.h. */
+    DUE_LIVE,   /* The key exists. The time is its database: eviction/live_index.h. */
     /* Plus the partition: a tombstone waits for the other replicas. The time is only an order. */
     DUE_TOMBSTONES = 16,
 };

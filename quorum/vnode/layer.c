@@ -12,8 +12,6 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
     readiness_init(&layer->readiness, &layer->vnodes);
     sweep_schedule_init(&layer->schedule, &layer->vnodes, &layer->due);
     summary_init(&layer->summary, &layer->schedule);
-    dataset_init(&layer->dataset, &layer->summary, &layer->readiness);
-    access_init(&layer->access, env);
     quarantine_init(&layer->quarantine, &layer->summary);
     orphan_set_init(&layer->orphans, &layer->vnodes);
     health_init(&layer->health, &layer->quarantine, &layer->orphans);
@@ -32,8 +30,6 @@ void vnode_layer_release(struct vnode_layer *layer)
     health_release(&layer->health);
     orphan_set_release(&layer->orphans);
     quarantine_release(&layer->quarantine);
-    access_release(&layer->access);
-    dataset_release(&layer->dataset);
     summary_release(&layer->summary);
     sweep_schedule_release(&layer->schedule);
     readiness_release(&layer->readiness);

@@ -4,9 +4,8 @@
  * modules that they use. */
 #pragma once
 
-#include "quorum/vnode/access.h"
+#include "quorum/record/op.h"
 #include "quorum/vnode/checkpoint.h"
-#include "quorum/vnode/dataset.h"
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -31,8 +30,6 @@ struct vnode_layer {
     struct readiness readiness;
     struct sweep_schedule schedule;
     struct summary summary;
-    struct dataset dataset;
-    struct access_table access;
     struct quarantine quarantine;
     struct orphan_set orphans;
     struct health health;
@@ -40,6 +37,10 @@ struct vnode_layer {
     struct store store;
     struct locks locks;
     struct checkpoint checkpoint;
+
+    /* Eviction keeps the table of uses, and sets this hook for reading it (eviction/access.h). */
+    const struct access_table *access;
+    struct key_access (*access_of)(const struct access_table *, struct bytes, int64_t);
 };
 
 /* Initialize all modules, empty. `env` must outlive the layer. */

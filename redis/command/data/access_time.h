@@ -1,5 +1,5 @@
-/* redis/command/data/access_time.h - reads the table of quorum/vnode/access.h, for OBJECT IDLETIME
- * and OBJECT FREQ. */
+/* redis/command/data/access_time.h - reads the table of quorum/eviction/access.h, for OBJECT
+ * IDLETIME and OBJECT FREQ. */
 #pragma once
 
 #include "quorum/record/op.h"

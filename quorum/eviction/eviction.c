@@ -1,10 +1,11 @@
-/* quorum/gc/eviction.c - deletes keys while the data exceeds a limit. */
-#include "quorum/gc/eviction.h"
+/* quorum/eviction/eviction.c - deletes keys while the data exceeds a limit. */
+#include "quorum/eviction/eviction.h"
 
 #include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/eviction/access.h"
 #include "quorum/record/counter.h"
 #include "quorum/scheduler/scheduler.h"
 #include "quorum/txn/record.h"
@@ -66,7 +67,7 @@ static uint64_t reported_ns(const struct env *env)
  * because their shares are then large too. */
 static uint64_t next_share_ns(struct eviction *eviction, unsigned index)
 {
-    const struct dataset_totals *totals = dataset_totals(&eviction->layer->dataset);
+    const struct dataset_totals *totals = dataset_totals(eviction->dataset);
     const struct size_limit limit = size_limit_of(&eviction->limits, index);
     uint64_t excess_bytes = limit.used_bytes - MIN(limit.max_bytes, limit.used_bytes);
 
@@ -115,7 +116,7 @@ static void note_episode(struct eviction *eviction)
         log_beginning(eviction, &limit);
     }
     if (episode->end_ns == 0 && is_disk) {
-        dataset_set_evicts_for_disk(&eviction->layer->dataset, true);
+        dataset_set_evicts_for_disk(eviction->dataset, true);
     }
     episode->max_bytes = limit.max_bytes;
     episode->end_ns = env->now.ns + EPISODE_GAP_MS * NS_PER_MS;
@@ -137,7 +138,7 @@ static void on_episodes_timer(void *context, struct timer *timer)
             *episode = (struct eviction_episode){0};
             eviction->window = WINDOW_MIN; /* The next one may meet another load. */
             if (i == LIMIT_DISK) {
-                dataset_set_evicts_for_disk(&eviction->layer->dataset, false);
+                dataset_set_evicts_for_disk(eviction->dataset, false);
             }
         }
     }
@@ -209,7 +210,7 @@ static void end_delete(struct eviction *eviction, struct eviction_delete *delete
     if (has_evicted) {
         eviction->env->stats.keys_evicted++;
         eviction->episodes[delete->limit].keys_count++;
-        dataset_count_eviction(&eviction->layer->dataset, database);
+        dataset_count_eviction(eviction->dataset, database);
     } else {
         eviction->env->stats.evictions_failed++;
     }
@@ -350,7 +351,7 @@ static uint64_t score_of(struct eviction *eviction, struct bytes key, const stru
     if (!policy_tracks_use(policy)) {
         return prng_next(&env->prng);
     }
-    struct key_access access = access_of(&eviction->layer->access, key, object_written_ms(object));
+    struct key_access access = access_of(eviction->layer->access, key, object_written_ms(object));
     uint64_t idle_ms = (uint64_t)(env->now.wall_ms - access.used_ms) % (1ULL << IDLE_BITS);
     uint64_t rarity = policy_is_lfu(policy) ? UINT8_MAX - access.frequency : 0;
     return rarity << IDLE_BITS | idle_ms;
@@ -437,8 +438,8 @@ static bool choose_partitions(struct eviction *eviction, unsigned limit)
 
     for (uint32_t i = 0; i < eviction->env->options.partitions_count; i++) {
         uint16_t partition = (uint16_t)i;
-        bool is_served =
-            layer->dataset.rows[partition].is_local && vnode_is_served(&layer->vnodes, partition);
+        bool is_served = eviction->dataset->rows[partition].is_local &&
+                         vnode_is_served(&layer->vnodes, partition);
         if (is_served && readiness_is_behind(&layer->readiness, partition)) {
             return false;
         }
@@ -460,7 +461,7 @@ struct group {
 static struct group choose_group(struct eviction *eviction, uint16_t databases)
 {
     struct env *env = eviction->env;
-    const struct database_size *sizes = dataset_totals(&eviction->layer->dataset)->databases;
+    const struct database_size *sizes = dataset_totals(eviction->dataset)->databases;
     uint64_t counts[QUORUM_DATABASES], seen_count = 0, keys = 0, bytes = 0;
     struct group group = {0};
 
@@ -580,12 +581,13 @@ static void on_changed(void *context, uint64_t token, const void *result)
     eviction_wake(context);
 }
 
-void eviction_init(struct eviction *eviction, struct vnode_layer *layer,
+void eviction_init(struct eviction *eviction, struct dataset *dataset,
                    struct coordinator *coordinator, struct txn_scheduler *scheduler)
 {
     *eviction = (struct eviction){
-        .env = layer->env,
-        .layer = layer,
+        .env = dataset->env,
+        .layer = dataset->layer,
+        .dataset = dataset,
         .coordinator = coordinator,
         .scheduler = scheduler,
         .timer = {.fire = on_timer, .context = eviction, .rank = TIMER_RANK_SWEEP},
@@ -594,16 +596,17 @@ void eviction_init(struct eviction *eviction, struct vnode_layer *layer,
                            .rank = TIMER_RANK_SWEEP},
         .window = WINDOW_MIN,
         .fastest_ns = UINT64_MAX,
-        .round.partitions = mem_alloc_zero(layer->env->options.partitions_count, sizeof(bool)),
+        .round.partitions = mem_alloc_zero(dataset->env->options.partitions_count, sizeof(bool)),
     };
-    size_limits_init(&eviction->limits, &layer->dataset);
-    sampler_init(&eviction->sampler, layer, (struct sampler_events){on_key, on_sampled, eviction});
+    size_limits_init(&eviction->limits, dataset);
+    sampler_init(&eviction->sampler, dataset,
+                 (struct sampler_events){on_key, on_sampled, eviction});
     buf_init(&eviction->round.candidates, SIZE_MAX);
     arena_init(&eviction->round.arena, 4096);
     for (uint32_t i = 0; i < EVICTIONS_MAX; i++) {
         buf_init(&eviction->deletes[i].key, SIZE_MAX);
     }
-    dataset_watch(&layer->dataset, (struct callback){on_changed, eviction, 0});
+    dataset_watch(dataset, (struct callback){on_changed, eviction, 0});
 }
 
 void eviction_release(struct eviction *eviction)

@@ -1,9 +1,10 @@
-/* quorum/vnode/dataset.h - the keys and the logical size of each database, over the whole cluster.
+/* quorum/eviction/dataset.h - the keys and the logical size of each database, over the whole
+ * cluster.
  *
  * Every node has a table with the figures of every partition. It takes those of its own replicas
- * from the summary (summary.h), as they change. The others come in MESSAGE_DATASET from the replica
- * that runs the partition's deletes. A report replaces a row, so no partition counts twice while
- * nodes disagree about that replica, and a partition without one keeps its last figures. So
+ * from the summary (vnode/summary.h), as they change. The others come in MESSAGE_DATASET from the
+ * replica that runs the partition's deletes. A report replaces a row, so no partition counts twice
+ * while nodes disagree about that replica, and a partition without one keeps its last figures. So
  * does a partition whose replica is catching up, since others would evict for its deleted keys.
  *
  * The cost follows the number of partitions and members, and not that of keys. Pure. */
@@ -15,9 +16,7 @@
 
 struct env;
 struct message;
-struct readiness;
-struct summary;
-struct vnodes;
+struct vnode_layer;
 
 /* The size of a cluster without keys. Tools expect that used_memory is never 0. */
 enum { DATASET_EMPTY_BYTES = 1024 };
@@ -51,9 +50,7 @@ struct dataset_row {
 /* The struct must not move after dataset_init. */
 struct dataset {
     struct env *env;
-    struct vnodes *vnodes;
-    struct summary *summary;
-    struct readiness *readiness;
+    struct vnode_layer *layer;
 
     struct dataset_row *rows; /* By partition. */
     struct dataset_totals totals;
@@ -70,8 +67,8 @@ struct dataset {
     struct callback on_changed;
 };
 
-/* Initialize for an empty cluster. The arguments must outlive the struct. */
-void dataset_init(struct dataset *dataset, struct summary *summary, struct readiness *readiness);
+/* Initialize for an empty cluster. `layer` must outlive the struct. */
+void dataset_init(struct dataset *dataset, struct vnode_layer *layer);
 /* Free all memory. */
 void dataset_release(struct dataset *dataset);
 /* Return the current figures, borrowed until the next call of the module. */

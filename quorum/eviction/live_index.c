@@ -1,9 +1,10 @@
-/* quorum/gc/live_index.c - an index of the keys that exist, kept only while tombstones outnumber
- * them. */
-#include "quorum/gc/live_index.h"
+/* quorum/eviction/live_index.c - an index of the keys that exist, kept only while tombstones
+ * outnumber them. */
+#include "quorum/eviction/live_index.h"
 
 #include "base/time_units.h"
 #include "quorum/env/env.h"
+#include "quorum/eviction/dataset.h"
 #include "quorum/vnode/layer.h"
 
 enum {
@@ -71,7 +72,7 @@ static bool has_many_tombstones(const struct live_index *index, uint16_t partiti
     uint64_t keys_count = 0;
 
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
-        keys_count += layer->dataset.rows[partition].databases[d].keys;
+        keys_count += index->dataset->rows[partition].databases[d].keys;
     }
     return index->env->replicas[partition].self >= 0 &&
            (layer->vnodes.partitions[partition].tombstones_count > keys_count ||
@@ -138,11 +139,14 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
-void live_index_init(struct live_index *index, struct vnode_layer *layer)
+void live_index_init(struct live_index *index, struct dataset *dataset)
 {
+    struct vnode_layer *layer = dataset->layer;
+
     *index = (struct live_index){
         .env = layer->env,
         .layer = layer,
+        .dataset = dataset,
         .timer = {.fire = on_timer, .context = index, .rank = TIMER_RANK_SWEEP},
         .reader = {.index = &layer->due,
                    .on_entry = on_entry,

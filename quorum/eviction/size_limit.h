@@ -1,5 +1,5 @@
-/* quorum/gc/size_limit.h - the limits on the logical size of the data, and what they mean for a
- * write.
+/* quorum/eviction/size_limit.h - the limits on the logical size of the data, and what they mean for
+ * a write.
  *
  * There is a limit for each database, one for the cluster, and one that a disk near its reserve
  * sets for this node's replicas. A write that adds data meets three of them.
@@ -20,7 +20,7 @@
  * first takes space, so a node that waits for one may use a part of its reserve. Pure. */
 #pragma once
 
-#include "quorum/vnode/dataset.h"
+#include "quorum/eviction/dataset.h"
 
 /* The limits before these are those of the databases. */
 enum { LIMIT_CLUSTER = QUORUM_DATABASES, LIMIT_DISK, LIMITS_COUNT };

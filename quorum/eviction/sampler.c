@@ -1,10 +1,10 @@
-/* quorum/gc/sampler.c - reads a sample of the local keys of some databases, for eviction. */
-#include "quorum/gc/sampler.h"
+/* quorum/eviction/sampler.c - reads a sample of the local keys of some databases, for eviction. */
+#include "quorum/eviction/sampler.h"
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
-#include "quorum/gc/size_limit.h"
+#include "quorum/eviction/size_limit.h"
 #include "quorum/record/counter.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -376,7 +376,7 @@ static void advance(struct sampler *sampler)
 static uint64_t list_sources(const struct sampler *sampler, const struct sample_request *request,
                              struct buf *sources)
 {
-    const struct dataset_row *rows = sampler->layer->dataset.rows;
+    const struct dataset_row *rows = sampler->dataset->rows;
     uint64_t total = 0;
 
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
@@ -403,7 +403,7 @@ uint64_t sampler_count(const struct sampler *sampler, const struct sample_reques
 /* Return true if the `wanted_count` keys with a TTL are cheaper to find in the due index. */
 static bool prefers_expiries(const struct sampler *sampler, uint64_t wanted_count)
 {
-    const struct dataset_row *rows = sampler->layer->dataset.rows;
+    const struct dataset_row *rows = sampler->dataset->rows;
     uint64_t records_count = 0, entries_count = 0;
 
     for (uint32_t p = 0; p < sampler->env->options.partitions_count; p++) {
@@ -458,10 +458,11 @@ bool sampler_is_busy(const struct sampler *sampler)
     return sampler->reads_count > 0;
 }
 
-void sampler_init(struct sampler *sampler, struct vnode_layer *layer, struct sampler_events events)
+void sampler_init(struct sampler *sampler, struct dataset *dataset, struct sampler_events events)
 {
-    *sampler = (struct sampler){.env = layer->env, .layer = layer, .events = events};
-    live_index_init(&sampler->live, layer);
+    *sampler = (struct sampler){
+        .env = dataset->env, .layer = dataset->layer, .dataset = dataset, .events = events};
+    live_index_init(&sampler->live, dataset);
     buf_init(&sampler->sources, SIZE_MAX);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         buf_init(&sampler->due_cursors[d], SIZE_MAX);

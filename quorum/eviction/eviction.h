@@ -1,4 +1,4 @@
-/* quorum/gc/eviction.h - deletes keys while the data exceeds a limit (size_limit.h).
+/* quorum/eviction/eviction.h - deletes keys while the data exceeds a limit (size_limit.h).
  *
  * Each partition is evicted by the replica that runs its deletes. A node takes the part of the
  * excess that corresponds to its part of the keys, so the nodes do not evict for the same bytes. It
@@ -22,8 +22,8 @@
 
 #include "base/arena.h"
 #include "config/options.h"
-#include "quorum/gc/sampler.h"
-#include "quorum/gc/size_limit.h"
+#include "quorum/eviction/sampler.h"
+#include "quorum/eviction/size_limit.h"
 
 struct coordinator;
 struct txn_scheduler;
@@ -34,6 +34,7 @@ enum { EVICTIONS_MAX = 256 }; /* In flight. */
 struct eviction {
     struct env *env;
     struct vnode_layer *layer;
+    struct dataset *dataset;
     struct coordinator *coordinator;
     struct txn_scheduler *scheduler;
     struct size_limits limits;
@@ -84,7 +85,7 @@ struct eviction {
 };
 
 /* Initialize the module. All arguments must outlive it. */
-void eviction_init(struct eviction *eviction, struct vnode_layer *layer,
+void eviction_init(struct eviction *eviction, struct dataset *dataset,
                    struct coordinator *coordinator, struct txn_scheduler *scheduler);
 /* Free all memory. The scheduler and the coordinator must call no waiter afterwards. */
 void eviction_release(struct eviction *eviction);

@@ -1,5 +1,5 @@
-/* quorum/gc/size_limit.c - the limits on the logical size of the data. */
-#include "quorum/gc/size_limit.h"
+/* quorum/eviction/size_limit.c - the limits on the logical size of the data. */
+#include "quorum/eviction/size_limit.h"
 
 #include "base/mutant.h"
 #include "base/time_units.h"

@@ -1,14 +1,12 @@
-/* quorum/vnode/dataset.c - the keys and the logical size of each database, over the cluster. */
-#include "quorum/vnode/dataset.h"
+/* quorum/eviction/dataset.c - the keys and the logical size of each database, over the cluster. */
+#include "quorum/eviction/dataset.h"
 
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/vnode/readiness.h"
-#include "quorum/vnode/summary.h"
-#include "quorum/vnode/vnodes.h"
+#include "quorum/vnode/layer.h"
 #include "ring/configuration.h"
 
 enum {
@@ -51,7 +49,7 @@ static void set_local(struct dataset *dataset, uint16_t partition, bool is_own)
 static bool has_all_keys(const struct dataset *dataset, uint16_t partition, int replica)
 {
     return replica >= 0 && !replica_is_joining(dataset->env, partition, (unsigned)replica) &&
-           replica_is_current(dataset->vnodes, partition, (unsigned)replica);
+           replica_is_current(&dataset->layer->vnodes, partition, (unsigned)replica);
 }
 
 static bool is_local(const struct dataset *dataset, uint16_t partition)
@@ -65,7 +63,7 @@ static void read_summary(struct dataset *dataset, uint16_t partition)
 
     set_local(dataset, partition, is_local(dataset, partition));
     if (dataset->rows[partition].is_local) {
-        summary_counts(dataset->summary, partition, &counts);
+        summary_counts(&dataset->layer->summary, partition, &counts);
         for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
             set_size(dataset, partition, d,
                      (struct database_size){counts.keys[d], counts.expires[d], counts.bytes[d]});
@@ -77,7 +75,7 @@ const struct dataset_totals *dataset_totals(struct dataset *dataset)
 {
     struct dataset_totals *totals = &dataset->totals;
 
-    for (uint16_t partition; summary_take_changed(dataset->summary, &partition);) {
+    for (uint16_t partition; summary_take_changed(&dataset->layer->summary, &partition);) {
         read_summary(dataset, partition);
     }
     totals->peak_bytes = MAX(totals->peak_bytes, totals->bytes);
@@ -205,10 +203,11 @@ static void on_timer(void *context, struct timer *timer)
             read_summary(dataset, partition);
             callback_run(&dataset->on_changed, NULL);
         }
-        if (!dataset->rows[partition].is_local || !vnode_runs_deletes(dataset->vnodes, partition)) {
+        if (!dataset->rows[partition].is_local ||
+            !vnode_runs_deletes(&dataset->layer->vnodes, partition)) {
             continue;
         }
-        if (readiness_is_behind(dataset->readiness, partition)) {
+        if (readiness_is_behind(&dataset->layer->readiness, partition)) {
             is_behind = true;
         } else {
             reported[count++] = partition;
@@ -290,21 +289,19 @@ bool dataset_evicts_for_disk(const struct dataset *dataset, uint16_t member)
     return dataset->peers[member].evicts_for_disk;
 }
 
-void dataset_init(struct dataset *dataset, struct summary *summary, struct readiness *readiness)
+void dataset_init(struct dataset *dataset, struct vnode_layer *layer)
 {
-    struct env *env = summary->env;
+    struct env *env = layer->env;
 
     *dataset = (struct dataset){
         .env = env,
-        .vnodes = summary->vnodes,
-        .summary = summary,
-        .readiness = readiness,
+        .layer = layer,
         .rows = mem_alloc_zero(env->options.partitions_count, sizeof(struct dataset_row)),
         .totals.bytes = DATASET_EMPTY_BYTES,
         .timer = {.fire = on_timer, .context = dataset, .rank = TIMER_RANK_SWEEP},
         .peers = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(struct dataset_peer)),
     };
-    summary_watch(summary, (struct callback){on_changed, dataset, 0});
+    summary_watch(&layer->summary, (struct callback){on_changed, dataset, 0});
     timer_set(env->background, &dataset->timer, 0);
 }
 

@@ -1,4 +1,4 @@
-/* quorum/gc/sampler.h - reads a sample of the local keys of some databases, for eviction.
+/* quorum/eviction/sampler.h - reads a sample of the local keys of some databases, for eviction.
  *
  * The sampler picks a partition and a database at random, in proportion to their keys, and reads a
  * few neighbouring records. Each such pair has a cursor that goes round, so every key comes up once
@@ -19,7 +19,7 @@
 
 #include "base/bytes.h"
 #include "base/callback.h"
-#include "quorum/gc/live_index.h"
+#include "quorum/eviction/live_index.h"
 #include "quorum/record/key.h"
 
 struct env;
@@ -45,6 +45,7 @@ struct sampler_events {
 struct sampler {
     struct env *env;
     struct vnode_layer *layer;
+    struct dataset *dataset;
     struct sampler_events events;
 
     struct sample_cursor *cursors; /* By partition and database; NULL before the first sample. */
@@ -64,8 +65,8 @@ struct sampler {
     uint64_t work;
 };
 
-/* Initialize an idle sampler. `layer` must outlive it. */
-void sampler_init(struct sampler *sampler, struct vnode_layer *layer, struct sampler_events events);
+/* Initialize an idle sampler. `dataset` must outlive it. */
+void sampler_init(struct sampler *sampler, struct dataset *dataset, struct sampler_events events);
 /* Free all memory. Reads in flight must be dropped without a callback. */
 void sampler_release(struct sampler *sampler);
 /* Return true from sampler_start until on_end. */

@@ -1,4 +1,4 @@
-/* quorum/vnode/access.h - when keys were last used, and how often, in a table of fixed size.
+/* quorum/eviction/access.h - when keys were last used, and how often, in a table of fixed size.
  *
  * A read writes nothing to disk, so the table is in memory only. It is set-associative, and a full
  * set drops the entry that the policy values least. For a key without an entry, the time of its
@@ -18,6 +18,7 @@
 
 struct env;
 struct message;
+struct vnode_layer;
 
 /* The struct must not move after access_init. */
 struct access_table {
@@ -31,8 +32,8 @@ struct access_table {
     uint64_t sent_ns;
 };
 
-/* Initialize an empty table. `env` must outlive it. */
-void access_init(struct access_table *table, struct env *env);
+/* Initialize an empty table, and set the hook of `layer`, which must outlive it. */
+void access_init(struct access_table *table, struct vnode_layer *layer);
 /* Free all memory. */
 void access_release(struct access_table *table);
 /* Record that a client of this node uses a key now. The kind is not KEY_USE_NONE. */

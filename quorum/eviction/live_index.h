@@ -1,5 +1,5 @@
-/* quorum/gc/live_index.h - an index of the keys that exist, kept only while tombstones outnumber
- * them.
+/* quorum/eviction/live_index.h - an index of the keys that exist, kept only while tombstones
+ * outnumber them.
  *
  * A tombstone stays until every replica has it, so during an outage a scan of a cache finds ever
  * fewer keys. The sampler (sampler.h) then starts this index for the database. From then on, a
@@ -16,12 +16,14 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/vnode/due_index.h"
 
+struct dataset;
 struct vnode_layer;
 
 /* The struct must not move after live_index_init. */
 struct live_index {
     struct env *env;
     struct vnode_layer *layer;
+    struct dataset *dataset;
 
     uint16_t databases;       /* Bit i: the index follows the writes of database i. */
     bool is_observing;        /* Writes cost nothing before the first start. */
@@ -30,8 +32,8 @@ struct live_index {
     struct due_reader reader; /* Reads the entries that are removed. */
 };
 
-/* Initialize a stopped index. `layer` must outlive it. There is nothing to release. */
-void live_index_init(struct live_index *index, struct vnode_layer *layer);
+/* Initialize a stopped index. `dataset` must outlive it. There is nothing to release. */
+void live_index_init(struct live_index *index, struct dataset *dataset);
 /* Follow the writes of `database` in all partitions from now on, and return true. Return false
  * instead if `partition` has few tombstones, or while entries are being removed. */
 bool live_index_start(struct live_index *index, uint16_t partition, uint8_t database);

@@ -1,10 +1,11 @@
-/* quorum/vnode/access.c - when keys were last used, and how often. */
-#include "quorum/vnode/access.h"
+/* quorum/eviction/access.c - when keys were last used, and how often. */
+#include "quorum/eviction/access.h"
 
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/vnode/layer.h"
 #include "ring/slot.h"
 
 enum {
@@ -270,16 +271,18 @@ void access_on_message(struct access_table *table, uint16_t from, const struct m
     }
 }
 
-void access_init(struct access_table *table, struct env *env)
+void access_init(struct access_table *table, struct vnode_layer *layer)
 {
     *table = (struct access_table){
-        .env = env,
+        .env = layer->env,
         .sets = mem_alloc_zero(SETS_FEW, sizeof(struct access_set)),
         .sets_count = SETS_FEW,
         .timer = {.fire = on_timer, .context = table, .rank = TIMER_RANK_SWEEP},
     };
     buf_init(&table->touches, TOUCHES_MAX * sizeof(uint64_t));
     buf_init(&table->restored, TOUCHES_MAX * sizeof(uint64_t));
+    layer->access = table;
+    layer->access_of = access_of;
 }
 
 void access_release(struct access_table *table)
