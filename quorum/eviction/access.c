@@ -9,13 +9,12 @@
 #include "ring/slot.h"
 
 enum {
-    WAYS_COUNT = 4,
-    SETS_FEW = 8192,            /* While no policy needs the table. */
+    WAYS_COUNT = 4,             /* Each use searches one set, which has half of a cache line. */
+    SETS_FEW = 8192,            /* Without an LRU or LFU policy, the table only serves OBJECT. */
     TICK_SHIFT = 24,            /* A tick has about 17 ms, so 32 bits last for two years. */
     IDLE_MAX_S = (1 << 24) - 1, /* Of RESTORE. As in Redis, and well within those two years. */
-    FREQUENCY_MAX = 255,
-    SEND_MS = 10,
-    TOUCHES_MAX = 4096, /* Of one batch. */
+    SEND_MS = 10,               /* A message for each use would add to every read. */
+    TOUCHES_MAX = 4096,         /* A full batch is sent at once, which limits its memory. */
 };
 
 struct access_entry {
@@ -88,7 +87,7 @@ static struct access_entry *find(struct access_table *table, struct access_set *
         if (entry->tag == tag) {
             return entry;
         }
-        uint64_t rarity = is_lfu ? FREQUENCY_MAX - frequency_of(table, entry) : 0;
+        uint64_t rarity = is_lfu ? UINT8_MAX - frequency_of(table, entry) : 0;
         uint64_t score = entry->tag == 0 ? UINT64_MAX : rarity << 32 | ticks_since(table, entry);
         if (score > worst_score) {
             worst = entry;
@@ -103,10 +102,11 @@ static void count_use(struct access_table *table, struct access_entry *entry, bo
     struct env *env = table->env;
     uint8_t frequency = frequency_of(table, entry);
     uint64_t above = (uint64_t)MAX(frequency - KEY_FREQUENCY_NEW, 0);
-    bool grows = frequency < FREQUENCY_MAX &&
-                 prng_chance(&env->prng, above * env->config->lfu_log_factor + 1);
+    bool grows =
+        frequency < UINT8_MAX && prng_chance(&env->prng, above * env->config->lfu_log_factor + 1);
 
-    /* The entry may be that of an earlier key, which has expired or was evicted. */
+    /* A write may create the key after an earlier one with this entry has expired or was evicted.
+     * The new key must not inherit a frequency that has decayed below that of new keys. */
     entry->frequency = (uint8_t)MAX(frequency + grows, may_create ? KEY_FREQUENCY_NEW : 0);
 }
 

@@ -10,8 +10,8 @@
 #include "ring/configuration.h"
 
 enum {
-    CHANGED_MS = 100,  /* A change is reported after this time. */
-    CHECK_MS = 1000,   /* The interval at which new members and replicas are noticed. */
+    CHANGED_MS = 100,  /* Without a limit, only INFO shows the sizes, so changes can wait. */
+    CHECK_MS = 1000,   /* No event tells of new replicas, so they are noticed at this interval. */
     REPEAT_MS = 30000, /* An unchanged report is repeated, because a full queue drops messages. */
 };
 

@@ -20,7 +20,7 @@ struct vnode_layer;
 
 /* The size of a cluster without keys. Tools expect that used_memory is never 0. */
 enum { DATASET_EMPTY_BYTES = 1024 };
-/* A change is reported after this time if there is a limit, in a small cluster. */
+/* With a limit, each cycle of eviction waits for reports, so a change is reported this soon. */
 enum { DATASET_LIMITED_MS = 10 };
 
 /* The figures of one database, in a partition or in the cluster. */

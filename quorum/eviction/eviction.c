@@ -14,19 +14,20 @@
 #include <stdlib.h>
 
 enum {
-    CHECK_MS = 2,       /* A change of the size is compared with the limits after this time. */
-    RETRY_MS = 100,     /* The pause while this node cannot evict, and after a failure. */
-    STRAGGLER_MS = 200, /* A slower delete does not delay the next share. */
-    TIMEOUT_MS = 2000,
-    SAMPLE_MIN = 16,     /* A small sample costs little more than a tiny one. */
-    DELETES_DIVISOR = 8, /* The deletes take at most this part of requests-max. */
-    /* The smallest window still shares a commit and a sample among several deletes. */
-    WINDOW_MIN = 16,
-    /* The window grows by a quarter in each round trip, so the delay that it causes does too. */
-    WINDOW_GROWTH_DIVISOR = 4,
-    /* A delete is slow if it loses this part of the time that the fastest one left of
-     * request-timeout-ms. A SET may wait for a delete's lock, and as long again in the queues. */
-    SLOW_DIVISOR = 3,
+    /* Every write changes the size, so one comparison with the limits serves those of this time. */
+    CHECK_MS = 2,
+    /* Nothing announces that a node can evict again after a failure, so it tries at this interval.
+     */
+    RETRY_MS = 100,
+    /* A delete can wait until its timeout for one partition. The cycle waits only so long for it.
+     */
+    STRAGGLER_MS = 200,
+    /* A sample of this many keys costs little more than one for a single victim. */
+    SAMPLE_MIN = 16,
+    /* maxmemory-samples accepts any number, as in Redis, but a round keeps its sample in memory. */
+    SAMPLES_PER_KEY_MAX = 64,
+    /* The deletes count toward requests-max, and leave all but this part of it to the clients. */
+    DELETES_DIVISOR = 8,
     /* A longer pause ends an episode. This limits the log to two lines per minute and limit, and
      * keeps the alert up for one scrape at Prometheus's default interval. */
     EPISODE_GAP_MS = 60000,
@@ -69,10 +70,9 @@ static uint64_t next_share_ns(struct eviction *eviction, unsigned index)
 {
     const struct dataset_totals *totals = dataset_totals(eviction->dataset);
     const struct size_limit limit = size_limit_of(&eviction->limits, index);
-    uint64_t excess_bytes = limit.used_bytes - MIN(limit.max_bytes, limit.used_bytes);
+    bool has_all_data = totals->local_bytes + DATASET_EMPTY_BYTES == totals->bytes;
 
-    return totals->local_bytes + DATASET_EMPTY_BYTES == totals->bytes &&
-                   excess_bytes <= 2 * (limit.max_bytes / LIMIT_SLACK_DIVISOR)
+    return has_all_data && rules_is_near_limit(&limit)
                ? eviction->env->now.ns + CHECK_MS * NS_PER_MS
                : reported_ns(eviction->env);
 }
@@ -136,7 +136,7 @@ static void on_episodes_timer(void *context, struct timer *timer)
             env_log(env, LOG_INFO, "eviction for %s has ended: this node has evicted %llu keys",
                     name_of_limit(env, i), (unsigned long long)episode->keys_count);
             *episode = (struct eviction_episode){0};
-            eviction->window = WINDOW_MIN; /* The next one may meet another load. */
+            eviction->window.size = EVICTIONS_MIN; /* The next episode may meet another load. */
             if (i == LIMIT_DISK) {
                 dataset_set_evicts_for_disk(eviction->dataset, false);
             }
@@ -149,7 +149,7 @@ static void on_episodes_timer(void *context, struct timer *timer)
 static uint32_t deletes_max(const struct eviction *eviction)
 {
     return MIN(MAX(eviction->env->config->requests_max / DELETES_DIVISOR, 1U),
-               (uint32_t)eviction->window);
+               (uint32_t)eviction->window.size);
 }
 
 /* Return a number that grows with each plain operation in which this node takes part. */
@@ -159,49 +159,21 @@ static uint64_t operations_count(const struct env *env)
            env->stats.replica_writes_applied;
 }
 
-/* Return the time above which a delete is slow. Only plain operations end at request-timeout-ms. If
- * none ran beside the delete, the writers that wait are better served by a large window, and the
- * delete need only keep one round's growth of it away from its own timeout. */
-static uint64_t slow_ns_of(const struct eviction *eviction, const struct eviction_delete *delete)
-{
-    uint64_t timeout_ns = eviction->env->config->request_timeout_ms * NS_PER_MS;
-    uint64_t base_ns = MIN(eviction->fastest_ns, timeout_ns);
-
-    return delete->operations_count == operations_count(eviction->env)
-               ? TIMEOUT_MS * NS_PER_MS / (WINDOW_GROWTH_DIVISOR + 1) * WINDOW_GROWTH_DIVISOR
-               : base_ns + (timeout_ns - base_ns) / SLOW_DIVISOR;
-}
-
-/* The deletes that began before the last halving say nothing about the present window. */
-static void adjust_window(struct eviction *eviction, const struct eviction_delete *delete,
-                          bool has_evicted)
-{
-    const struct env *env = eviction->env;
-    uint64_t took_ns = env->now.ns - delete->started_ns;
-
-    if (has_evicted) {
-        eviction->fastest_ns = MIN(eviction->fastest_ns, took_ns);
-    }
-    if (delete->started_ns < eviction->halved_ns) {
-        return;
-    }
-    if (took_ns > slow_ns_of(eviction, delete)) {
-        eviction->window = MAX(eviction->window / 2, (double)WINDOW_MIN);
-        eviction->halved_ns = env->now.ns;
-    } else if (delete->fills_window) {
-        eviction->window =
-            MIN(eviction->window + 1.0 / WINDOW_GROWTH_DIVISOR, (double)EVICTIONS_MAX);
-    }
-}
-
 static void end_delete(struct eviction *eviction, struct eviction_delete *delete,
                        enum outcome outcome, bool has_evicted)
 {
     struct eviction_share *share = &eviction->shares[delete->limit];
     uint8_t database = key_database(buf_bytes(&delete->key));
+    const struct delete_timing timing = {
+        .started_ns = delete->started_ns,
+        .ended_ns = eviction->env->now.ns,
+        .request_timeout_ns = eviction->env->config->request_timeout_ms * NS_PER_MS,
+        .has_evicted = has_evicted,
+        .was_alone = delete->operations_count == operations_count(eviction->env),
+        .fills_window = delete->fills_window};
 
     buf_clear_shrink(&delete->key, 1024);
-    adjust_window(eviction, delete, has_evicted);
+    rules_adjust_window(&eviction->window, &timing);
     eviction->deletes_count--;
     share->running_bytes -= delete->bytes;
     if (share->running_bytes == 0) {
@@ -226,9 +198,11 @@ static void on_committed(void *context, uint64_t index, const void *answer)
     const struct txn_result *result = answer;
     struct eviction *eviction = context;
     const struct quorum_io *io = &eviction->env->options.io;
-    bool has_evicted =
-        result->outcome == OUTCOME_DONE && io->purged(io->context, result).has_evicted;
+    bool has_evicted = false;
 
+    if (result->outcome == OUTCOME_DONE) {
+        has_evicted = io->purged(io->context, result).has_evicted;
+    }
     end_delete(eviction, &eviction->deletes[index], result->outcome, has_evicted);
 }
 
@@ -258,7 +232,7 @@ static void start_transaction(struct eviction *eviction, const struct candidate 
     const struct txn_request request = {.program = buf_bytes(&program),
                                         .keys = &victim->key,
                                         .keys_count = 1,
-                                        .timeout_ms = TIMEOUT_MS};
+                                        .timeout_ms = EVICTION_TIMEOUT_MS};
     txn_scheduler_start(eviction->scheduler, &request,
                         (struct callback){on_committed, eviction, index});
     buf_release(&program);
@@ -286,7 +260,8 @@ static uint8_t replicas_to_query(const struct eviction *eviction, uint16_t parti
                         replica_count(ready & (replicas->old != 0 ? replicas->old : ready)));
 }
 
-/* A region that is cut off evicts its regional databases by itself. */
+/* Start the delete of a key in a database without transactions. A region that is cut off has no
+ * quorum but still accepts writes to its regional databases, so it evicts those by itself. */
 static void start_write(struct eviction *eviction, const struct candidate *victim, uint32_t index)
 {
     uint16_t partition = partition_of_key(eviction->env, victim->key);
@@ -297,7 +272,7 @@ static void start_write(struct eviction *eviction, const struct candidate *victi
                           .evicts = true,
                           .regional = is_regional,
                           .r = is_regional ? 0 : replicas_to_query(eviction, partition, database),
-                          .timeout_ms = TIMEOUT_MS,
+                          .timeout_ms = EVICTION_TIMEOUT_MS,
                           .key = victim->key,
                           .context = victim->versions,
                           .context_count = victim->versions_count};
@@ -323,7 +298,7 @@ static void start_delete(struct eviction *eviction, const struct candidate *vict
     eviction->deletes[index].limit = (uint8_t)eviction->turn;
     eviction->deletes[index].started_ns = eviction->env->now.ns;
     eviction->deletes[index].operations_count = operations_count(eviction->env);
-    eviction->deletes[index].fills_window = eviction->round.fills_window;
+    eviction->deletes[index].fills_window = eviction->round.plan.fills_window;
     eviction->deletes_count++;
     note_episode(eviction);
     share->spent_bytes += victim->bytes;
@@ -340,7 +315,7 @@ static void start_delete(struct eviction *eviction, const struct candidate *vict
 
 static uint64_t score_of(struct eviction *eviction, struct bytes key, const struct object *object)
 {
-    enum { IDLE_BITS = 48 };
+    enum { IDLE_BITS = 48 }; /* LFU ranks by the frequency, and among equals by the idle time. */
     struct env *env = eviction->env;
     enum eviction_policy policy = eviction->round.policy;
 
@@ -390,10 +365,12 @@ static uint32_t samples_of(const struct eviction *eviction)
     enum eviction_policy policy = eviction->round.policy;
     bool is_random = policy == POLICY_VOLATILE_RANDOM || policy == POLICY_ALLKEYS_RANDOM;
 
-    return is_random ? 1 : MIN(eviction->env->config->maxmemory_samples, 64U);
+    return is_random ? 1
+                     : MIN(eviction->env->config->maxmemory_samples, (uint32_t)SAMPLES_PER_KEY_MAX);
 }
 
-/* The limit or the policy may have changed while the sample was read. */
+/* Return false if the limit or the policy has changed while the sample was read, so that the key
+ * must stay. */
 static bool is_still_wanted(struct eviction *eviction, const struct candidate *victim)
 {
     uint8_t database = key_database(victim->key);
@@ -409,9 +386,10 @@ static void on_sampled(void *context)
     struct eviction_share *share = &eviction->shares[eviction->turn];
     struct candidate *candidates = (void *)round->candidates.data;
     size_t count = round->candidates.size / sizeof(*candidates);
-    /* A sample that has ended short, as among tombstones, gives up to half of its keys. */
+    /* Among tombstones a sample ends short, and is costly to read. Up to half of its keys are
+     * evicted then, and not only one in maxmemory-samples. */
     size_t victims_count =
-        MIN(MAX(count / MIN(samples_of(eviction), 2U), (size_t)1), round->victims_max);
+        MIN(MAX(count / MIN(samples_of(eviction), 2U), (size_t)1), round->plan.victims_max);
 
     if (count == 0) {
         pause_rounds(eviction);
@@ -419,8 +397,8 @@ static void on_sampled(void *context)
     }
     qsort(candidates, count, sizeof(*candidates), compare_candidates);
     for (size_t i = 0; i < victims_count && is_still_wanted(eviction, &candidates[i]); i++) {
-        if (i > 0 && share->spent_bytes + candidates[i].bytes > round->share_bytes) {
-            share->spent_bytes = MAX(share->spent_bytes, round->share_bytes);
+        if (i > 0 && share->spent_bytes + candidates[i].bytes > round->plan.share_bytes) {
+            share->spent_bytes = MAX(share->spent_bytes, round->plan.share_bytes);
             break;
         }
         start_delete(eviction, &candidates[i]);
@@ -485,18 +463,8 @@ static struct group choose_group(struct eviction *eviction, uint16_t databases)
     return group;
 }
 
-/* Return what all nodes together evict before they look at the size again. Half of the excess is
- * safe even if a node looks too early. A further amount within the slack makes room for the writes
- * that arrive meanwhile. */
-static uint64_t cycle_bytes(const struct size_limit *limit)
-{
-    uint64_t excess_bytes = limit->used_bytes - limit->max_bytes;
-
-    return excess_bytes / 2 + MIN(excess_bytes, limit->max_bytes / LIMIT_SLACK_DIVISOR);
-}
-
-/* Begin a round for the limit `turn`, which is exceeded. Otherwise set the timer and return false.
- */
+/* Begin a round for the limit `turn`, which is exceeded. If this node cannot evict, or has used up
+ * its share, set the timer and return false. */
 static bool begin_round(struct eviction *eviction, const struct size_limit *limit)
 {
     struct env *env = eviction->env;
@@ -510,23 +478,23 @@ static bool begin_round(struct eviction *eviction, const struct size_limit *limi
         return false;
     }
     uint64_t own_count = sampler_count(&eviction->sampler, &request);
-    double part = own_count == 0 ? 0
-                  : eviction->turn == LIMIT_DISK
-                      ? 1.0 / env->n /* All replicas may be short. */
-                      : (double)own_count / (double)group.evictable_count;
-    round->share_bytes = (uint64_t)((double)cycle_bytes(limit) * part);
-    double keys = (double)(round->share_bytes - MIN(share->spent_bytes, round->share_bytes)) /
-                  group.mean_bytes;
-    if (keys < 1 && (share->spent_bytes > 0 || prng_double(&env->prng) >= MAX(keys, part))) {
-        share->spent_bytes = UINT64_MAX;
+    struct share_input node = {(double)own_count / (double)group.evictable_count, group.mean_bytes,
+                               share->spent_bytes, deletes_max(eviction) - eviction->deletes_count};
+    /* For the disk, a node evicts from all its replicas, and so may the N - 1 others of each. */
+    if (eviction->turn == LIMIT_DISK && own_count > 0) {
+        node.part = 1.0 / env->n;
+    }
+    round->plan = rules_plan_share(limit, &node);
+    share->is_used_up = round->plan.verdict == SHARE_USED_UP;
+    if (round->plan.verdict == SHARE_BY_CHANCE) {
+        share->is_used_up = prng_double(&env->prng) >= round->plan.chance;
+    }
+    if (share->is_used_up) {
         share->settled_ns = share->settled_ns > env->now.ns ? share->settled_ns : reported_ns(env);
         timer_set_by(env->background, &eviction->timer, share->settled_ns);
         return false;
     }
-    round->victims_max =
-        (uint32_t)MIN(MAX(keys, 1.0), (double)(deletes_max(eviction) - eviction->deletes_count));
-    round->fills_window = keys >= round->victims_max + 1;
-    request.count = round->victims_max * samples_of(eviction);
+    request.count = round->plan.victims_max * samples_of(eviction);
     request.count =
         samples_of(eviction) > 1 ? MAX(request.count, (uint32_t)SAMPLE_MIN) : request.count;
     buf_clear(&round->candidates);
@@ -535,7 +503,8 @@ static bool begin_round(struct eviction *eviction, const struct size_limit *limi
     return true;
 }
 
-/* The end of a sample or of a delete sets the timer again. */
+/* Begin a round for the next limit that needs one. While a sample is read or more than half of the
+ * window is in use, nothing begins: the end of the sample or of a delete sets the timer again. */
 static void on_timer(void *context, struct timer *timer)
 {
     struct eviction *eviction = context;
@@ -550,6 +519,7 @@ static void on_timer(void *context, struct timer *timer)
         const struct size_limit limit = size_limit_of(&eviction->limits, eviction->turn);
         struct eviction_share *share = &eviction->shares[eviction->turn];
         if (env->now.ns >= share->settled_ns) {
+            share->is_used_up = false;
             share->spent_bytes = share->running_bytes;
         }
         if (limit.databases == 0) {
@@ -557,7 +527,7 @@ static void on_timer(void *context, struct timer *timer)
         }
         if (!env->options.io.has_settings(env->options.io.context)) {
             pause_rounds(eviction);
-        } else if (share->spent_bytes == UINT64_MAX) {
+        } else if (share->is_used_up) {
             timer_set_by(env->background, timer, share->settled_ns);
         } else if (begin_round(eviction, &limit)) {
             return;
@@ -594,8 +564,7 @@ void eviction_init(struct eviction *eviction, struct dataset *dataset,
         .episodes_timer = {.fire = on_episodes_timer,
                            .context = eviction,
                            .rank = TIMER_RANK_SWEEP},
-        .window = WINDOW_MIN,
-        .fastest_ns = UINT64_MAX,
+        .window = {.size = EVICTIONS_MIN, .fastest_ns = UINT64_MAX},
         .round.partitions = mem_alloc_zero(dataset->env->options.partitions_count, sizeof(bool)),
     };
     size_limits_init(&eviction->limits, dataset);

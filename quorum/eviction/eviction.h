@@ -2,9 +2,9 @@
  *
  * Each partition is evicted by the replica that runs its deletes. A node takes the part of the
  * excess that corresponds to its part of the keys, so the nodes do not evict for the same bytes. It
- * evicts about half of that, and then waits until it can have heard of the others' evictions. A
- * share of less than one key is a probability. A node that is short of disk space evicts from all
- * its replicas.
+ * evicts about half of that, and then waits until it can have heard of the others' evictions,
+ * which ends a cycle. A share of less than one key is a probability (rules.h). A node that is short
+ * of disk space evicts from all its replicas.
  *
  * A round reads `maxmemory-samples` keys for each eviction (sampler.h), and deletes the worst of
  * them by the policy. The delete is conditional on the version that was sampled. In a database with
@@ -28,8 +28,6 @@
 struct coordinator;
 struct txn_scheduler;
 
-enum { EVICTIONS_MAX = 256 }; /* In flight. */
-
 /* The struct must not move after eviction_init. */
 struct eviction {
     struct env *env;
@@ -46,9 +44,10 @@ struct eviction {
 
     /* By limit. */
     struct eviction_share {
-        uint64_t spent_bytes;   /* What this node has evicted since the excess was last reliable. */
+        bool is_used_up;        /* The node evicts no more for the limit until `settled_ns`. */
+        uint64_t spent_bytes;   /* What this node has evicted in this cycle. */
         uint64_t running_bytes; /* The part of that which is in flight. */
-        uint64_t settled_ns;    /* When the excess will reflect the evictions of all nodes. */
+        uint64_t settled_ns;    /* The cycle ends: the size then reflects all nodes' evictions. */
     } shares[LIMITS_COUNT];
 
     /* By limit, from its first eviction until a minute after its last. */
@@ -62,9 +61,7 @@ struct eviction {
     /* The current round, which serves the limit `turn`. */
     struct eviction_round {
         enum eviction_policy policy;
-        uint64_t share_bytes;
-        uint32_t victims_max;
-        bool fills_window;     /* The share would have allowed more. */
+        struct share_plan plan;
         bool *partitions;      /* By partition: it is sampled. */
         struct buf candidates; /* Each is a struct candidate. */
         struct arena arena;    /* The memory that they point to. */
@@ -79,9 +76,7 @@ struct eviction {
         bool fills_window; /* The window has limited its round. */
     } deletes[EVICTIONS_MAX];
     uint32_t deletes_count;
-    double window;       /* The deletes that may be in flight. */
-    uint64_t fastest_ns; /* The shortest time that an eviction has taken. */
-    uint64_t halved_ns;  /* When the window last shrank. */
+    struct delete_window window;
 };
 
 /* Initialize the module. All arguments must outlive it. */

@@ -8,8 +8,10 @@
 #include "quorum/vnode/layer.h"
 
 enum {
-    CHECK_MS = 1000, /* The interval at which the need for the index is checked. */
-    REMOVE_MS = 10,  /* The pause between two batches of removed entries. */
+    /* Nothing announces that the tombstones are gone, so the index checks at this interval. */
+    CHECK_MS = 1000,
+    /* Removing a stopped index is not urgent, so it goes in small batches with pauses. */
+    REMOVE_MS = 10,
     REMOVE_ENTRIES_MAX = 256,
 };
 
@@ -153,5 +155,6 @@ void live_index_init(struct live_index *index, struct dataset *dataset)
                    .on_end = on_removed,
                    .context = index},
     };
-    timer_set(layer->env->background, &index->timer, 0); /* The store may have entries. */
+    timer_set(layer->env->background, &index->timer,
+              0); /* An earlier process may have left entries. */
 }

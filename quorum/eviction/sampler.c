@@ -10,17 +10,25 @@
 #include "quorum/vnode/range_tombstone.h"
 
 enum {
-    SCANS_MAX = 16, /* In flight. */
-    PLACES_MIN = 4, /* Neighbours can be alike, so a sample comes from at least so many places. */
-    NEIGHBOURS_MAX = 16, /* The keys that are taken from one place. */
+    /* The scans of a sample share the disk with the clients, so only this many are in flight. */
+    SCANS_MAX = 16,
+    /* Neighbouring keys can be alike, so a sample comes from at least so many places, and takes at
+     * most so many keys from each. */
+    PLACES_MIN = 4,
+    NEIGHBOURS_MAX = 16,
+    /* A scan is short beside the keys of other databases, and grows among tombstones. */
     SCAN_ENTRIES_MIN = 2,
     SCAN_ENTRIES_MAX = 128,
-    SCAN_BYTES_MAX = 256 * 1024,
-    RARE = 16, /* Keys with a TTL are rare if there are this many keys for each. */
-    /* A scan has met mostly tombstones if there are this many, and this many for each key. */
+    SCAN_BYTES_MAX = 256 * 1024, /* A scan returns the values too, which may be large. */
+    /* With more keys than this for each one with a TTL, a scan of the records is mostly wasted. */
+    RARE = 16,
+    /* The index of live keys costs each new key a write. It starts only when a scan has met this
+     * many tombstones, and this many for each key. */
     TOMBSTONES_MIN = 32,
     TOMBSTONES_PER_KEY = 7,
-    /* The unit of work is one small record. */
+    /* The keys that may be evicted can be rare, so the work of a sample is limited. Its unit is one
+     * small record. A seek counts as several, and a large record as one more for each WORK_BYTES.
+     */
     WORK_PER_KEY = 64,
     WORK_MIN = 1024,
     WORK_OF_SEEK = 4,
@@ -182,7 +190,7 @@ static void on_records(void *context, uint64_t id, enum err err,
 
     cursor->is_busy = false;
     if (range_scan_omit_malformed(sampler->env, err, &entries, &count, more) != OK) {
-        cursor->position += 1ULL << 32; /* The scrub deals with the damage. */
+        cursor->position += 1ULL << 32; /* Skip the unreadable slot, which the scrub repairs. */
         end_read(sampler);
         return;
     }
@@ -201,7 +209,8 @@ static void on_records(void *context, uint64_t id, enum err err,
     update_indexed(sampler, id, used, tombstones_count);
     cursor->reads_live = cursor->indexed == INDEXED_ALL ||
                          (cursor->indexed != INDEXED_NONE && sampler->found_count < enough_count);
-    /* Tombstones call for longer scans, and other databases for shorter ones. */
+    /* If a scan found too few keys among its database's records, tombstones were in the way, and
+     * the next is longer. If it met only other databases, a longer one would read more of those. */
     if (sampler->found_count == enough_count) {
         *scan_max = used;
     } else if (more) {
@@ -222,7 +231,7 @@ static void on_live_entries(void *context, uint64_t id, enum err err,
     sampler->env->stats.eviction_records_read += count;
     cursor->is_busy = false;
     cursor->live_position = UINT64_MAX;
-    if (err != OK) { /* The records take the place of a damaged index. */
+    if (err != OK) { /* The index cannot be read, so the cursor returns to the records. */
         cursor->indexed = INDEXED_NONE;
     }
     cursor->reads_live = cursor->indexed == INDEXED_ALL;
@@ -310,7 +319,7 @@ static void on_due_entries(void *context, uint64_t id, enum err err,
     count = err == OK ? count : 0;
     sampler->work += count;
     sampler->env->stats.eviction_records_read += count;
-    /* This scan is among the reads. */
+    /* Each read in flight may yield a key. reads_count also includes this scan, hence the <=. */
     while (used < count && sampler->found_count + sampler->reads_count <= sampler->request.count) {
         read_due_entry(sampler, entries[used++].key);
     }
@@ -364,7 +373,7 @@ static void advance(struct sampler *sampler)
     if (sampler->reads_count > 0) {
         return;
     }
-    /* The keys that expire first are at the beginning of the index. */
+    /* volatile-ttl wants the keys that expire first, so its next sample begins the index anew. */
     if (sampler->found_count > 0 &&
         options_policy(sampler->env->config, sampler->database) == POLICY_VOLATILE_TTL) {
         buf_clear(&sampler->due_cursors[sampler->database]);

@@ -6,13 +6,9 @@
 #include "quorum/env/env.h"
 
 enum {
-    /* Eviction has stalled if no node has evicted a key for this long. That is longer than a delete
-     * may take, so eviction that is only slow does not count. */
-    STALLED_MS = 3000,
-    /* One write then passes at this interval: no client waits for ever, and little is added. */
-    TRICKLE_MS = 250,
     /* Compaction frees the space of deleted data within about this time. */
     DISK_PERIOD_MS = 15000,
+    /* Something else may have filled the disk, so writers wait for only two periods. */
     DISK_WAIT_MS = 2 * DISK_PERIOD_MS,
 };
 
@@ -22,7 +18,7 @@ void size_limits_init(struct size_limits *limits, struct dataset *dataset)
 }
 
 /* Make the writers of caches wait if the disks that are not short of space may be too few for a
- * quorum. The wait is limited, since something else may have filled them. */
+ * quorum. */
 static void check_disks(struct size_limits *limits)
 {
     const struct env *env = limits->env;
@@ -47,36 +43,28 @@ static void begin_period(struct size_limits *limits)
     limits->period_end_ns = limits->env->now.ns + DISK_PERIOD_MS * NS_PER_MS;
 }
 
-/* A delete frees no space at once, so the free space cannot tell when to stop. It gives the amount
- * to delete in each period instead: nothing at the margin, and half of the data at the reserve. The
- * store compacts a range only when a good part of it is deleted, so less would free nothing.
- * Nothing is deleted if the disk would be below its reserve even without the data. */
 void size_limits_on_disk(struct size_limits *limits, uint64_t free_bytes)
 {
     const struct env *env = limits->env;
     const struct dataset_totals *totals = dataset_totals(limits->dataset);
-    uint64_t reserve_bytes = env->config->disk_reserve_bytes;
 
     if (limits->wanted_bytes == 0 || env->now.ns >= limits->period_end_ns) {
         begin_period(limits);
     }
     uint64_t data_bytes = totals->local_bytes + totals->local_freed_bytes - limits->freed_before;
-    uint64_t disk_bytes = data_bytes * MAX(env->config->instances, 1U);
-    bool can_help = disk_bytes > reserve_bytes - MIN(free_bytes, reserve_bytes);
-    uint64_t margin_bytes = can_help ? MIN(reserve_bytes, disk_bytes) / 2 : 0;
-    uint64_t above_bytes = MIN(free_bytes - MIN(free_bytes, reserve_bytes), margin_bytes);
-    double depth = 1 - (double)above_bytes / (double)MAX(margin_bytes, (uint64_t)1);
-    bool is_short = above_bytes < margin_bytes / 2;
+    const struct disk_pressure pressure = rules_disk_pressure(
+        free_bytes, env->config->disk_reserve_bytes, data_bytes * MAX(env->config->instances, 1U));
 
-    /* Writes have replaced what was deleted so far, and the writers will now wait for more. */
-    if (is_short && !dataset_is_short(limits->dataset, env->options.self)) {
+    /* When the disk becomes short, writes may have replaced all that this period has deleted. The
+     * writers would then wait until its end, so a new period begins. */
+    if (pressure.is_short && !dataset_is_short(limits->dataset, env->options.self)) {
         limits->short_ns = env->now.ns;
         data_bytes = totals->local_bytes;
         begin_period(limits);
     }
     limits->free_bytes = free_bytes;
-    limits->wanted_bytes = margin_bytes > 0 ? (uint64_t)(depth * (double)data_bytes / 2) : 0;
-    dataset_set_short(limits->dataset, is_short);
+    limits->wanted_bytes = (uint64_t)(pressure.part * (double)data_bytes);
+    dataset_set_short(limits->dataset, pressure.is_short);
     check_disks(limits);
 }
 
@@ -141,6 +129,9 @@ struct size_limit size_limit_of(struct size_limits *limits, unsigned index)
         limit.max_bytes = max_bytes == 0 ? UINT64_MAX : max_bytes;
     }
     limit.databases = limit.used_bytes > limit.max_bytes ? evictable_databases(limits, index) : 0;
+    for (uint8_t d = 0; limit.databases >> d != 0; d++) {
+        limit.evicted_count += (limit.databases >> d & 1) != 0 ? totals->evicted_counts[d] : 0;
+    }
     return limit;
 }
 
@@ -169,59 +160,17 @@ bool size_limits_are_near_refusal(struct size_limits *limits, uint64_t bytes)
     return false;
 }
 
-/* The size cannot tell whether eviction has stalled, because the writes raise it meanwhile. */
-static void note_progress(struct size_limits *limits, struct size_descent *descent,
-                          uint16_t databases)
-{
-    const struct dataset_totals *totals = dataset_totals(limits->dataset);
-    uint64_t count = 0;
-
-    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
-        count += (databases >> d & 1) != 0 ? totals->evicted_counts[d] : 0;
-    }
-    if (descent->ceiling_bytes == 0 || count != descent->evicted_count) {
-        descent->evicted_count = count;
-        descent->stalled_ns = limits->env->now.ns + STALLED_MS * NS_PER_MS;
-    }
-}
-
-/* Admit a write that costs `cost_bytes` of the fall in size. At most the slack of that fall is kept
- * for later writes. A short request can add much data, as SETRANGE does, so the ceiling never
- * follows the size upward while the limit stays. */
-static bool descend(struct size_limits *limits, struct size_descent *descent,
-                    const struct size_limit *limit, uint64_t cost_bytes)
-{
-    uint64_t now_ns = limits->env->now.ns, needed_bytes = limit->used_bytes + cost_bytes;
-
-    note_progress(limits, descent, limit->databases);
-    if (descent->ceiling_bytes == 0 || descent->max_bytes != limit->max_bytes) {
-        descent->ceiling_bytes = MAX(descent->ceiling_bytes, limit->used_bytes);
-        descent->max_bytes = limit->max_bytes;
-    }
-    descent->ceiling_bytes =
-        MIN(descent->ceiling_bytes, needed_bytes + limit->max_bytes / LIMIT_SLACK_DIVISOR);
-    if (descent->ceiling_bytes >= needed_bytes) {
-        descent->ceiling_bytes -= cost_bytes;
-        return true;
-    }
-    if (now_ns >= descent->stalled_ns) {
-        descent->stalled_ns = now_ns + TRICKLE_MS * NS_PER_MS;
-        return true;
-    }
-    return false;
-}
-
-/* Every member may be admitting as much. A database that is never evicted has twice the slack, so
- * that the writers of a cache beside it are slowed first. */
 bool size_limits_admit(struct size_limits *limits, uint8_t database, uint64_t bytes,
                        uint64_t running_bytes)
 {
     const struct env *env = limits->env;
     const unsigned indexes[] = {database, LIMIT_CLUSTER, LIMIT_DISK};
-    uint64_t members = env->options.members_count;
-    bool is_kept = options_policy(env->config, database) == POLICY_NO_EVICTION;
+    const struct write_request write = {
+        bytes, running_bytes, env->now.ns, env->options.members_count,
+        .is_kept = options_policy(env->config, database) == POLICY_NO_EVICTION};
 
-    if (env->now.ns >= limits->checked_ns + NS_PER_MS) { /* The check is linear in the members. */
+    /* check_disks visits every member, which is too slow for each write. */
+    if (env->now.ns >= limits->checked_ns + NS_PER_MS) {
         limits->checked_ns = env->now.ns;
         check_disks(limits);
     }
@@ -232,18 +181,7 @@ bool size_limits_admit(struct size_limits *limits, uint8_t database, uint64_t by
     }
     for (size_t i = 0; i < ARRAY_COUNT(indexes); i++) {
         const struct size_limit limit = size_limit_of(limits, indexes[i]);
-        struct size_descent *descent = &limits->descents[indexes[i]];
-        uint64_t slack_bytes = limit.max_bytes / LIMIT_SLACK_DIVISOR;
-        if (limit.max_bytes == UINT64_MAX || limit.used_bytes <= limit.max_bytes + slack_bytes) {
-            descent->ceiling_bytes = 0;
-        }
-        if (limit.max_bytes == UINT64_MAX) {
-            continue;
-        }
-        uint64_t top_bytes = limit.max_bytes + slack_bytes * (is_kept ? 2 : 1);
-        if (limit.used_bytes <= top_bytes
-                ? running_bytes * members > top_bytes - limit.used_bytes
-                : limit.databases != 0 && !descend(limits, descent, &limit, 2 * bytes * members)) {
+        if (!rules_admit(&limits->descents[indexes[i]], &limit, &write)) {
             return false;
         }
     }

@@ -21,29 +21,16 @@
 #pragma once
 
 #include "quorum/eviction/dataset.h"
+#include "quorum/eviction/rules.h"
 
 /* The limits before these are those of the databases. */
 enum { LIMIT_CLUSTER = QUORUM_DATABASES, LIMIT_DISK, LIMITS_COUNT };
-enum { LIMIT_SLACK_DIVISOR = 32 };
-
-/* The state of one limit at a moment. */
-struct size_limit {
-    uint64_t used_bytes;
-    uint64_t max_bytes; /* UINT64_MAX: there is no limit. */
-    uint16_t databases; /* If the limit is exceeded, bit i: database i has keys to evict for it. */
-};
 
 struct size_limits {
     struct env *env;
     struct dataset *dataset;
 
-    /* By limit, while its slack is used up. */
-    struct size_descent {
-        uint64_t ceiling_bytes; /* Writes may use what the size has fallen below this; 0: unset. */
-        uint64_t max_bytes;     /* The limit to which the ceiling belongs. */
-        uint64_t evicted_count; /* Of the limit's databases, by all nodes. */
-        uint64_t stalled_ns;    /* Unless that count changes first, a write passes at this time. */
-    } descents[LIMITS_COUNT];
+    struct size_descent descents[LIMITS_COUNT]; /* By limit. */
 
     /* While the disk is near its reserve. */
     uint64_t free_bytes;
@@ -52,7 +39,7 @@ struct size_limits {
     uint64_t period_end_ns;
     uint64_t short_ns;    /* When this node's disk last became short of space. */
     uint64_t wait_end_ns; /* Until then, writers wait for the disks; 0: enough have space. */
-    uint64_t checked_ns;  /* When that was last decided. */
+    uint64_t checked_ns;  /* When `wait_end_ns` was last computed for a write. */
 };
 
 /* Initialize the module. `dataset` must outlive it. There is nothing to release. */
