@@ -215,7 +215,7 @@ static bool supersedes(const struct attempt_item *it, const struct object *objec
 
 /* -- The items of a part. */
 
-static void object_to(struct check *check, enum outcome reason)
+static void note_objection(struct check *check, enum outcome reason)
 {
     if (check->no.reason == OUTCOME_DONE || check->no.reason == OUTCOME_CONFLICT) {
         check->no.reason = reason;
@@ -228,7 +228,7 @@ static void note_stale(struct check *check, const struct attempt_item *it)
         check->stale = ARENA_ARRAY(&check->voter->env->step, uint32_t, check->part->count);
     }
     check->stale[check->no.stale_count++] = it->index;
-    object_to(check, OUTCOME_CONFLICT);
+    note_objection(check, OUTCOME_CONFLICT);
 }
 
 static void note_rival(struct check *check, const struct attempt_item *it,
@@ -238,7 +238,7 @@ static void note_rival(struct check *check, const struct attempt_item *it,
     check->no.blocker = rival->coordinator;
     if (rival->is_blocked) {
         check->no.blocking_partition = rival->blocking_partition;
-        object_to(check, OUTCOME_BLOCKED);
+        note_objection(check, OUTCOME_BLOCKED);
     }
 }
 
@@ -251,7 +251,7 @@ static void check_job(struct check *check, const struct attempt_item *it)
     if (txn_receipts_admit(&check->voter->receipts, it, &reply)) {
         return;
     }
-    object_to(check, OUTCOME_CONFLICT);
+    note_objection(check, OUTCOME_CONFLICT);
     if (check->refused == NULL) {
         check->refused = ARENA_ARRAY(step, struct message_refused_job, check->part->count);
     }
@@ -271,7 +271,7 @@ static void check_record(struct check *check, const struct attempt_item *it,
     /* If this node's disk may have lost a record, what it holds confirms no read. */
     if (it->reads &&
         health_may_lack(&layer->health, check->header.groups[it->group].partition, object)) {
-        object_to(check, OUTCOME_NO_QUORUM);
+        note_objection(check, OUTCOME_NO_QUORUM);
     } else if ((it->reads && !shows_what_was_read(check, it, object)) ||
                (it->writes && !supersedes(it, object))) {
         note_stale(check, it);
@@ -307,7 +307,7 @@ static bool check_item(struct check *check, struct entry_item *item)
         if (voter_load(voter, check->entry, it->key, &object, &sequence) == VOTER_LOAD_WAITING) {
             return false;
         }
-        object_to(check, OUTCOME_UNREADABLE);
+        note_objection(check, OUTCOME_UNREADABLE);
     }
     return true;
 }
@@ -344,7 +344,7 @@ static void recheck(struct check *check)
 
     ASSERT(entry->only_reads);
     if (entry->holder.is_broken && !MUTANT(txn_no_watch)) {
-        object_to(check, OUTCOME_CONFLICT);
+        note_objection(check, OUTCOME_CONFLICT);
     }
     for (const struct lock *watch = entry->holder.first; watch != NULL; watch = watch->next_held) {
         const struct attempt_item *it = &CONTAINER_OF(watch, const struct entry_item, lock)->it;
@@ -354,7 +354,7 @@ static void recheck(struct check *check)
             (it->expiry_ms != 0 && it->expiry_ms <= now_ms) ||
             (it->stale_ms != 0 && it->stale_ms <= now_ms && !check->part->ignores_fields);
         if (rival != NULL || has_expired) {
-            object_to(check, OUTCOME_CONFLICT);
+            note_objection(check, OUTCOME_CONFLICT);
             check->no.blocker = rival != NULL ? rival->coordinator : check->no.blocker;
         }
     }
