@@ -34,7 +34,7 @@ enum {
 
 /* The state of one SYNC. The fiber writes the file into `output`, and the call's own stack sends
  * that and the requests. Between events, the call has queries in flight or sleeps, never both. */
-struct transfer {
+struct sync_state {
     struct call *call;
     struct sync_options options;
     struct member_snapshots *snapshots;
@@ -44,7 +44,7 @@ struct transfer {
     uint64_t resume_ns;     /* The fiber pauses until then. */
     uint64_t newline_ns;    /* When the client is next shown that the node is alive. */
     bool has_begun;         /* The first line of the reply has been written. */
-    char error[ERROR_SIZE]; /* Why the transfer has failed; empty if it has not. */
+    char error[ERROR_SIZE]; /* Why the SYNC has failed; empty if it has not. */
     struct buf output;
     struct timer stall; /* Set while the call waits for the client to read. */
 
@@ -63,133 +63,133 @@ struct transfer {
 
 static bool suspend(struct call *call, bool can_continue)
 {
-    struct transfer *transfer = call->state;
+    struct sync_state *sync = call->state;
 
-    transfer->can_continue = can_continue;
-    if (!transfer->is_cancelled) {
-        fiber_suspend(transfer->fiber);
+    sync->can_continue = can_continue;
+    if (!sync->is_cancelled) {
+        fiber_suspend(sync->fiber);
     }
-    return !transfer->is_cancelled;
+    return !sync->is_cancelled;
 }
 
 static bool append(void *context, struct bytes part)
 {
-    struct transfer *transfer = context;
+    struct sync_state *sync = context;
 
-    transfer->size += part.size;
-    if (transfer->is_measuring) {
-        return !transfer->is_cancelled;
+    sync->size += part.size;
+    if (sync->is_measuring) {
+        return !sync->is_cancelled;
     }
-    transfer->crc = crc64_update(transfer->crc, part);
-    buf_put_bytes(&transfer->output, part);
-    return transfer->output.size < PART_SIZE || suspend(transfer->call, true /* can_continue */);
+    sync->crc = crc64_update(sync->crc, part);
+    buf_put_bytes(&sync->output, part);
+    return sync->output.size < PART_SIZE || suspend(sync->call, true /* can_continue */);
 }
 
-static bool append_item(struct transfer *transfer)
+static bool append_item(struct sync_state *sync)
 {
-    bool goes_on = append(transfer, buf_bytes(&transfer->item));
+    bool goes_on = append(sync, buf_bytes(&sync->item));
 
-    buf_clear_shrink(&transfer->item, PART_SIZE);
+    buf_clear_shrink(&sync->item, PART_SIZE);
     return goes_on;
 }
 
 static bool visit(void *context, struct bytes stored_key, const struct object *object)
 {
-    struct transfer *transfer = context;
+    struct sync_state *sync = context;
     struct key_parts key;
     struct version value;
 
-    arena_reset(&transfer->arena);
+    arena_reset(&sync->arena);
     if (key_decode(stored_key, &key) != OK ||
-        !export_find_value(object, transfer->reader->sources->wall_ms, &transfer->arena, &value)) {
+        !export_find_value(object, sync->reader->sources->wall_ms, &sync->arena, &value)) {
         return true;
     }
     if (catalog_is_code_record(key.database, key.user)) {
-        rdb_payload_put_library(&transfer->item, value.payload);
-        return append_item(transfer);
+        rdb_payload_put_library(&sync->item, value.payload);
+        return append_item(sync);
     }
-    if (key.database >= QUORUM_DATABASES || transfer->options.wants_only_functions) {
+    if (key.database >= QUORUM_DATABASES || sync->options.wants_only_functions) {
         return true;
     }
     /* The order of the keys can differ between passes, and the size must not depend on it. */
-    if (key.database != transfer->database || !transfer->options.accepts_mark) {
-        transfer->database = key.database;
-        rdb_file_put_database(&transfer->item, key.database);
+    if (key.database != sync->database || !sync->options.accepts_mark) {
+        sync->database = key.database;
+        rdb_file_put_database(&sync->item, key.database);
     }
-    if (object_has_siblings(object, &value, transfer->reader->sources->wall_ms)) {
-        rdb_file_put_lacks_siblings(&transfer->item);
+    if (object_has_siblings(object, &value, sync->reader->sources->wall_ms)) {
+        rdb_file_put_lacks_siblings(&sync->item);
     }
     if (export_has_field_ttls(&value)) {
-        transfer->dialect = RDB_REDIS;
+        sync->dialect = RDB_REDIS;
     }
-    return append_item(transfer) && exporter_put_key(transfer->exporter, key.user, &value,
-                                                     (struct export_sink){append, transfer});
+    return append_item(sync) &&
+           exporter_put_key(sync->exporter, key.user, &value, (struct export_sink){append, sync});
 }
 
-/* Write or measure the whole file. Return false with transfer->error set. */
-static bool run_pass(struct transfer *transfer)
+/* Write or measure the whole file. Return false with sync->error set. */
+static bool run_pass(struct sync_state *sync)
 {
-    transfer->size = transfer->crc = 0;
-    transfer->database = QUORUM_DATABASES;
-    rdb_file_put_header(&transfer->item, transfer->dialect);
-    if (append_item(transfer) &&
-        snapshot_reader_scan(transfer->reader, (struct snapshot_visitor){visit, transfer})) {
-        rdb_file_put_end(&transfer->item, transfer->crc);
-        return append_item(transfer);
+    sync->size = sync->crc = 0;
+    sync->database = QUORUM_DATABASES;
+    rdb_file_put_header(&sync->item, sync->dialect);
+    if (append_item(sync) &&
+        snapshot_reader_scan(sync->reader, (struct snapshot_visitor){visit, sync})) {
+        rdb_file_put_end(&sync->item, sync->crc);
+        return append_item(sync);
     }
-    bool lacks_quorum = transfer->reader->failure == SNAPSHOT_FAILURE_QUORUM;
-    snprintf(transfer->error, sizeof(transfer->error), "%s%s",
+    bool lacks_quorum = sync->reader->failure == SNAPSHOT_FAILURE_QUORUM;
+    snprintf(sync->error, sizeof(sync->error), "%s%s",
              lacks_quorum ? "TRYAGAIN too many members have failed during the transfer; "
                           : "ERR a value is corrupt; 'ringfort export' names it",
-             lacks_quorum ? member_snapshots_problem(transfer->snapshots) : "");
+             lacks_quorum ? member_snapshots_problem(sync->snapshots) : "");
     return false;
 }
 
-static void write_with_size(struct transfer *transfer)
+static void write_with_size(struct sync_state *sync)
 {
-    transfer->is_measuring = true;
-    if (!run_pass(transfer)) {
+    sync->is_measuring = true;
+    if (!run_pass(sync)) {
         return;
     }
-    uint64_t size = transfer->size;
-    transfer->is_measuring = false;
-    transfer->has_begun = true;
-    buf_printf(&transfer->output, "$%" PRIu64 "\r\n", size);
+    uint64_t size = sync->size;
+    sync->is_measuring = false;
+    sync->has_begun = true;
+    buf_printf(&sync->output, "$%" PRIu64 "\r\n", size);
     /* A write that only a failed member has is missing from the second pass. */
-    if (run_pass(transfer) && transfer->size != size) {
-        snprintf(transfer->error, sizeof(transfer->error), "a member has failed meanwhile");
+    if (run_pass(sync) && sync->size != size) {
+        snprintf(sync->error, sizeof(sync->error), "a member has failed meanwhile");
     }
 }
 
 /* The header precedes the keys, so it has the oldest version even if a hash has field TTLs. */
-static void write_with_mark(struct transfer *transfer)
+static void write_with_mark(struct sync_state *sync)
 {
-    const struct clients_io *io = &transfer->call->clients->io;
+    const struct clients_io *io = &sync->call->clients->io;
     uint8_t mark[MARK_SIZE];
 
     io->random(io->context, mark, sizeof(mark));
     for (size_t i = 0; i < sizeof(mark); i++) {
         mark[i] = (uint8_t)"0123456789abcdef"[mark[i] & 15];
     }
-    transfer->has_begun = true;
-    buf_printf(&transfer->output, "$EOF:%.*s\r\n", MARK_SIZE, (const char *)mark);
-    if (run_pass(transfer)) {
-        buf_put(&transfer->output, mark, sizeof(mark));
+    sync->has_begun = true;
+    buf_printf(&sync->output, "$EOF:%.*s\r\n", MARK_SIZE, (const char *)mark);
+    if (run_pass(sync)) {
+        buf_put(&sync->output, mark, sizeof(mark));
     }
 }
 
-/* Set transfer->reader, or transfer->error if some partition stays without a quorum. */
-static void take_snapshot(struct transfer *transfer)
+/* Set sync->reader, or sync->error if some partition stays without a quorum. */
+static void take_snapshot(struct sync_state *sync)
 {
-    const struct clients *clients = transfer->call->clients;
-    uint64_t until_ns = transfer->call->started_ns + QUORUM_WAIT_MS * NS_PER_MS;
+    const struct clients *clients = sync->call->clients;
+    uint64_t until_ns = sync->call->started_ns + QUORUM_WAIT_MS * NS_PER_MS;
 
-    while ((transfer->reader = member_snapshots_take(transfer->snapshots)) == NULL) {
-        transfer->resume_ns = clients->now.ns + RETRY_MS * NS_PER_MS;
-        if (transfer->resume_ns > until_ns || !suspend(transfer->call, true /* can_continue */)) {
-            snprintf(transfer->error, sizeof(transfer->error),
+    while ((sync->reader = member_snapshots_take(sync->snapshots)) == NULL) {
+        sync->resume_ns = clients->now.ns + RETRY_MS * NS_PER_MS;
+        if (sync->resume_ns > until_ns || !suspend(sync->call, true /* can_continue */)) {
+            snprintf(sync->error, sizeof(sync->error),
                      "TRYAGAIN some partitions have too few replicas for a snapshot; %s",
-                     member_snapshots_problem(transfer->snapshots));
+                     member_snapshots_problem(sync->snapshots));
             return;
         }
     }
@@ -197,19 +197,19 @@ static void take_snapshot(struct transfer *transfer)
 
 static void run_fiber(void *context)
 {
-    struct transfer *transfer = context;
+    struct sync_state *sync = context;
 
-    if (!transfer->is_cancelled) {
-        take_snapshot(transfer);
+    if (!sync->is_cancelled) {
+        take_snapshot(sync);
     }
-    if (transfer->reader != NULL) {
-        transfer->exporter = exporter_new(export_pages_of(transfer->reader), RDB_REDIS);
-        (transfer->options.accepts_mark ? write_with_mark : write_with_size)(transfer);
-        exporter_free(transfer->exporter);
+    if (sync->reader != NULL) {
+        sync->exporter = exporter_new(export_pages_of(sync->reader), RDB_REDIS);
+        (sync->options.accepts_mark ? write_with_mark : write_with_size)(sync);
+        exporter_free(sync->exporter);
     }
-    transfer->is_done = true;
+    sync->is_done = true;
     for (;;) {
-        fiber_suspend(transfer->fiber);
+        fiber_suspend(sync->fiber);
     }
 }
 
@@ -218,17 +218,17 @@ static void run_fiber(void *context)
 /* An unfinished fiber runs to its end without waiting, so that it frees its memory. */
 static void on_free(struct call *call)
 {
-    struct transfer *transfer = call->state;
+    struct sync_state *sync = call->state;
 
-    timer_cancel(call->clients->timers, &transfer->stall);
-    transfer->is_cancelled = true;
-    fiber_resume(transfer->fiber);
-    ASSERT(transfer->is_done);
-    fiber_free(transfer->fiber);
-    member_snapshots_free(transfer->snapshots);
-    arena_release(&transfer->arena);
-    buf_release(&transfer->item);
-    buf_release(&transfer->output);
+    timer_cancel(call->clients->timers, &sync->stall);
+    sync->is_cancelled = true;
+    fiber_resume(sync->fiber);
+    ASSERT(sync->is_done);
+    fiber_free(sync->fiber);
+    member_snapshots_free(sync->snapshots);
+    arena_release(&sync->arena);
+    buf_release(&sync->item);
+    buf_release(&sync->output);
 }
 
 /* A client can recognize a failure within the file only by the end of the connection. */
@@ -253,9 +253,9 @@ static void on_stall(void *context, struct timer *timer)
 
 static void finish(struct call *call, const char *error)
 {
-    const struct transfer *transfer = call->state;
+    const struct sync_state *sync = call->state;
 
-    if (call->session != NULL && error[0] != '\0' && transfer->has_begun) {
+    if (call->session != NULL && error[0] != '\0' && sync->has_begun) {
         cut_off(call->session, error);
     } else if (error[0] != '\0') {
         struct reply reply = call_reply(call);
@@ -264,76 +264,76 @@ static void finish(struct call *call, const char *error)
     call_finish(call);
 }
 
-static void send_output(struct transfer *transfer, struct session *session)
+static void send_output(struct sync_state *sync, struct session *session)
 {
     uint64_t now_ns = session->clients->now.ns;
 
-    if (!transfer->has_begun && now_ns >= transfer->newline_ns) {
-        transfer->newline_ns = now_ns + NEWLINE_MS * NS_PER_MS;
-        buf_put_u8(&transfer->output, '\n');
+    if (!sync->has_begun && now_ns >= sync->newline_ns) {
+        sync->newline_ns = now_ns + NEWLINE_MS * NS_PER_MS;
+        buf_put_u8(&sync->output, '\n');
     }
-    if (transfer->output.size > 0 && transfer->error[0] == '\0') {
-        buf_put_bytes(output_buffer(session), buf_bytes(&transfer->output));
+    if (sync->output.size > 0 && sync->error[0] == '\0') {
+        buf_put_bytes(output_buffer(session), buf_bytes(&sync->output));
     }
-    buf_clear_shrink(&transfer->output, 2 * PART_SIZE);
+    buf_clear_shrink(&sync->output, 2 * PART_SIZE);
 }
 
 /* Run the fiber until it needs a result, its client is behind, or other work is due. */
-static void run_slice(struct transfer *transfer, struct session *session)
+static void run_slice(struct sync_state *sync, struct session *session)
 {
     struct clients *clients = session->clients;
     uint64_t until_ns = clients_read_clock(clients) + SLICE_NS;
 
-    member_snapshots_send(transfer->snapshots);
-    while (transfer->can_continue && !transfer->is_done && clients->now.ns >= transfer->resume_ns &&
+    member_snapshots_send(sync->snapshots);
+    while (sync->can_continue && !sync->is_done && clients->now.ns >= sync->resume_ns &&
            session->backlog.unread_bytes == 0 &&
            output_event_bytes(session) <= sessions_output_limit(clients) &&
            clients_read_clock(clients) <= until_ns) {
-        fiber_resume(transfer->fiber);
-        send_output(transfer, session);
-        if (!transfer->is_done) {
-            member_snapshots_send(transfer->snapshots);
+        fiber_resume(sync->fiber);
+        send_output(sync, session);
+        if (!sync->is_done) {
+            member_snapshots_send(sync->snapshots);
         }
     }
 }
 
 static void advance(struct call *call)
 {
-    struct transfer *transfer = call->state;
+    struct sync_state *sync = call->state;
     struct session *session = call->session;
     /* Nothing resumes a session that is being closed when its client has read more. */
     bool must_end = session == NULL || hold_is_draining(call->clients) ||
                     (session->closing && session->backlog.unread_bytes > 0);
 
-    if (transfer->is_advancing) {
+    if (sync->is_advancing) {
         return;
     }
-    timer_cancel(call->clients->timers, &transfer->stall);
-    if (!must_end && !transfer->is_done) {
-        transfer->is_advancing = true;
-        run_slice(transfer, session);
-        transfer->is_advancing = false;
+    timer_cancel(call->clients->timers, &sync->stall);
+    if (!must_end && !sync->is_done) {
+        sync->is_advancing = true;
+        run_slice(sync, session);
+        sync->is_advancing = false;
     }
     if (call->pending > 0) {
         return;
     }
-    if (transfer->is_done || must_end) {
-        finish(call, transfer->is_done ? transfer->error
-                                       : "TRYAGAIN the node or the connection is being closed");
+    if (sync->is_done || must_end) {
+        finish(call,
+               sync->is_done ? sync->error : "TRYAGAIN the node or the connection is being closed");
     } else if (call_await_turn(call, PART_SIZE, advance)) {
-        timer_set(call->clients->timers, &transfer->stall,
+        timer_set(call->clients->timers, &sync->stall,
                   call->clients->now.ns + STALL_MS * NS_PER_MS);
     } else {
-        call_sleep(call, MAX(transfer->resume_ns, call->clients->now.ns + 1), advance);
+        call_sleep(call, MAX(sync->resume_ns, call->clients->now.ns + 1), advance);
     }
 }
 
 static void on_result(struct call *call, const void *result)
 {
-    struct transfer *transfer = call->state;
+    struct sync_state *sync = call->state;
 
-    member_snapshots_on_result(transfer->snapshots, result);
-    transfer->can_continue = true;
+    member_snapshots_on_result(sync->snapshots, result);
+    sync->can_continue = true;
     advance(call);
 }
 
@@ -357,20 +357,19 @@ enum run run_sync(struct invocation *in)
         reply_error(&in->reply, ERROR_NO_MEMORY);
         return RUN_REPLIED;
     }
-    struct transfer *transfer =
-        call_set_state(in->call, mem_alloc_zero(1, sizeof(*transfer)), on_free);
+    struct sync_state *sync = call_set_state(in->call, mem_alloc_zero(1, sizeof(*sync)), on_free);
     invocation_keep_args(in); /* A change of the user checks them again. */
-    transfer->call = in->call;
-    transfer->options = session->mode.sync;
-    transfer->snapshots =
+    sync->call = in->call;
+    sync->options = session->mode.sync;
+    sync->snapshots =
         member_snapshots_new(&(struct member_snapshots_options){in->call, on_result, suspend});
-    transfer->fiber = fiber_new(STACK_SIZE, run_fiber, transfer);
-    transfer->can_continue = true;
-    transfer->stall = (struct timer){.fire = on_stall, .context = in->call};
-    transfer->newline_ns = in->clients->now.ns + NEWLINE_MS * NS_PER_MS;
-    buf_init(&transfer->output, SIZE_MAX);
-    buf_init(&transfer->item, SIZE_MAX);
-    arena_init(&transfer->arena, 4096);
+    sync->fiber = fiber_new(STACK_SIZE, run_fiber, sync);
+    sync->can_continue = true;
+    sync->stall = (struct timer){.fire = on_stall, .context = in->call};
+    sync->newline_ns = in->clients->now.ns + NEWLINE_MS * NS_PER_MS;
+    buf_init(&sync->output, SIZE_MAX);
+    buf_init(&sync->item, SIZE_MAX);
+    arena_init(&sync->arena, 4096);
     call_sleep(in->call, in->clients->now.ns, advance);
     return RUN_STARTED;
 }
