@@ -24,17 +24,18 @@ struct change_source {
     struct env *env;
     struct vnodes *vnodes;
     struct coordinator *coordinator;
-    struct list pages; /* Those that are being built. Owned. */
-    uint32_t pages_count;
+    struct list responses; /* Those that are being built. Owned. */
+    uint32_t responses_count;
 };
 
 /* Initialize the module. The coordinator must outlive it. */
 void change_source_init(struct change_source *source, struct coordinator *coordinator);
-/* Free the pages that are being built, without a response. */
+/* Free the responses that are being built, without sending them. */
 void change_source_release(struct change_source *source);
 /* Answer a MESSAGE_CHANGES of `from`, which may be this node, possibly before this function
  * returns. The outcome in the response is OUTCOME_NO_QUORUM if the vnode counts toward no quorum,
- * OUTCOME_BUSY with too many pages, OUTCOME_UNREADABLE if a scan fails, or that of a failed read.
+ * OUTCOME_BUSY with too many responses, OUTCOME_UNREADABLE if a scan fails, or that of a failed
+ * read.
  */
 void change_source_on_request(struct change_source *source, uint16_t from,
                               const struct message *message);
