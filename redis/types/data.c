@@ -601,7 +601,9 @@ void data_notify(struct data_call *call, enum notify_class class, const char *ev
                  const struct data_key *key)
 {
     if ((call->context->notify_events & class) != 0) {
-        call->context->publishes = true;
+        /* Without either channel the event is only reported, and needs no place in an order. */
+        call->context->publishes |=
+            (call->context->notify_events & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) != 0;
         effects_add(call->context->effects, &(struct side_effect){.kind = EFFECT_EVENT,
                                                                   .tag = key->database,
                                                                   .number = class,

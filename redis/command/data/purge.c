@@ -22,10 +22,11 @@ void purge_put_program(const struct clients *clients, const struct purge *purge,
         program_add_watch(&watches,
                           &(struct program_watch){parts.database, parts.user, *purge->stamp});
     }
-    program_begin(program,
-                  &(struct program_header){.resp = 2,
-                                           .notify_events = keyspace_events_enabled(clients),
-                                           .watches = buf_bytes(&watches)});
+    /* purge_on_result learns of an eviction from its event, so the program must report that even
+     * if it is not to be published. */
+    uint32_t events = keyspace_events_enabled(clients) | (evicts ? NOTIFY_EVICTED : 0);
+    program_begin(program, &(struct program_header){
+                               .resp = 2, .notify_events = events, .watches = buf_bytes(&watches)});
     buf_release(&watches);
     if (is_valid) {
         const struct bytes argv[] = {bytes_of(evicts ? "RF.EVICT" : "RF.HPURGE"), parts.user,
@@ -52,6 +53,7 @@ struct purge_result purge_on_result(struct clients *clients, const struct txn_re
     }
     for (struct reader in = reader_of(result.effects); effects_next(&in, &effect);) {
         if (effect.kind == EFFECT_EVENT) {
+            purged.has_evicted |= effect.number == NOTIFY_EVICTED;
             keyspace_events_publish(&publisher, (uint32_t)effect.number, effect.first, effect.tag,
                                     effect.second);
         } else if (effect.kind == EFFECT_EXPIRED_FIELDS) {
@@ -60,6 +62,5 @@ struct purge_result purge_on_result(struct clients *clients, const struct txn_re
     }
     pubsub_end(&publisher);
     purged.has_more = bytes_equal(result.reply, BYTES_LITERAL(":1\r\n"));
-    purged.has_evicted = bytes_equal(result.reply, BYTES_LITERAL("+OK\r\n"));
     return purged;
 }
