@@ -141,7 +141,10 @@ static bool open_store(struct recover *recover)
     snprintf(path, sizeof(path), "%s/store", recover->directory);
     const struct rocks_options rocks = {.directory = path, .cache_bytes = 1 << 20};
     buf_init(&message, ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = rocks_open(&rocks, &storage, &message);
+    enum err err = datadir_check_closed(recover->directory, &message);
+    if (err == OK) {
+        err = rocks_open(&rocks, &storage, &message);
+    }
     if (err == OK) {
         err = datadir_check_format(storage, recover->directory, &message);
         read_store(recover, storage);

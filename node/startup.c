@@ -307,7 +307,7 @@ static void store_identity(struct node *node)
     uint8_t consistency[2];
 
     be16_set(consistency, node->topology.latest.quorum_databases);
-    bootstrap_store_format(&node->bootstrap);
+    feature_levels_store(&node->levels);
     node_env_put_meta(env, BYTES_LITERAL("consistency"), consistency, sizeof(consistency));
     identity_store_node_id(&node->identity);
     node_env_put_meta(env, BYTES_LITERAL("name"), env->options.node_name,

@@ -451,6 +451,37 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
     return err;
 }
 
+int rocks_db_peek_meta(const char *directory, struct bytes name)
+{
+    enum { COUNT = 2, FILES_MAX = 32 }; /* RocksDB always requires the default family. */
+    const char *names[COUNT] = {families[STORAGE_DATA].name, families[STORAGE_META].name};
+    rocksdb_options_t *options = rocksdb_options_create();
+    rocksdb_column_family_handle_t *handles[COUNT];
+    char *status = NULL;
+    int first = -1;
+
+    rocksdb_options_set_max_open_files(options, FILES_MAX);
+    rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
+    rocksdb_t *db = rocksdb_open_for_read_only_column_families(
+        options, directory, COUNT, names, (const rocksdb_options_t *[]){options, options}, handles,
+        0 /* error_if_wal_file_exists */, &status);
+    if (db != NULL) {
+        rocksdb_readoptions_t *read = rocksdb_readoptions_create();
+        size_t size = 0;
+        char *value = rocksdb_get_cf(db, read, handles[1], (const char *)name.data, name.size,
+                                     &size, &status);
+        first = value != NULL && size > 0 ? (uint8_t)value[0] : -1;
+        rocksdb_free(value);
+        rocksdb_readoptions_destroy(read);
+        rocksdb_column_family_handle_destroy(handles[0]);
+        rocksdb_column_family_handle_destroy(handles[1]);
+        rocksdb_close(db);
+    }
+    rocksdb_free(status);
+    rocksdb_options_destroy(options);
+    return first;
+}
+
 void rocks_db_close(struct rocks_db *db)
 {
     rocksdb_cancel_all_background_work(db->handle, 1 /* wait */);

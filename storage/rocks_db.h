@@ -17,5 +17,9 @@ struct rocks_db {
  * nothing to close. */
 MUST_CHECK enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
                                   struct buf *message);
+/* Return the first byte of the record `name` in STORAGE_META of a store that is not open. No file
+ * is changed, but the WAL is replayed into memory. Return -1 if the record is empty, or if it or
+ * the store is missing or unreadable. */
+int rocks_db_peek_meta(const char *directory, struct bytes name);
 /* Wait for background work to stop, then close the database and free its handles. */
 void rocks_db_close(struct rocks_db *db);

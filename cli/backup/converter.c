@@ -96,7 +96,8 @@ static void report(const struct converter *converter, const struct key_parts *ke
                  key->user, text);
 }
 
-bool value_reader_take(struct value_reader *reader, const struct value *value)
+/* Count a value, and pass it to the reader. */
+static bool value_reader_take(struct value_reader *reader, const struct value *value)
 {
     *(value->records->kind == RDB_RECORD_KEY ? &reader->keys : &reader->libraries) += 1;
     return reader->take == NULL || reader->take(reader->context, value);

@@ -64,8 +64,6 @@ MUST_CHECK bool converter_put(struct converter *converter, struct bytes key,
 MUST_CHECK bool converter_put_head(struct converter *converter, struct bytes key,
                                    const struct version *head);
 
-/* Count a value, and pass it to the reader. */
-MUST_CHECK bool value_reader_take(struct value_reader *reader, const struct value *value);
 /* Print what is missing, and return true, if there are gaps. */
 bool value_gaps_report(const char *subcommand, struct value_gaps gaps);
 /* Clear the progress line, and print a remark about a key. */

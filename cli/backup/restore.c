@@ -379,7 +379,7 @@ static bool restore_settings(struct restore *restore)
 {
     const struct restore_options *options = restore->options;
     const struct manifest *manifest = restore_point_manifest(restore->point);
-    const struct bytes list = manifest != NULL && (is_whole(restore) || options->applies_settings)
+    const struct bytes list = is_whole(restore) || options->applies_settings
                                   ? manifest->fields[MANIFEST_TAG_SETTINGS]
                                   : (struct bytes){0};
 
@@ -407,7 +407,7 @@ static bool is_same_cluster(struct restore *restore)
     const char *id = loader_data_id(restore->loader);
     char text[2 * MANIFEST_CLUSTER_ID_SIZE + 1] = "";
 
-    for (size_t i = 0; manifest != NULL && i < MANIFEST_CLUSTER_ID_SIZE; i++) {
+    for (size_t i = 0; i < MANIFEST_CLUSTER_ID_SIZE; i++) {
         snprintf(text + 2 * i, sizeof("ff"), "%02x", manifest->cluster_id[i]);
     }
     return id[0] == '\0' || strcmp(id, text) == 0;

@@ -1,4 +1,4 @@
-/* cli/backup/restore_point.h - one snapshot of a backup, in the format of any release.
+/* cli/backup/restore_point.h - one snapshot of a backup.
  *
  * A function that fails prints the reason. */
 #pragma once
@@ -13,16 +13,13 @@
 struct manifest;
 struct restore_point;
 
-/* Return true if a location is read as a backup of release 1.0. */
-bool restore_point_is_legacy(const struct layers *layers);
 /* Open the last snapshot at or before `at_ms`, which is in Unix ms or RESTORE_POINT_LATEST.
  * `layers` must be loaded, and is borrowed. Return NULL if there is none, or if its own manifest is
  * unreadable. */
 struct restore_point *restore_point_new(const struct layers *layers, int64_t at_ms);
 /* Free a restore point. NULL is allowed. */
 void restore_point_free(struct restore_point *point);
-/* Restrict the checks and reads to a part of the snapshot. `selection` is borrowed. A backup of
- * release 1.0 is read whole. */
+/* Restrict the checks and reads to a part of the snapshot. `selection` is borrowed. */
 void restore_point_select(struct restore_point *point, const struct selection *selection);
 /* Let the checks and reads succeed although damage has cost a part of the selected data. */
 void restore_point_salvage(struct restore_point *point);
@@ -37,7 +34,7 @@ MUST_CHECK bool restore_point_check_accident(struct restore_point *point,
 const char *restore_point_identity(const struct restore_point *point);
 /* Return the feature level that the cluster had. */
 uint8_t restore_point_feature_level(const struct restore_point *point);
-/* Return the manifest, or NULL for a backup of release 1.0. */
+/* Return the manifest of the snapshot. */
 const struct manifest *restore_point_manifest(const struct restore_point *point);
 /* Return the lines of RF.USERS. */
 struct bytes restore_point_users(const struct restore_point *point);

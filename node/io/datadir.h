@@ -2,6 +2,7 @@
  *
  *     DATA-DIR/store                the RocksDB store
  *     DATA-DIR/store/corrupt        if present, the reason why the next start replaces the store
+ *     DATA-DIR/store/checked        if present, the store is known not to be of version 1.0
  *     DATA-DIR/commit-marker        the commit marker; see commit_marker.h
  *     DATA-DIR/ballast              the ballast file; see ballast.h
  *     DATA-DIR/store.damaged-TIME   a corrupt store that was moved aside */
@@ -11,6 +12,12 @@
 #include "node/io/commit_shm.h"
 #include "node/io/compactor.h"
 #include "node/io/log.h"
+
+/* The remedy for a cluster or a data directory of version 1.0. */
+#define DATADIR_UPGRADE_ADVICE                                                                     \
+    "First remove any maxmemory that 1.0 ignored, because 2.0.0 would begin to evict keys. Then "  \
+    "upgrade the cluster to version 2.0.0, and to this version once all members serve; see "       \
+    "docs/operating/upgrade.md"
 
 struct datadir {
     struct log *log; /* Borrowed, like `options`. */
@@ -46,9 +53,13 @@ void datadir_check(const struct datadir *datadir);
 /* Mark the store as corrupt, so that the next start replaces it if the node has peers. Return 0 or
  * an errno value. */
 int datadir_mark_corrupt(const char *data_dir, const char *why);
-/* Check that this version can read the store, which may be one of release 1.0 (previous_store.h).
- * Call this before anything is read or deleted. Return ERR_UNSUPPORTED with a message in `error`,
- * or else OK, even for an empty or corrupt store. */
+/* Check that the store is not of version 1.0, without changing any file. Call this before the store
+ * is opened, which rewrites some. Return ERR_UNSUPPORTED with a message in `error`, or else OK,
+ * even for a missing or corrupt store. */
+MUST_CHECK enum err datadir_check_closed(const char *data_dir, struct buf *error);
+/* Check that this version can read the open store. Call this before anything is read or deleted.
+ * Return ERR_UNSUPPORTED with a message in `error`, or else OK, even for an empty or corrupt store.
+ */
 MUST_CHECK enum err datadir_check_format(struct storage *storage, const char *data_dir,
                                          struct buf *error);
 /* Move the closed store aside and open an empty one; `why` goes to the log. Return false after

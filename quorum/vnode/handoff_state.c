@@ -54,7 +54,7 @@ void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
     buf_put_be64(&value, state->log_floor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.actor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.counter);
-    if (state->copied_epoch != 0) { /* Release 1.0 may open the store until the node has served. */
+    if (state->copied_epoch != 0) {
         buf_put_be64(&value, state->copied_epoch);
     }
     group_commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)}, buf_bytes(&value));

@@ -83,7 +83,7 @@ STEPS = [
          counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"}, failure=r"^artifact_prefix=.*"),
     Step("soak", "300 MB of data with 256 MB of memory, through restarts and a join, on an idle machine", "./dev soak --size 300mb --minutes 4", 7,
          is_alone=True, counts={"keys checked": r"^keys_checked: (\d+)$"}),
-    Step("upgrade", "A rolling upgrade and downgrade, a new feature level, and the upgrade from 1.0, all under load",
+    Step("upgrade", "A rolling upgrade and downgrade, and a new feature level, under load",
          "./dev upgrade", 5, counts={"operations": counted("upgrade_operations")}),
     Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 4, summary=APPS_TOTALS),
     Step("apps/calm", "Unmodified applications", "./dev apps", 3, summary=APPS_TOTALS),

@@ -25,8 +25,8 @@ add_test(NAME upgrade_rolling COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/roll
          $<TARGET_FILE:ringfort-newer> $<TARGET_FILE:check_history> $<TARGET_FILE:store_dump> --quick)
 add_test(NAME upgrade_stored_data COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/stored_data.py $<TARGET_FILE:ringfort>
          $<TARGET_FILE:skew>)
-add_test(NAME upgrade_from_1_0 COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/from_1_0.py $<TARGET_FILE:ringfort>)
+add_test(NAME upgrade_stores_of_1_0 COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/stores_of_1_0.py $<TARGET_FILE:ringfort>)
 add_test(NAME upgrade_releases COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/releases.py)
-set_tests_properties(upgrade_rolling upgrade_stored_data upgrade_from_1_0 PROPERTIES TIMEOUT 420)
+set_tests_properties(upgrade_rolling upgrade_stored_data upgrade_stores_of_1_0 PROPERTIES TIMEOUT 420)
 waits(50 upgrade_rolling)
 waits(25 upgrade_stored_data)

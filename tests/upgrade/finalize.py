@@ -2,17 +2,48 @@
 
 import contextlib
 import os
+import re
 import tempfile
 
-from base import Error, check, wait_until
+from base import Error, check, read_text, wait_until
 from cluster import check_equal, exit_of
-from from_1_0 import check_logs, check_refused, start, start_all, wait_ready
 from nodes import Cluster
 from scripts import Script
 from stored_data import call_all, figure
 
 NEEDS_LEVEL = "needs feature level"
 SCRIPT = ("EVAL", "return redis.call('QPUSH', KEYS[1], 'c')", 1, "queue")
+
+
+def start(node, program):
+    """Start a node, and return a function that reads what it has logged since."""
+    offset = len(read_text(node.log))
+    node.binary = program
+    node.start()
+    return lambda: read_text(node.log)[offset:]
+
+
+def check_refused(node, program, *texts):
+    log = start(node, program)
+    node.wait_end(status=1)
+    check(all(text in log() for text in texts), f"{node.name} is refused with {texts}:\n{log()}")
+
+
+def wait_ready(cluster):
+    for node in cluster.members():
+        wait_until(lambda node=node: node.check_alive() or (node.status() or {}).get("ready"), f"{node.name} is ready")
+
+
+def start_all(cluster, program):
+    for node in cluster.members():
+        start(node, program)
+    wait_ready(cluster)
+
+
+def check_logs(cluster):
+    for node in cluster.nodes:
+        node.check_log()
+        check(not re.search(r"malformed|corrupt|unreadable", log := read_text(node.log)), log)
 
 
 def expect(program, node, words, status, *texts):

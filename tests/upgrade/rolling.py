@@ -2,8 +2,7 @@
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
 The newer program is this build with newer.patch, which adds fields to messages and records. It also adds a data type,
-whose feature level a second cluster adopts (finalize.py). If the older program is of release 1.0, which needs a stop of
-the whole cluster, from_1_0.py runs instead.
+whose feature level a second cluster adopts (finalize.py).
 """
 
 import argparse
@@ -19,7 +18,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/chaos"))
 
 import finalize  # noqa: E402
-import from_1_0  # noqa: E402
 from base import check, count, read_text, wait_until  # noqa: E402
 from cluster import check_equal, main, run  # noqa: E402
 from lab import enter_user_namespace  # noqa: E402
@@ -30,8 +28,6 @@ from workload import PACE_S  # noqa: E402
 
 NODES = 3
 QUICK_PACE_S = 0.1
-# These releases were changed after their formats had been recorded.
-FINAL_COMMITS = {"1.0": "2b38e3b5943f8bc6aeff6c0feb02358d8132216a"}
 KEPT_KEYS = [f"kept-{number}" for number in range(10)]
 
 
@@ -40,7 +36,7 @@ def arguments():
     for program in ("ringfort", "newer", "checker", "store_dump"):
         parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
     parser.add_argument("--from", dest="old", metavar="RELEASE|COMMIT|PROGRAM",
-                        help="the older version, such as 1.0 (default: the latest release of each major version)")
+                        help="the older version, such as 2.0 (default: the latest release)")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
     parser.add_argument("--quick", action="store_true",
                         help="use a light load, no crashes, and this build as the older version")
@@ -80,9 +76,8 @@ def releases():
 
 def program_of(release, ringfort):
     """Return the program of the commit that recorded a release. It is `ringfort` if the sources are the same."""
-    recorded = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "-S", releases()[release], "--",
-                    "tests/upgrade/releases"]).strip()  # It is empty until the recording is committed.
-    commit = commit_of(FINAL_COMMITS.get(release, "")) or recorded
+    commit = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "-S", releases()[release], "--",
+                  "tests/upgrade/releases"]).strip()  # It is empty until the recording is committed.
     changes = commit and run(["git", "-C", ROOT, "diff", "--name-only", commit, "--", ":!tests", ":!docs", ":!model",
                               ":!packaging", ":!*.md"])
     print(f"Release {release} is {commit if changes else 'this build'}", flush=True)
@@ -92,20 +87,14 @@ def program_of(release, ringfort):
     return program
 
 
-def older_programs(given):
-    """Yield each program to upgrade from, with the arguments that select it."""
-    if given.old in releases():
-        yield program_of(given.old, given.ringfort), f"--from {given.old} "
-    elif given.old is not None:
-        yield os.path.realpath(given.old) if os.path.isfile(given.old) else built(given.old), f"--from {given.old} "
-    elif given.quick:
-        yield given.ringfort, "--quick "
-    else:
-        latest = {release.partition(".")[0]: release for release in releases()}
-        if version_of(given.ringfort).partition(".")[0] not in latest:
-            yield given.ringfort, ""
-        for release in reversed(latest.values()):
-            yield program_of(release, given.ringfort), f"--from {release} "
+def older_program(given):
+    """Return the program to upgrade from, and the arguments that select it."""
+    if given.old is None and given.quick:
+        return given.ringfort, "--quick "
+    old = given.old or list(releases())[-1]
+    if old in releases():
+        return program_of(old, given.ringfort), f"--from {old} "
+    return os.path.realpath(old) if os.path.isfile(old) else built(old), f"--from {old} "
 
 
 def replace_program(chaos, index, program, action, stop, verify):
@@ -189,12 +178,8 @@ def test_rolling(given, old, again):
 def body():
     given = arguments()
     enter_user_namespace()
-    for old, selection in older_programs(given):
-        again = f"./dev upgrade {selection}--seed {given.seed}"
-        if version_of(old).startswith("1."):
-            from_1_0.test_program(given.ringfort, old, given.checker, given.seed, again)
-        else:
-            test_rolling(given, old, again)
+    old, selection = older_program(given)
+    test_rolling(given, old, f"./dev upgrade {selection}--seed {given.seed}")
 
 
 if __name__ == "__main__":

@@ -217,7 +217,7 @@ def check_replies(node, recording, source):
 
 
 def has_exact_size(node):
-    """Release 1.0 has stored no sizes, so they are estimated until the scrub has read the keys."""
+    """Release 1.0 has stored no sizes, so 2.0.0 has estimated them until the scrub has read the keys."""
     info, keys = call_all(node, [("INFO", "databases"), ("KEYS", "*")])
     size = sum(call_all(node, [("MEMORY", "USAGE", key) for key in keys]))
     siblings_size = int(re.search(rb"database0:.*?bytes=(\d+)", info)[1]) - size  # MEMORY USAGE shows one value of a key.
@@ -249,11 +249,10 @@ def check_since_2_0(cluster, tokens):
                "the recorded limit evicts the recorded keys")
 
 
-def verify(binary, recording, directories=None, skew_library=None):
-    """`directories` is another recording that has the same data."""
+def verify(binary, recording, skew_library=None):
     tokens = json.loads((recording / "tokens.json").read_text())
     clock_s = tokens["time_s"] + 60 if skew_library else None
-    with RegionalCluster(binary, directories or recording, skew_library, clock_s) as cluster:
+    with RegionalCluster(binary, recording, skew_library, clock_s) as cluster:
         shutil.copytree(f"{cluster.directory}/backup", f"{cluster.directory}/recorded")
         first = cluster.nodes[0]
         cluster.wait_ready()
@@ -291,7 +290,7 @@ def body():
     if sys.argv[2:3] == ["--record"]:
         record(binary, pathlib.Path(sys.argv[3]))
         return
-    verify(binary, GOLDEN / "1.0", GOLDEN / "1.0-stopped")  # The cluster of 1.0 itself has crashed; see from_1_0.py.
+    verify(binary, GOLDEN / "1.0-upgraded")  # Release 2.0.0 was killed as soon as it had upgraded these directories.
     for recording in sorted(GOLDEN.glob("[!1]*")):
         verify(binary, recording, skew_library=os.path.abspath(sys.argv[2]))
 

@@ -173,8 +173,6 @@ def only_the_holder_of_the_key_can_add_snapshots(cluster, directory, *_):
     check("1 keys, 0 function" in back_up("shop", genuine, *key), "an unauthenticated snapshot is no base")
     check_equal(restored(genuine, "--at", re.search(r"is from (\S+)\.", output)[1])[1], b"earlier", "the payee before authentication began")
     plant("intruder", genuine)
-    with open(os.path.join(genuine, "manifest"), "w", encoding="ascii") as file:  # As in a backup of release 1.0.
-        file.write("\n")
     check_equal(restored(genuine)[1], b"shop", "the payee")
     check_equal(restored(genuine, "--allow-unauthenticated")[1], b"intruder", "the payee if anything is allowed")
     expect(1, tool(cluster, "backup", "--verify", *key, genuine), "ignoring")

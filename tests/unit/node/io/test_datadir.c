@@ -122,7 +122,7 @@ TEST(a_store_of_another_format_does_not_open)
 {
     unsigned last = NODE_FORMAT_FIRST + feature_level_supported();
 
-    for (uint8_t format = NODE_FORMAT_PREVIOUS - 1; format <= last + 1; format++) {
+    for (uint8_t format = NODE_FORMAT_FIRST - 2; format <= last + 1; format++) {
         begin("MANIFEST-000001\n");
         set_format(format);
         if (format >= NODE_FORMAT_FIRST && format <= last) {
