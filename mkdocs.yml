@@ -9,11 +9,15 @@ hooks:
 theme:
   name: material
   font: false # The site loads nothing from other hosts.
+  logo: node/http/console/icon.svg
+  favicon: node/http/console/icon.svg
   features:
+    - navigation.tabs
     - navigation.top
     - search.highlight
   palette:
-    primary: blue grey
+    primary: white # The logo has its own colors.
+    accent: indigo
 extra_css:
   - docs/site.css
 markdown_extensions:

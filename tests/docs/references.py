@@ -89,7 +89,7 @@ class Checker:
         for target, anchor in links(page, text):
             if not (ROOT / target).exists() or (anchor and anchor not in anchors(pages.get(target, ""))):
                 yield f"broken link to {target}#{anchor}"
-        own = prose(text) if page == "docs/qualification.md" else text  # That page quotes other programs.
+        own = prose(text) if page == "docs/internals/qualification.md" else text  # That page quotes other programs.
         yield from self.missing_paths(re.sub(r"\]\([^)]*\)", "", own))
         yield from self.missing_subcommands(text)
         yield from (f"{name}: no such test" for name in sorted(set(re.findall(TEST, text)) - self.tests))

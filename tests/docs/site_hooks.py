@@ -12,18 +12,22 @@ from mkdocs.structure.files import File, Files
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 OUTSIDE_DOCS = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "packaging/README.md",
-                "packaging/grafana/ringfort.json", "packaging/prometheus/alerts.yml",
-                "tests/compat/differential/accepted.txt", "tests/compat/redis_suite/skipped.txt")
+                "packaging/grafana/ringfort.json", "packaging/prometheus/alerts.yml", "packaging/helm/ringfort/values.yaml",
+                "tests/compat/differential/accepted.txt", "tests/compat/redis_suite/skipped.txt", "node/http/console/icon.svg")
+CONTRIBUTOR_SECTIONS = ("Contributing", "Internals")
 
 
 def on_config(config):
-    """Make each heading of the table of contents a section, and each link in its list a page."""
-    nav = [{"Overview": "README.md"}, {"Getting started": "docs/getting-started.md"}, {"Contents": "docs/README.md"}]
+    """Make each heading of the table of contents a section, and each link in its list a page, under one of two tabs."""
+    sections = {}
     for section in (ROOT / "docs/README.md").read_text().split("\n## ")[1:]:
         links = re.findall(r"\[([^]]+)\]\(([^)#]+\.md)\)", section)
-        pages = [{title[0].upper() + title[1:]: os.path.normpath(f"docs/{path}")} for title, path in links]
-        nav.append({section.splitlines()[0]: pages})
-    config["nav"] = nav + [{"Release notes": "CHANGELOG.md"}]
+        sections[section.splitlines()[0]] = [{title[0].upper() + title[1:]: os.path.normpath(f"docs/{path}")}
+                                             for title, path in links]
+    contributors = [{name: sections.pop(name)} for name in CONTRIBUTOR_SECTIONS]
+    users = [{"Overview": "README.md"}, {"Getting started": "docs/getting-started.md"}, {"Contents": "docs/README.md"},
+             *({name: pages} for name, pages in sections.items()), {"Release notes": "CHANGELOG.md"}]
+    config["nav"] = [{"For users": users}, {"For contributors": contributors}]
     return config
 
 

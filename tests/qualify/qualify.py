@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Runs every campaign on one commit, and writes docs/qualification.md.
+"""Runs every campaign on one commit, and writes docs/internals/qualification.md.
 
 The same command resumes after an interruption, and a larger --minutes continues a finished run. After any change of the
 code, the qualification must begin again. The exit status is 0 if every step has run and every failure has an explanation.
@@ -22,7 +22,7 @@ import campaigns
 import report
 from record import Record
 
-PAGE = "docs/qualification.md"
+PAGE = "docs/internals/qualification.md"
 # What the project's own measurements write is not code: these files, and these blocks of any page.
 MEASURED_FILES = rf"{PAGE}|docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
 MEASURED_BLOCK = r"(?s)<!-- bench:\w+ -->.*?<!-- /bench -->"

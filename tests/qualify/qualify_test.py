@@ -22,6 +22,7 @@ class QualifyTest(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.root / "docs/images").mkdir(parents=True)
+        (self.root / "docs/internals").mkdir()
         subprocess.run(["git", "init", "-q", self.root], check=True)
         self.commit(".gitignore", "build\n")
 

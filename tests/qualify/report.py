@@ -1,4 +1,4 @@
-"""Turns the record of a qualification into docs/qualification.md."""
+"""Turns the record of a qualification into docs/internals/qualification.md."""
 
 import collections
 
@@ -49,7 +49,7 @@ def verdict(record, steps):
 def page(record, steps):
     lines = ["# Qualification", "",
              "Before a release, all test campaigns run on one commit, one after another. `./dev qualify` has written this page",
-             "from their results. [Making a release](internals/releasing.md#qualification) describes the procedure.", "",
+             "from their results. [Making a release](releasing.md#qualification) describes the procedure.", "",
              f"* **Commit:** {record.commit[:12]}", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
              f"* **Time:** {duration(record.seconds())}", "", verdict(record, steps)[0], "", *table(record, steps)]
     if record.failures():
