@@ -33,7 +33,7 @@ from sockets import connections
 
 READ_SIZE = 64 * 1024
 QUEUE_MAX = 256        # Chunks in flight per direction before reading pauses.
-# The replication and anti-entropy message types; see docs/internals/peer-protocol.md.
+# The replication and anti-entropy message types; see quorum/record/message_table.h.
 IDEMPOTENT = frozenset(range(16, 25))
 MARK = 0x5246  # Socket mark that exempts the proxy's own connections from redirection.
 _libc = ctypes.CDLL(None, use_errno=True)

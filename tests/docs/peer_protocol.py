@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Reads the tables that declare the peer messages, and writes the reference part of the peer protocol page.
+"""Reads the tables that declare the peer messages, and writes the values of their enums into the peer protocol page.
 
     peer_protocol.py [--write]
 
@@ -65,39 +65,6 @@ STRUCTS = {**CONTROL_STRUCTS, **DATA_STRUCTS}
 MESSAGES = {message.name: message for message in CONTROL_MESSAGES + DATA_MESSAGES}
 
 
-def field_lines(fields):
-    for field in fields:
-        kind = f"[{field.type}](#{field.type})" if field.type in STRUCTS else field.type.removesuffix("_t")
-        kind = f"list of {kind}" if field.shape in ("LIST", "NUMBERS", "STRINGS") else kind
-        low, high = field.limits.get("min"), field.limits.get("max")
-        limits = ([f"exactly `{low}`"] if low and low == high else
-                  ["required"] * (low == "1") + [f"at least `{low}`"] * (low not in (None, "1")) +
-                  [f"at most `{high}`"] * (high is not None and not kind.startswith("enum")))
-        meaning = f": {field.comment}" if field.comment else ""
-        yield f"* {field.number} `{field.name}` ({', '.join([kind, *limits])}){meaning}"
-
-
-def is_own_body(tag):
-    return any(tag == message.body and STRUCTS[tag].comment == message.comment for message in MESSAGES.values())
-
-
-def message_lines(messages):
-    for message in messages:
-        yield from (f"### {message.number} {message.name}", "", message.comment, "")
-        if message.epoch:
-            yield from (f"{'Has a key. ' * message.has_key}Epoch rule: `{message.epoch}`.", "")
-        if not is_own_body(message.body):
-            yield from (f"The body is [{message.body}](#{message.body}).", "")
-        elif STRUCTS[message.body].fields:
-            yield from (*field_lines(STRUCTS[message.body].fields), "")
-
-
-def struct_lines():
-    for tag, struct in STRUCTS.items():
-        if not is_own_body(tag):
-            yield from (f"### {tag}", "", struct.comment, "", *field_lines(struct.fields), "")
-
-
 def enum_lines():
     """List the values of each enum that a field has as its type, or names in its comment."""
     fields = [field for struct in STRUCTS.values() for field in struct.fields]
@@ -116,10 +83,7 @@ def enum_lines():
 def main():
     old = PAGE.read_text()
     head, marker, _ = re.split(r"(<!-- .* generates the rest .* -->\n)", old)
-    new = head + marker + "\n".join([
-        "", "## Control messages", "", *message_lines(CONTROL_MESSAGES),
-        "## Data messages", "", *message_lines(DATA_MESSAGES),
-        "## Structs", "", *struct_lines(), "## Enums", "", *enum_lines(), ""])
+    new = head + marker + "\n".join(["", *enum_lines(), ""])
     if "--write" in sys.argv:
         PAGE.write_text(new)
     elif new != old:
