@@ -105,8 +105,9 @@ class RegionalCluster(Cluster):
             wait_until(lambda node=node: (node.status() or {}).get("ready"), f"{node.name} is ready")
 
     def subcommand(self, name, *words, index=0):
+        """A consumer's position from an earlier run would show that the recorded cluster has gone back in time."""
         return run([self.binary, name, "-h", self.nodes[index].host, *words], 120, cwd=self.directory,
-                   env={**os.environ, "REDISCLI_AUTH": self.password})
+                   env={**os.environ, "REDISCLI_AUTH": self.password, "XDG_STATE_HOME": self.directory})
 
 
 def call(link, command):
