@@ -12,6 +12,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
@@ -544,8 +545,17 @@ static bool majority_has_flushes(const struct changes_response *response)
     return true;
 }
 
+static void on_durable(void *context, const struct durable_waiter *waiter)
+{
+    (void)waiter;
+    scan(context);
+}
+
 static void begin_listing(struct changes_response *response)
 {
+    struct group_commit *commit = response->source->vnodes->commit;
+    uint64_t flushed = vnode_of(response)->range_tombstones_sequence;
+
     if (!majority_has_flushes(response)) {
         respond(response, false /* has_moved */);
         return;
@@ -558,7 +568,14 @@ static void begin_listing(struct changes_response *response)
         return;
     }
     response->scanned_to = response->cursor.position;
-    scan(response);
+    /* This replica has counted toward the majority, but a crash can still undo a flush that is not
+     * durable here (rule 4). */
+    if (flushed > commit->durable) {
+        group_commit_wait(commit, flushed,
+                          (struct durable_waiter){.on_durable = on_durable, .context = response});
+    } else {
+        scan(response);
+    }
 }
 
 /* -- Requests. */

@@ -1,0 +1,101 @@
+/* tests/unit/quorum/changes/test_changes_faults.c - the change stream with a faulty peer or a slow
+ * disk. */
+#include "quorum/dispatch.h"
+#include "quorum/env/placement.h"
+#include "quorum/quorum.h"
+
+#include "tests/lib/harnesses/txn_cluster.h"
+#include "tests/lib/unit.h"
+#include "tests/unit/quorum/txn/steps.h"
+
+static enum fate park_pages(const struct txn_cluster *cluster, const struct envelope *envelope)
+{
+    (void)cluster;
+    return envelope->message->type == MESSAGE_CHANGES_PAGE ? FATE_PARK : FATE_DELIVER;
+}
+
+static void on_created(void *context, uint64_t token, const void *answer)
+{
+    const struct changes_result *result = answer;
+
+    (void)token;
+    ck_assert_int_eq(result->failure.outcome, OUTCOME_DONE);
+    ck_assert_int_eq(result->refusal, CHANGES_ACCEPTED);
+    ck_assert_uint_eq(result->changes_count, 0);
+    *(bool *)context = true;
+}
+
+TEST(keys_in_the_response_to_a_create_are_ignored)
+{
+    struct txn_cluster *cluster = txn_cluster_new(2, 1, 1, 1);
+    const struct changed_key key = {.key = txn_cluster_key(cluster, "x")};
+    bool is_created = false;
+    size_t forged_count = 0;
+
+    cluster->config.request_timeout_ms = 2000;
+    txn_cluster_filter(cluster, park_pages);
+    consumers_start(&cluster->nodes[A].quorum->consumers,
+                    &(struct changes_query){CHANGES_CREATE, .name = bytes_of("cname")},
+                    (struct callback){on_created, &is_created, 0});
+    for (unsigned ms = 0; ms < 100 && !is_created; ms++) {
+        txn_cluster_run(cluster, 1);
+        for (size_t i = 0; i < cluster->parked_count; i++, forged_count++) {
+            struct message *page = message_copy(cluster->parked[i].message, &cluster->arena);
+            page->changes_page.keys = &key;
+            page->changes_page.keys_count = 1;
+            cluster->parked[i].message = page;
+        }
+        txn_cluster_deliver_parked(cluster);
+    }
+    ck_assert(is_created);
+    ck_assert_uint_gt(forged_count, 0);
+    txn_cluster_free(cluster);
+}
+
+/* Ask the only replica of `partition` for a listing of all databases, in the name of the other
+ * node. */
+static void request_listing(struct txn_cluster *cluster, uint16_t replica, uint16_t partition)
+{
+    struct buf cursor = arena_buf(&cluster->arena, 64);
+
+    log_cursor_encode(
+        &(struct log_cursor){.phase = CURSOR_LISTING, .databases = CURSOR_ALL_DATABASES}, &cursor);
+    change_source_on_request(&cluster->nodes[replica].quorum->change_source, replica == A ? B : A,
+                             &(struct message){.type = MESSAGE_CHANGES,
+                                               .partition = partition,
+                                               .request = 1,
+                                               .changes = {buf_bytes(&cursor), 100}});
+}
+
+/* A crash undoes a flush that is not durable. A listing that had passed the flushed keys would
+ * never send them. */
+TEST(a_listing_waits_until_a_flush_is_durable)
+{
+    struct txn_cluster *cluster = txn_cluster_new(2, 1, 1, 1);
+    const struct env *env = &cluster->nodes[A].quorum->env;
+    uint16_t partition = partition_of_key(env, txn_cluster_key(cluster, "x"));
+    uint16_t replica = env->replicas[partition].members[0];
+    uint32_t first, end;
+
+    partition_slots(env, partition, &first, &end);
+    ck_assert(set(cluster, replica, "x", "v")->ok);
+    cluster->config.request_timeout_ms = 2000;
+    txn_cluster_filter(cluster, park_pages);
+    cluster->nodes[replica].stalled = true;
+    (void)txn_cluster_start(
+        cluster, replica,
+        (struct op){.kind = OP_DEL,
+                    .key = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)first)});
+    txn_cluster_run(cluster, 300);
+    request_listing(cluster, replica, partition);
+    txn_cluster_run(cluster, 10);
+    ck_assert_uint_eq(cluster->parked_count, 0);
+
+    cluster->nodes[replica].stalled = false;
+    txn_cluster_run(cluster, 10);
+    ck_assert_uint_eq(cluster->parked_count, 1);
+    ck_assert_uint_gt(cluster->parked[0].message->changes_page.cursor.size, 0);
+    txn_cluster_free(cluster);
+}
+
+UNIT_MAIN(keys_in_the_response_to_a_create_are_ignored, a_listing_waits_until_a_flush_is_durable)
