@@ -13,6 +13,10 @@ if(TARGET ringfort-sim)
   add_test(NAME sim_racks COMMAND ringfort-sim --seed 1 --runs 5 --aim racks)
   add_test(NAME sim_transfers COMMAND ringfort-sim --seed 1 --runs 10 --aim transfers)
   add_test(NAME sim_overload COMMAND ringfort-sim --seed 1 --runs 30 --aim overload)
+  add_test(NAME sim_excuses COMMAND ringfort-sim --excuses ${CMAKE_SOURCE_DIR}/docs)
+  add_test(NAME sim_excuses_negative COMMAND ringfort-sim --excuses ${CMAKE_SOURCE_DIR}/tests)
+  set_tests_properties(sim_excuses_negative PROPERTIES
+    PASS_REGULAR_EXPRESSION "FAILED cleanup: operating/scale.md does not say")
   add_test(NAME sim_deterministic COMMAND ringfort-sim --seed 5000 --runs 5 --verify)
 
   # Regressions that need the simulator; prefer a transcript or a unit test. A seed alone pins nothing,

@@ -9,6 +9,7 @@
 #include "tests/lib/harnesses/coverage.h"
 #include "tests/sim/campaign.h"
 #include "tests/sim/check/totals.h"
+#include "tests/sim/injections.h"
 #include "tests/sim/mutants.h"
 #include "tests/sim/options.h"
 #include "tests/sim/sim.h"
@@ -60,7 +61,7 @@ static void catch_crashes(void)
 static void verify(const struct sim_run_options *options, struct sim_result *result)
 {
     struct sim_result again;
-    struct marks ignored = {{0}};
+    struct marks ignored = {0};
     sim_run(options, &ignored, &again);
     if (again.hash != result->hash || again.events != result->events) {
         result->failed = CHECK_DETERMINISM;
@@ -86,7 +87,7 @@ static void run_seed(const struct sim_run_options *options, bool twice, struct s
     totals->failed++;
     (void)fflush(stdout);
     if (!options->trace && !options->trace_all && totals->failed == 1) {
-        struct marks ignored = {{0}};
+        struct marks ignored = {0};
         struct sim_run_options traced = *options;
         traced.trace = true;
         sim_run(&traced, &ignored, &again);
@@ -131,6 +132,9 @@ int main(int argc, char **argv)
     }
     if (arguments.mutants) {
         return mutants_run(argv, &arguments);
+    }
+    if (arguments.manual != NULL) {
+        return injections_run(arguments.manual);
     }
     if (arguments.minutes > 0) {
         return campaign_run(argv[0], &arguments);

@@ -6,6 +6,8 @@
 
 #include "base/base.h"
 
+#include "tests/sim/check/excuses.h"
+
 #define MARK_LIST(X)                                                                               \
     X(CACHE_DROPPED, "client told to drop its whole cache")                                        \
     X(CACHE_AUDITED, "cached value compared after the faults")                                     \
@@ -166,6 +168,7 @@ enum mark {
 
 struct marks {
     uint64_t counts[MARKS_COUNT];
+    uint64_t excuses[EXCUSES_COUNT]; /* The runs that have used each excuse. */
 };
 
 /* Return the mark's name as a static string. */

@@ -391,7 +391,7 @@ struct mutants {
 static enum check try_seed(const struct mutants *mutants, enum mutant mutant, enum profile profile,
                            uint64_t seed)
 {
-    struct marks marks = {{0}};
+    struct marks marks = {0};
     struct sim_run_options options = mutants->arguments->run;
     struct sim_result result;
     options.swarm.seed = seed;

@@ -45,6 +45,8 @@ static const char USAGE[] =
     "  --marks           print the coverage marks, and fail if one was not reached\n"
     "  --require MARK    run seeds until one reaches this coverage mark; fail if none of --runs\n"
     "                    does. Marks in production code need ringfort-sim-mutants\n"
+    "  --excuses DOCS    check that the manual in DOCS allows each excuse, and that the excuse\n"
+    "                    hides no error that is injected on another key or at another time\n"
     "  --mutants[=A,B]   enable known bugs one at a time; each must be detected within --runs\n"
     "                    seeds (default 5000)\n";
 
@@ -144,16 +146,27 @@ static bool parse_minutes(const char *text, double *out)
 }
 
 static const struct option OPTIONS[] = {
-    {"seed", required_argument, NULL, 's'},     {"runs", required_argument, NULL, 'r'},
-    {"minutes", required_argument, NULL, 'm'},  {"jobs", required_argument, NULL, 'j'},
-    {"failures", required_argument, NULL, 'f'}, {"nodes", required_argument, NULL, 'n'},
-    {"shape", required_argument, NULL, 'h'},    {"aim", required_argument, NULL, 'i'},
-    {"with", required_argument, NULL, 'W'},     {"without", required_argument, NULL, 'w'},
-    {"clients", required_argument, NULL, 'c'},  {"ops", required_argument, NULL, 'o'},
-    {"load-ms", required_argument, NULL, 'l'},  {"trace", no_argument, NULL, 't'},
-    {"trace-all", no_argument, NULL, 'a'},      {"verify", no_argument, NULL, 'v'},
-    {"marks", no_argument, NULL, 'k'},          {"require", required_argument, NULL, 'q'},
-    {"mutants", optional_argument, NULL, 'u'},  {NULL, 0, NULL, 0},
+    {"seed", required_argument, NULL, 's'},
+    {"runs", required_argument, NULL, 'r'},
+    {"minutes", required_argument, NULL, 'm'},
+    {"jobs", required_argument, NULL, 'j'},
+    {"failures", required_argument, NULL, 'f'},
+    {"nodes", required_argument, NULL, 'n'},
+    {"shape", required_argument, NULL, 'h'},
+    {"aim", required_argument, NULL, 'i'},
+    {"with", required_argument, NULL, 'W'},
+    {"without", required_argument, NULL, 'w'},
+    {"clients", required_argument, NULL, 'c'},
+    {"ops", required_argument, NULL, 'o'},
+    {"load-ms", required_argument, NULL, 'l'},
+    {"trace", no_argument, NULL, 't'},
+    {"trace-all", no_argument, NULL, 'a'},
+    {"verify", no_argument, NULL, 'v'},
+    {"marks", no_argument, NULL, 'k'},
+    {"require", required_argument, NULL, 'q'},
+    {"mutants", optional_argument, NULL, 'u'},
+    {"excuses", required_argument, NULL, 'e'},
+    {NULL, 0, NULL, 0},
 };
 
 static bool parse_one(int c, struct sim_arguments *out)
@@ -203,6 +216,9 @@ static bool parse_one(int c, struct sim_arguments *out)
         return true;
     case 'q':
         out->required_mark = optarg;
+        return true;
+    case 'e':
+        out->manual = optarg;
         return true;
     case 'u':
         out->mutants = true;

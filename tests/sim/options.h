@@ -17,6 +17,7 @@ struct sim_arguments {
     bool runs_given, seed_given, verify, marks, mutants;
     const char *mutant_names;  /* Comma-separated; NULL selects all mutants. */
     const char *required_mark; /* The coverage mark of --require, or NULL. */
+    const char *manual;        /* The directory of --excuses, or NULL. */
     const char *failures;      /* Path of the file that failing seeds are appended to. */
 };
 

@@ -121,6 +121,9 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
 {
     memset(sim, 0, sizeof(*sim));
     swarm_draw(&sim->swarm, &options->swarm);
+    if (options->on_drawn != NULL) {
+        options->on_drawn(&sim->swarm);
+    }
     prng_init(&sim->prng, options->swarm.seed);
     heap_init(&sim->queue);
     sim->options = mem_alloc(sizeof(*sim->options));
@@ -141,6 +144,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     for (unsigned i = 0; i < sim->swarm.shape.nodes - sim->swarm.late; i++) {
         node_start_after(sim, i, prng_below(&sim->prng, 200 * NS_PER_MS));
     }
+    excuses_init(sim);
     members_begin(sim);
     clients_begin(sim);
     caches_begin(sim);
@@ -175,6 +179,7 @@ static void end(struct sim *sim)
     hints_sim_release(sim);
     replica_moves_release(sim);
     invariants_release(sim);
+    excuses_release(sim);
     sim_cancel(sim, &sim->fault);
     sim_cancel(sim, &sim->starvation);
     net_partition_end(sim);
@@ -277,6 +282,10 @@ static void settle(struct sim *sim)
             damaged_min = MIN(damaged_min, damaged);
             until_ns = sim->now_ns + max_ms * NS_PER_MS;
         }
+        if (sim->now_ns >= until_ns && !sim->is_overdue) {
+            sim->is_overdue = true; /* Some excuses apply only now. */
+            continue;
+        }
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_CONVERGENCE, "%d s after the faults ended: %s",
                      (int)(max_ms / 1000), detail);
@@ -326,6 +335,9 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
     begin(sim, options);
     running = sim;
     check_ring(sim, options->swarm.seed);
+    if (options->on_begun != NULL) {
+        options->on_begun(sim);
+    }
     sim_until(sim, sim->swarm.load_ns);
     if (sim->failed == CHECK_NONE) {
         note_suspected(sim);
@@ -337,6 +349,9 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         converge(sim);
         caches_check(sim);
         convergent_check(sim);
+    }
+    if (sim->failed == CHECK_NONE && options->on_converged != NULL) {
+        options->on_converged(sim);
     }
     if (sim->failed == CHECK_NONE) {
         check_run(sim);
@@ -364,6 +379,10 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
     for (unsigned i = 0; i < MARKS_COUNT; i++) {
         marks->counts[i] += sim->marks.counts[i];
         coverage_count(mark_name(i), sim->marks.counts[i] > 0);
+    }
+    for (enum excuse i = 0; i < EXCUSES_COUNT; i++) {
+        marks->excuses[i] += sim->marks.excuses[i];
+        coverage_count(excuses_row(i)->name, sim->marks.excuses[i] > 0);
     }
     mem_free(sim);
     result->cpu_s = totals_cpu_seconds() - cpu_before;

@@ -107,6 +107,7 @@ struct sim {
     int64_t wall_low_ms, wall_high_ms;      /* Lowest and highest wall clock error seen so far. */
     bool faults_ended;                      /* The fault phase has ended. */
     bool has_stranded;                      /* A node was cut off with its write. */
+    bool is_overdue;                        /* The time limit for convergence has passed. */
     bool converged;                         /* The replicas have converged. */
     uint64_t converged_ns, converged_stamp; /* When the replicas converged. */
     bool granted; /* The last operator command of tests/sim/faults/recover.c succeeded. */
@@ -123,6 +124,7 @@ struct sim {
     struct sim_convergent *convergent; /* Likewise. */
     struct sim_backups *backups;       /* Likewise. */
     struct sim_regions *regions;       /* Likewise. */
+    struct sim_excuses *excuses;
     struct sim_invariants invariants;
     struct sim_hints hints;
     struct sim_outdated outdated;
@@ -133,12 +135,8 @@ struct sim {
     } clone;
     unsigned slow_transactions; /* In a row; see tests/sim/check/latency.c. */
     unsigned data_losses;       /* Number of disks that have lost synced data. */
-    /* A record became corrupt while another replica of the partition was damaged. */
-    bool corrupt_together[SIM_PARTITIONS_MAX];
     /* Per partition, bit i: node i last reported its replica as damaged. */
     uint16_t damaged_last[SIM_PARTITIONS_MAX];
-    /* W replicas were damaged at once; see data_loss_update. */
-    bool unrecoverable[SIM_PARTITIONS_MAX];
     struct {
         struct sim_event event;
         /* Next node to join, next node to leave, number of nodes that left. */
@@ -175,6 +173,11 @@ struct sim_result {
 struct sim_run_options {
     struct swarm_options swarm;
     bool trace, trace_all;
+    /* Optional, for injections.h: called after the settings are drawn, before the first event, and
+     * before the histories are checked. */
+    void (*on_drawn)(struct swarm *swarm);
+    void (*on_begun)(struct sim *sim);
+    void (*on_converged)(struct sim *sim);
 };
 
 /* Run one seed and fill `result`. Add the coverage counts of the run to `marks`. */

@@ -44,7 +44,7 @@ enum check trial_check_of_status(int status)
 void trial_run(const struct sim_run_options *options, struct trial *trial,
                struct sim_result *result)
 {
-    struct marks marks = {{0}};
+    struct marks marks = {0};
     int status = 0;
     trial->done = false;
     (void)fflush(stdout);

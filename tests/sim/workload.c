@@ -168,27 +168,20 @@ static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *ke
 void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored)
 {
     struct sim_key *key = key_of(sim, stored);
-    if (key_is_page(stored) || key_database(stored) == collections_database(sim)) {
-        sim->collections.missed |= !others_keep(sim, node, &(struct sim_key){0}, stored);
+    bool is_collection = key_is_page(stored) || key_database(stored) == collections_database(sim);
+
+    excuses_note_lasting(sim, EXCUSE_RECORD_LOST, subject_of_record(sim, stored));
+    if (is_collection && !others_keep(sim, node, &(struct sim_key){0}, stored)) {
+        excuses_note_lasting(sim, EXCUSE_LAST_WRITE_MISSED, collections_subject(sim));
     }
-    if (key != NULL) {
-        key->missed = key->missed || !others_keep(sim, node, key, stored);
-        key->silently_lost = true;
+    if (key != NULL && !others_keep(sim, node, key, stored)) {
+        excuses_note_lasting(sim, EXCUSE_LAST_WRITE_MISSED, subject_of_record(sim, stored));
     }
 }
 
-void workload_on_corruption(struct sim *sim, struct bytes stored)
+bool workload_excuses(struct sim *sim, const struct sim_key *key, unsigned kinds)
 {
-    struct sim_key *key = key_of(sim, stored);
-    if (key != NULL) {
-        key->was_corrupt = true;
-    }
-}
-
-bool workload_is_silently_lost(struct sim *sim, struct bytes stored)
-{
-    const struct sim_key *key = sim->swarm.faults[FAULT_SILENT_LOSS] ? key_of(sim, stored) : NULL;
-    return sim->swarm.reverts_records || (key != NULL && key->silently_lost);
+    return excuses_allow_ever(sim, kinds, subject_of_name(sim, key->name));
 }
 
 /* -- Commands. */
@@ -418,6 +411,8 @@ static void send_bulk_write(struct sim *sim, struct sim_client *client, unsigned
     }
     const struct bytes args[] = {BYTES_LITERAL("RF.BULKWRITE"), buf_bytes(&batch)};
     client_send(sim, client, &command, args, ARRAY_COUNT(args));
+    excuses_note(sim, EXCUSE_BULK_WRITE, subject_of_command(sim, &command, client->node),
+                 sim->now_ns, sim->now_ns);
     buf_release(&batch);
 }
 

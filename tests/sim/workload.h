@@ -17,12 +17,7 @@ struct sim_key {
     char name[24];
     enum key_class class;
     unsigned database;
-    bool once;          /* The key is written at most once. */
-    bool silently_lost; /* A disk has silently lost the key's record. */
-    bool was_corrupt;   /* A disk has made the key's record unreadable. */
-    /* Other replicas may have lacked the lost record. The only remaining guarantees are that no
-     * value is invented and that the replicas converge. */
-    bool missed;
+    bool once;               /* The key is written at most once. */
     bool deleted;            /* A write-once sloppy key was deleted. */
     bool on_fallbacks;       /* The last write counted fallback nodes. */
     unsigned data_losses;    /* The run's count of data losses at the last write. */
@@ -51,13 +46,11 @@ void workload_init(struct sim *sim);
 
 /* Free the keys and their histories. */
 void workload_release(struct sim *sim);
-/* Record that a disk has made the record with storage key `stored` unreadable. */
-void workload_on_corruption(struct sim *sim, struct bytes stored);
 /* Record that the disk of `node` silently lost the record with storage key `stored`. */
 void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored);
 
-/* Return whether any disk has silently lost the record with storage key `stored`. */
-bool workload_is_silently_lost(struct sim *sim, struct bytes stored);
+/* Return whether an anomaly of one of `kinds` is excused for `key`, at any time of the run. */
+bool workload_excuses(struct sim *sim, const struct sim_key *key, unsigned kinds);
 /* Send the next command of a connected client, if its limits allow one. */
 void workload_on_wake(struct sim *sim, struct sim_client *client);
 

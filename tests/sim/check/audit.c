@@ -56,12 +56,16 @@ bool audit_on_size(struct sim *sim, const struct sim_client *client, const struc
     int64_t expected = 0;
     bool loose = !sim->converged || sim->swarm.keys[KEY_EXPIRY] > 0;
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
-        loose = loose || sim->workload.keys[i].silently_lost;
         expected += sim->workload.keys[i].audit_value[node] != 0 &&
                     sim->workload.keys[i].database == client->database;
     }
     if (reply->type != RESP_INTEGER) {
         return false;
+    }
+    for (unsigned i = 0; i < sim->workload.keys_count && !loose && reply->integer != expected;
+         i++) {
+        const struct sim_key *key = &sim->workload.keys[i];
+        loose = key->database == client->database && workload_excuses(sim, key, ANOMALY_UNLISTED);
     }
     if (loose || reply->integer == expected) {
         sim->workload.counted[node]++;
@@ -82,8 +86,8 @@ static bool lists(const struct resp_value *reply, const char *name)
     return false;
 }
 
-/* KEYS must list exactly the keys that have a value. Keys with a TTL and silently lost keys are
- * exempt, because they can disappear at any time. */
+/* KEYS must list exactly the keys that have a value. Keys with a TTL are exempt, because they can
+ * disappear at any time. */
 bool audit_on_keys(struct sim *sim, const struct sim_client *client, const struct resp_value *reply)
 {
     unsigned node = client->index - CLIENTS_AUDIT;
@@ -97,8 +101,9 @@ bool audit_on_keys(struct sim *sim, const struct sim_client *client, const struc
             continue;
         }
         bool listed = lists(reply, key->name);
-        bool loose = key->class == KEY_EXPIRY || key->silently_lost || !sim->converged;
-        if (listed != (key->audit_value[node] != 0) && !loose) {
+        bool loose = key->class == KEY_EXPIRY || !sim->converged;
+        if (listed != (key->audit_value[node] != 0) && !loose &&
+            !workload_excuses(sim, key, ANOMALY_UNLISTED)) {
             sim_fail(sim, CHECK_CONVERGENCE, "KEYS of n%u %s %s, which has %s value", node + 1,
                      listed ? "lists" : "does not list", key->name, listed ? "no" : "a");
         }
@@ -139,7 +144,7 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
     }
 }
 
-static bool audit_done(const struct sim *sim)
+static bool audit_done(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (member_has_left(sim, i)) {
@@ -159,11 +164,12 @@ static void compare(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
-        if (key->class == KEY_CAUSAL || key->class == KEY_EXPIRY || key->missed) {
+        if (key->class == KEY_CAUSAL || key->class == KEY_EXPIRY) {
             continue;
         }
         for (unsigned node = 1; node < sim->swarm.shape.nodes; node++) {
-            if (!member_has_left(sim, node) && key->audit_value[node] != key->audit_value[0]) {
+            if (!member_has_left(sim, node) && key->audit_value[node] != key->audit_value[0] &&
+                !workload_excuses(sim, key, ANOMALY_LOST_WRITE)) {
                 sim_fail(sim, CHECK_CONVERGENCE,
                          "key %s: n1 returned value %" PRIu64 ", n%u returned %" PRIu64, key->name,
                          key->audit_value[0], node + 1, key->audit_value[node]);

@@ -29,6 +29,7 @@ struct request {
 
 struct connection {
     uint64_t id; /* 0: closed. */
+    unsigned node;
     bool is_open;
     struct resp_client parser;
     struct request requests[IN_FLIGHT_MAX];
@@ -164,6 +165,7 @@ static void connect_to_any(struct sim *sim, struct cache *cache, struct connecti
     unsigned node = (unsigned)prng_below(&sim->caches->prng, sim->swarm.shape.nodes);
 
     resp_client_clear(&connection->parser);
+    connection->node = node;
     connection->id =
         net_connect(sim, index + (connection == &cache->target), node, LISTENER_STANDALONE);
 }
@@ -277,14 +279,23 @@ static void on_push(struct sim *sim, struct cache *cache, const struct resp_valu
     }
 }
 
-static bool is_guaranteed(const struct sim *sim)
+static bool is_excused(struct sim *sim, unsigned key)
 {
-    return !sim->clone.made && !sim->swarm.faults[FAULT_SILENT_LOSS];
+    char name[16];
+
+    (void)snprintf(name, sizeof(name), "c%u", key);
+    return excuses_allow_ever(sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
+                              subject_of_name(sim, name));
+}
+
+/* Return the time for which an entry may be stale after an acknowledged write. */
+static uint64_t stale_max_ns(const struct sim *sim)
+{
+    return (MAX(sim->swarm.peer_alive_ms + 1000, 2000U) + 100) * NS_PER_MS;
 }
 
 static void on_set(struct sim *sim, const struct request *request)
 {
-    uint64_t bound_ms = MAX(sim->swarm.peer_alive_ms + 1000, 2000U) + 100;
     bool meets_delete = sim->caches->open_deletes[request->key] > 0 ||
                         sim->caches->deleted_ns[request->key] >= request->sent_ns;
 
@@ -293,7 +304,7 @@ static void on_set(struct sim *sim, const struct request *request)
         bool may_stay_absent = meets_delete && entry->value[0] == '\0';
         if (entry->is_cached && entry->read_ns < request->sent_ns && entry->deadline_ns == 0 &&
             !may_stay_absent) {
-            entry->deadline_ns = sim->now_ns + bound_ms * NS_PER_MS;
+            entry->deadline_ns = sim->now_ns + stale_max_ns(sim);
         }
     }
 }
@@ -301,12 +312,18 @@ static void on_set(struct sim *sim, const struct request *request)
 /* A reply follows the invalidations that the node had sent when the request was sent. */
 static void check_deadlines(struct sim *sim, const struct cache *cache, uint64_t sent_ns)
 {
-    if (cache->mode == MODE_REDIRECT || sim->swarm.faults[FAULT_PAUSE] || !is_guaranteed(sim)) {
+    if (cache->mode == MODE_REDIRECT) {
         return;
     }
     for (unsigned key = 0; key < KEYS_COUNT; key++) {
         uint64_t deadline_ns = cache->entries[key].deadline_ns;
-        if (deadline_ns != 0 && deadline_ns < sent_ns) {
+        if (deadline_ns == 0 || deadline_ns >= sent_ns) {
+            continue;
+        }
+        const struct anomaly late = {.kinds = ANOMALY_LATE_INVALIDATION,
+                                     .subject.nodes = 1U << cache->data.node,
+                                     .from_ns = deadline_ns - stale_max_ns(sim)};
+        if (!excuses_allow(sim, &late) && !is_excused(sim, key)) {
             sim_fail(sim, CHECK_CACHE, "connection %" PRIu64 " still caches c%u long after a write",
                      cache->data.id, key);
         }
@@ -342,7 +359,7 @@ static void on_read(struct sim *sim, struct cache *cache, const struct request *
                cache->data.id, request->key, value);
     if (request->kind == AUDIT && entry->is_cached) {
         sim_mark(sim, MARK_CACHE_AUDITED);
-        if (strcmp(value, entry->value) != 0) {
+        if (strcmp(value, entry->value) != 0 && !is_excused(sim, request->key)) {
             sim_fail(sim, CHECK_CACHE,
                      "connection %" PRIu64 " caches '%s' for c%u, whose value is '%s'",
                      cache->data.id, entry->value, request->key, value);
@@ -501,7 +518,7 @@ void caches_check(struct sim *sim)
     }
     wait_for_replies(sim);
     sim_until(sim, sim->now_ns + QUIET_MS * NS_PER_MS);
-    for (unsigned i = 0; i < CACHES_COUNT && is_guaranteed(sim); i++) {
+    for (unsigned i = 0; i < CACHES_COUNT; i++) {
         struct cache *cache = &sim->caches->items[i];
         for (unsigned key = 0; key < KEYS_COUNT && sim->failed == CHECK_NONE; key++) {
             if (cache->entries[key].is_cached) {

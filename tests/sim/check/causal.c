@@ -232,6 +232,7 @@ static void on_get(struct sim *sim, const struct command *command, const struct 
     read->context = arena_copy_bytes(&causal->arena, context->text);
     note_named(sim, read, values, &causal->arena);
     read->ret = ++sim->stamp;
+    read->ret_ns = sim->now_ns;
     if (read->shown.count > 1) {
         sim_mark(sim, MARK_SIBLINGS);
     }
@@ -318,16 +319,6 @@ static uint16_t partition_of(const struct sim *sim, unsigned key)
     return slot_partition(slot_of(bytes_of(sim->workload.keys[key].name)), sim->swarm.partitions);
 }
 
-/* Return whether W replicas of the key were damaged at once, and one of them has lost data. That
- * exceeds the conditions of guarantee 4. */
-static bool knowledge_is_lost(const struct sim *sim, unsigned key)
-{
-    uint16_t partition = partition_of(sim, key);
-
-    return sim->unrecoverable[partition] ||
-           (sim->corrupt_together[partition] && sim->workload.keys[key].was_corrupt);
-}
-
 /* Return whether a replica holds or would accept a sibling that `write` has replaced. */
 static bool accepts_replaced(struct sim *sim, const struct causal_write *write,
                              const struct object *object, const struct dotset *vector)
@@ -356,10 +347,7 @@ void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
 
     arena_reset(arena);
     struct bytes stored = key_encode(arena, (uint8_t)checked->database, bytes_of(checked->name));
-    /* Replicas that are corrupt at once give each other no dots. They drop the replaced siblings
-     * that a source holds, which the reads check, but cannot refuse the others (guarantee 7). */
-    if (quorum == NULL || sim->corrupt_together[partition] || knowledge_is_lost(sim, key) ||
-        sim->clone.made || workload_is_silently_lost(sim, stored)) {
+    if (quorum == NULL) {
         return;
     }
     buf_init(&record, SIZE_MAX);
@@ -377,7 +365,8 @@ void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
         /* The log has the dots that were applied after the checkpoint. */
         if (write->status == HISTORY_DONE && dot != NULL && dotset_has(&applied, dot->dot) &&
             dotset_has(quorum_dotset(quorum, partition), dot->dot) &&
-            accepts_replaced(sim, write, &object, quorum_dotset(quorum, partition))) {
+            accepts_replaced(sim, write, &object, quorum_dotset(quorum, partition)) &&
+            !workload_excuses(sim, checked, ANOMALY_SIBLING_ACCEPTED | ANOMALY_CHANGED_RECORD)) {
             sim_fail(sim, CHECK_CAUSAL,
                      "key %s: n%u has applied write %" PRIu64 ", and accepts what it has replaced",
                      checked->name, node + 1, write->value);
@@ -386,6 +375,16 @@ void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
     dotset_release(&applied);
     buf_release(&record);
     buf_release(&checkpoint);
+}
+
+static bool is_excused(struct sim *sim, unsigned key, const struct causal_read *read,
+                       enum anomaly_kind kind)
+{
+    const struct anomaly anomaly = {.kinds = kind,
+                                    .subject = subject_of_name(sim, sim->workload.keys[key].name),
+                                    .until_ns = read->ret_ns};
+
+    return excuses_allow(sim, &anomaly);
 }
 
 static void check_read(struct sim *sim, unsigned key, const struct causal_read *read)
@@ -410,16 +409,12 @@ static void check_read(struct sim *sim, unsigned key, const struct causal_read *
             return;
         }
         /* Read repair spreads a version without the list of versions that it replaced. A read may
-         * return both until the write is acknowledged or the replicas converge. Both may remain
-         * permanently if the replicas that knew of the replacement discarded their version vectors
-         * after data loss, cloning or corruption. */
-        const uint64_t *marks = sim->marks.counts;
-        bool vectors_discarded = sim->clone.made || marks[MARK_DATA_LOSS_DETECTED] > 0 ||
-                                 marks[MARK_CORRUPTION] > 0 || marks[MARK_CORRUPTION_REBUILT] > 0;
-        bool replaces = (before && !knowledge_is_lost(sim, key)) ||
-                        (shown && read->audit && !vectors_discarded);
-        for (uint32_t j = 0; replaces && j < write->replaced.count; j++) {
-            if (set_has(&read->shown, write->replaced.values[j])) {
+         * return both until the write is acknowledged or the replicas converge. */
+        bool stays = shown && read->audit;
+        for (uint32_t j = 0; (before || stays) && j < write->replaced.count; j++) {
+            if (set_has(&read->shown, write->replaced.values[j]) &&
+                ((before && !is_excused(sim, key, read, ANOMALY_SIBLING_READ)) ||
+                 (stays && !is_excused(sim, key, read, ANOMALY_SIBLING_STAYS)))) {
                 char detail[80];
                 (void)snprintf(detail, sizeof(detail), "write %" PRIu64 "%s replaced", write->value,
                                before ? ", acknowledged," : "");

@@ -37,6 +37,7 @@ struct causal_read {
     unsigned node;
     bool audit;           /* An audit read after convergence. All such reads must agree. */
     uint64_t invoke, ret; /* Logical times. `ret` is LIN_NEVER without a reply. */
+    uint64_t ret_ns;
     struct causal_set shown;
     struct causal_set named; /* The returned values that the context names. */
     struct bytes context;

@@ -44,11 +44,13 @@ static void check_settling(struct sim *sim, const struct sim_key *key)
 {
     const uint64_t ms = 1000000, settling_ms = 5000 + (uint64_t)sim->swarm.request_timeout_ms;
 
-    if (clocks_of(sim).spread_ms > DRIFT_MAX_MS || sim->failed != CHECK_NONE) {
+    if (sim->failed != CHECK_NONE) {
         return;
     }
     size_t read = history_find_unsettled(&key->history, settling_ms * ms);
-    if (read < key->history.count) {
+    if (read < key->history.count &&
+        !excuses_allow(sim, &(struct anomaly){.kinds = ANOMALY_UNSETTLED,
+                                              .until_ns = key->history.ops[read].ret_ns})) {
         struct buf text;
         buf_init(&text, TEXT_SIZE_MAX);
         history_print(&key->history, read, &text);
@@ -95,13 +97,6 @@ static void check_quorum(struct sim *sim, const struct sim_key *key)
     }
 }
 
-/* Return whether W disks have lost data since a write that counted fallbacks. A rebuild copies only
- * from replicas, so it does not restore a write that survives only in a hint. */
-static bool may_be_lost(const struct sim *sim, const struct sim_key *key)
-{
-    return key->on_fallbacks && sim->data_losses - key->data_losses >= sim->swarm.shape.w;
-}
-
 /* Check a write-once key with a sloppy quorum. Only the final state is guaranteed: an acknowledged
  * value is present, and a rejected value is absent. */
 static void check_sloppy(struct sim *sim, const struct sim_key *key)
@@ -117,12 +112,12 @@ static void check_sloppy(struct sim *sim, const struct sim_key *key)
         }
         write = op;
     }
-    bool must = write != NULL && write->kind == LIN_SET && write->status == HISTORY_DONE &&
-                !may_be_lost(sim, key);
+    bool must = write != NULL && write->kind == LIN_SET && write->status == HISTORY_DONE;
     bool may = write != NULL && write->kind == LIN_SET;
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->converged; i++) {
         uint64_t shown = key->audit_value[member_has_left(sim, i) ? 0 : i];
-        if ((shown == 0 && must) || (shown != 0 && !may)) {
+        if ((shown == 0 && must && !workload_excuses(sim, key, ANOMALY_LOST_SLOPPY_WRITE)) ||
+            (shown != 0 && !may)) {
             sim_fail(sim, CHECK_HINT, "key %s: n%u returned value %" PRIu64 " in the audit, %s",
                      key->name, i + 1, shown,
                      must ? "although its only write was acknowledged"
@@ -155,19 +150,17 @@ static void check_cloned(struct sim *sim, unsigned index)
 
 void check_run(struct sim *sim)
 {
-    if (!sim->clone.made) { /* Disjoint quorums can commit conflicting transactions. */
-        transactions_check(sim);
-    }
+    transactions_check(sim);
     collections_check(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         invariants_check_transfers(sim, i);
     }
     for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
-        if (key->missed) {
+        if (workload_excuses(sim, key, ANOMALY_LOST_WRITE)) {
             continue;
         }
-        if (sim->clone.made) {
+        if (workload_excuses(sim, key, ANOMALY_DISJOINT_QUORUMS)) {
             check_cloned(sim, i);
             continue;
         }

@@ -338,10 +338,10 @@ void collections_send(struct sim *sim, struct sim_client *client)
 }
 
 /* Return 2 * pair + key for the first key that the audit must still read, or -1. */
-static int next_audit(const struct sim *sim)
+static int next_audit(struct sim *sim)
 {
     for (unsigned i = 0;
-         sim->converged && collections_are_guaranteed(sim) && i < 2 * sim->collections.pairs_count;
+         sim->converged && i < 2 * sim->collections.pairs_count && collections_are_guaranteed(sim);
          i++) {
         if (!sim->collections.pairs[i / 2]->audited[i % 2]) {
             return (int)i;
@@ -365,7 +365,7 @@ bool collections_send_audit(struct sim *sim, struct sim_client *client)
     return next >= 0;
 }
 
-bool collections_are_audited(const struct sim *sim)
+bool collections_are_audited(struct sim *sim)
 {
     return next_audit(sim) < 0;
 }
@@ -414,7 +414,7 @@ static bool is_no_such_key(const struct resp_value *reply)
     return bytes_equal(reply->text, BYTES_LITERAL("ERR no such key"));
 }
 
-bool collections_is_result(const struct sim *sim, const struct resp_value *reply)
+bool collections_is_result(struct sim *sim, const struct resp_value *reply)
 {
     return resp_is_error(reply, "WRONGTYPE") || is_no_such_key(reply) ||
            (resp_is_error(reply, "ERR") && !collections_are_guaranteed(sim));
@@ -568,9 +568,15 @@ unsigned collections_database(const struct sim *sim)
     return sim->swarm.database == 14 ? 13 : 14;
 }
 
-bool collections_are_guaranteed(const struct sim *sim)
+struct subject collections_subject(const struct sim *sim)
 {
-    return !sim->collections.missed && !sim->clone.made; /* A clone can form a disjoint quorum. */
+    return (struct subject){.key = subject_of_name(sim, "the collections").key};
+}
+
+bool collections_are_guaranteed(struct sim *sim)
+{
+    return !excuses_allow_ever(sim, ANOMALY_LOST_WRITE | ANOMALY_DISJOINT_QUORUMS,
+                               collections_subject(sim));
 }
 
 void collections_init(struct sim *sim)

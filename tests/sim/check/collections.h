@@ -10,6 +10,7 @@
 #pragma once
 
 #include "tests/lib/checkers/collection_history.h"
+#include "tests/sim/check/excuses.h"
 #include "tests/sim/world/client.h"
 
 enum { COLLECTION_PAIRS_MAX = 64, COLLECTION_FLUSHES_MAX = 3 };
@@ -28,9 +29,6 @@ struct sim_collections {
     unsigned pairs_count;
     struct collection_txn flushes[COLLECTION_FLUSHES_MAX]; /* Only their status and times. */
     unsigned flushes_count;
-    /* A disk has silently lost a record that the other replicas may lack, so only convergence is
-     * guaranteed. */
-    bool missed;
 };
 
 /* Initialise without keys. */
@@ -39,16 +37,19 @@ void collections_init(struct sim *sim);
 void collections_release(struct sim *sim);
 /* Return the database of the collections, which holds no other keys. */
 unsigned collections_database(const struct sim *sim);
+/* Return the subject that stands for all collections. A page does not name its key, and RENAME and
+ * COPY carry its damage to other keys. */
+struct subject collections_subject(const struct sim *sim);
 /* Return false if the run had a fault after which collections may be damaged. */
-bool collections_are_guaranteed(const struct sim *sim);
+bool collections_are_guaranteed(struct sim *sim);
 /* Send a random command or transaction. The client must not be in cluster mode. */
 void collections_send(struct sim *sim, struct sim_client *client);
 /* Send the audit's read of the next key. Return false if there is nothing to read now. */
 bool collections_send_audit(struct sim *sim, struct sim_client *client);
 /* Return true if the audit has nothing left to read now. */
-bool collections_are_audited(const struct sim *sim);
+bool collections_are_audited(struct sim *sim);
 /* Return true if an error reply is the result of a command, and so belongs in the history. */
-bool collections_is_result(const struct sim *sim, const struct resp_value *reply);
+bool collections_is_result(struct sim *sim, const struct resp_value *reply);
 /* Record a result. Return false if the reply is invalid for the command. */
 bool collections_on_reply(struct sim *sim, const struct command *command,
                           const struct resp_value *reply);

@@ -389,6 +389,26 @@ static bool on_flushed(struct sim *sim, const struct command *command)
     return true;
 }
 
+const char *convergent_key_name(const struct sim *sim, unsigned index)
+{
+    return sim->convergent->keys[index].name;
+}
+
+static bool is_excused(struct sim *sim, unsigned index, unsigned kinds)
+{
+    return excuses_allow_ever(sim, kinds, subject_of_name(sim, convergent_key_name(sim, index)));
+}
+
+static bool may_be_unlisted(struct sim *sim)
+{
+    for (unsigned i = 0; i < KEYS_COUNT; i++) {
+        if (is_excused(sim, i, ANOMALY_UNLISTED)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool on_listed(struct sim *sim, const struct resp_value *reply)
 {
     uint32_t expected = 0, found = 0;
@@ -400,9 +420,7 @@ static bool on_listed(struct sim *sim, const struct resp_value *reply)
             found += key->exists && bytes_equal(reply->items[j].text, bytes_of(key->name));
         }
     }
-    /* A scan may miss a record that a disk has silently lost. */
-    if ((found != expected || reply->items_count != expected) &&
-        sim->marks.counts[MARK_SILENT_LOSS] == 0) {
+    if ((found != expected || reply->items_count != expected) && !may_be_unlisted(sim)) {
         sim_fail(sim, CHECK_CONVERGENCE, "KEYS lists %u keys, and %u of the %u that have a value",
                  reply->items_count, found, expected);
     }
@@ -550,16 +568,15 @@ static void wait_for_collection(struct sim *sim)
 
 void convergent_check(struct sim *sim)
 {
-    /* A clone can form a disjoint quorum, and a lost record can have been the only copy. */
-    bool is_guaranteed = !sim->clone.made && sim->marks.counts[MARK_SILENT_LOSS] == 0;
-
     if (sim->convergent == NULL || sim->failed != CHECK_NONE) {
         return;
     }
     sim_until(sim, sim->now_ns + (TTL_MAX_MS + 500) * NS_PER_MS);
     audit(sim);
-    for (unsigned i = 0; i < KEYS_COUNT && is_guaranteed; i++) {
-        if (sim->convergent->keys[i].style != STYLE_MIXED) {
+    for (unsigned i = 0; i < KEYS_COUNT; i++) {
+        /* A record that a disk has silently lost can have been the only copy. */
+        if (sim->convergent->keys[i].style != STYLE_MIXED &&
+            !is_excused(sim, i, ANOMALY_UNLISTED | ANOMALY_DISJOINT_QUORUMS)) {
             convergent_history_check(sim, &sim->convergent->keys[i].history);
         }
     }

@@ -16,6 +16,8 @@ struct sim_convergent;
 void convergent_init(struct sim *sim);
 /* Free the keys and their histories. */
 void convergent_release(struct sim *sim);
+/* Return the name of the key with this index. The checker owns it. */
+const char *convergent_key_name(const struct sim *sim, unsigned index);
 /* Return true if the clients may send FLUSHDB. */
 bool convergent_has_flushes(const struct sim *sim);
 /* Send the next command of a connected client, or move it to another node. */

@@ -66,8 +66,8 @@ static int64_t slowest_clock_ms(const struct sim *sim)
 
 /* Return what is wrong with the expiry of a hash's fields, or NULL. A field that expires soon is
  * awaited, so that its removal is seen. */
-static const char *check_fields(const struct sim *sim, const struct quorum *quorum,
-                                struct table due, struct bytes key, const struct object *object)
+static const char *check_fields(struct sim *sim, const struct quorum *quorum, struct table due,
+                                struct bytes key, const struct object *object)
 {
     const struct version *top = object_top(object);
     int64_t first_ms = top != NULL ? page_head_ttls(top->type, top->payload).first_ms : 0;

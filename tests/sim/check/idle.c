@@ -1,6 +1,5 @@
 #include "tests/sim/check/idle.h"
 
-#include "quorum/env/hlc.h"
 #include "quorum/modules.h"
 #include "quorum/stats.h"
 #include "tests/sim/sim.h"
@@ -30,23 +29,6 @@ static uint64_t work_of(const struct sim *sim, bool with_reads)
     return work;
 }
 
-/* Return true if a node defers the removal of data that has expired by some node's clock. It does
- * so for ten minutes after a jump of the clocks, and for as long as they disagree. */
-static bool defers_expiry(const struct sim *sim)
-{
-    int64_t hidden_ms = INT64_MIN, removed_ms = INT64_MAX;
-
-    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        const struct node *core = sim->nodes[i].core;
-        if (core != NULL && node_quorum(core) != NULL) {
-            const struct env *env = &node_quorum(core)->env;
-            hidden_ms = MAX(hidden_ms, env->now.wall_ms);
-            removed_ms = MIN(removed_ms, wall_clock_ms(env));
-        }
-    }
-    return hidden_ms > removed_ms && hidden_ms - removed_ms > IDLE_WAIT_MAX_MS;
-}
-
 void idle_check(struct sim *sim)
 {
     unsigned nodes = sim->swarm.shape.nodes;
@@ -59,7 +41,8 @@ void idle_check(struct sim *sim)
         (sim->swarm.faults[FAULT_CORRUPTION] || sim->swarm.faults[FAULT_SILENT_LOSS]);
     while (sim->failed == CHECK_NONE && sim->swarm.seed % SEEDS == 0 && !is_scrubbing) {
         /* The page collector polls an expired collection until it is removed. */
-        bool with_reads = sim->collections.pairs_count == 0 || !defers_expiry(sim);
+        bool with_reads = sim->collections.pairs_count == 0 ||
+                          !excuses_allow_ever(sim, ANOMALY_POLLING, collections_subject(sim));
         uint64_t work = work_of(sim, with_reads), events = sim->trace.events;
         sim_until(sim, sim->now_ns + WINDOW_MS * 1000000ULL);
         work = work_of(sim, with_reads) - work;

@@ -406,7 +406,6 @@ bool invariants_may_be_fatal(const struct sim *sim, unsigned node)
 
 enum {
     PARTITIONS_MAX = 64,
-    CLOSE_MS = 1000,
     SCAN_BYTES_MAX = 256 << 20,
     SCAN_ENTRIES_MAX = 1 << 20,
 };
@@ -483,9 +482,14 @@ static uint64_t hash_version(uint64_t before, struct bytes key, const struct ver
     return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
 }
 
-bool invariants_clocks_are_close(const struct sim *sim)
+/* Return whether the replicas need not agree on `version`, because some may have deleted it. */
+static bool may_be_deleted(struct sim *sim, struct bytes key, const struct version *version)
 {
-    return sim->wall_high_ms - sim->wall_low_ms < CLOSE_MS;
+    const struct anomaly anomaly = {.kinds = ANOMALY_EXPIRED_COPY,
+                                    .subject = subject_of_record(sim, key),
+                                    .expiry_ms = version->expiry_ms};
+
+    return version->expiry_ms != 0 && excuses_allow(sim, &anomaly);
 }
 
 /* Return whether some replica holds a version of `key` that may have expired only on the others.
@@ -505,11 +509,11 @@ static bool expiry_is_disputed(struct sim *sim, struct bytes key)
                 OK &&
             object_decode(buf_bytes(&record), key, &sim->invariants.scratch, &object) == OK;
         for (uint32_t j = 0; holds && j < object.versions_count; j++) {
-            expires = expires || object.versions[j].expiry_ms != 0;
+            expires = expires || may_be_deleted(sim, key, &object.versions[j]);
         }
     }
     buf_release(&record);
-    return expires && !invariants_clocks_are_close(sim);
+    return expires;
 }
 
 /* Hash the records of `node`. Return false, with a message in `detail`, if the node stores
@@ -564,7 +568,7 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
                                (int)MIN(key.size - 8, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
-            if (object.versions[j].expiry_ms == 0 || invariants_clocks_are_close(sim)) {
+            if (!may_be_deleted(sim, key, &object.versions[j])) {
                 out->hashes[partition] =
                     hash_version(out->hashes[partition], key, &object.versions[j]);
             }

@@ -80,7 +80,5 @@ bool invariants_writes_have_arrived(struct sim *sim);
 /* Return whether all replicas have the same version vectors and records, and no tombstones, hints
  * or log entries. Otherwise describe the first difference in `detail`. */
 bool invariants_converged(struct sim *sim, char *detail, size_t detail_size);
-/* Return whether the wall clocks are close enough for replicas to agree on expiry. */
-bool invariants_clocks_are_close(const struct sim *sim);
 /* Print the records of every node if tracing is on. */
 void invariants_explain(struct sim *sim);

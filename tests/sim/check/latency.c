@@ -11,7 +11,7 @@
 /* The time for all work within a region. It is less than the shortest WAN round trip. */
 static const uint64_t LOCAL_MAX_NS = 40000000;
 
-enum { LINES_MAX = 5, WORDS_MAX = 4, SLOW_IN_A_ROW = 3 };
+enum { LINES_MAX = 5, WORDS_MAX = 4 };
 
 /* The words x, y and z stand for new keys. */
 static const struct {
@@ -61,7 +61,10 @@ void latency_on_wake(struct sim *sim, struct sim_client *client)
     uint64_t row = prng_below(&sim->prng, ARRAY_COUNT(COMMANDS));
     client_select(sim, client, sim->swarm.timed_database);
     for (unsigned i = 0; i < LINES_MAX && COMMANDS[row].lines[i][0] != NULL; i++) {
-        send_line(sim, client, &(struct command){.kind = COMMAND_TIMED, .marker = row},
+        send_line(sim, client,
+                  &(struct command){.kind = COMMAND_TIMED,
+                                    .marker = row,
+                                    .is_transaction = COMMANDS[row].is_transaction},
                   COMMANDS[row].lines[i]);
     }
 }
@@ -76,22 +79,9 @@ static uint64_t longest_round_trip_ns(const struct sim *sim, unsigned node)
     return 2 * delay_ns;
 }
 
-/* Return whether a linearizable command may be as slow as it was. A transaction starts again if it
- * has read a stale copy, but that is rare. */
-static bool is_excused(struct sim *sim, const struct command *command, bool is_slow)
-{
-    if (command->kind != COMMAND_TIMED || !COMMANDS[command->marker].is_transaction ||
-        !regions_are_steady(sim, command->sent_ns)) {
-        return false;
-    }
-    sim->slow_transactions = is_slow ? sim->slow_transactions + 1 : 0;
-    return sim->slow_transactions < SLOW_IN_A_ROW;
-}
-
 void latency_check(struct sim *sim, const struct sim_client *client, const struct command *command,
                    const struct resp_value *reply)
 {
-    const struct node *core = sim->nodes[client->node].core;
     unsigned region = regions_of(sim, client->node);
     uint64_t limit_ns = LOCAL_MAX_NS, took_ns = sim->now_ns - command->sent_ns;
     const char *name = "a regional request";
@@ -100,17 +90,14 @@ void latency_check(struct sim *sim, const struct sim_client *client, const struc
         client->count > 0) {
         return; /* MULTI, or a queued command. */
     }
-    if (core != NULL && core->env.state == NODE_STOPPING) {
-        return; /* It starts no new command. */
-    }
     if (command->kind == COMMAND_TIMED && regions_has_quorum(sim, region, command->sent_ns)) {
-        /* Actor GC changes every epoch, which restarts the requests in flight. */
-        bool is_steady = regions_are_steady(sim, command->sent_ns) &&
-                         (core == NULL || core->topology.latest.generation == 0);
+        bool is_steady = regions_are_steady(sim, command->sent_ns);
         name = COMMANDS[command->marker].name;
         limit_ns +=
             COMMANDS[command->marker].round_trips * longest_round_trip_ns(sim, client->node);
-        limit_ns = is_steady ? limit_ns : UINT64_MAX;
+        if (is_steady && command->is_transaction) {
+            sim->slow_transactions = took_ns > limit_ns ? sim->slow_transactions + 1 : 0;
+        }
         sim_mark(sim, is_steady ? MARK_ROUND_TRIPS_TIMED : MARK_SERVED_AFTER_FAULT);
     } else if (command->kind == COMMAND_CONVERGENT && command->is_regional &&
                regions_is_healthy(sim, region, command->sent_ns)) {
@@ -118,11 +105,21 @@ void latency_check(struct sim *sim, const struct sim_client *client, const struc
     } else {
         return;
     }
-    if (reply != NULL && reply->type == RESP_ERROR && !resp_is_error(reply, "WRONGTYPE")) {
+    bool has_failed =
+        reply != NULL && reply->type == RESP_ERROR && !resp_is_error(reply, "WRONGTYPE");
+    const struct anomaly anomaly = {.kinds = has_failed ? ANOMALY_UNAVAILABLE : ANOMALY_SLOW,
+                                    .subject = subject_of_command(sim, command, client->node),
+                                    .from_ns = command->sent_ns,
+                                    .command = command,
+                                    .reply = reply};
+    if ((!has_failed && took_ns <= limit_ns) || excuses_allow(sim, &anomaly)) {
+        return;
+    }
+    if (has_failed) {
         sim_fail(sim, CHECK_AVAILABLE, "%s of client %u failed on n%u after %" PRIu64 " ms: %.*s",
                  name, client->index, client->node + 1, took_ns / NS_PER_MS,
                  (int)MIN(reply->text.size, (size_t)200), (const char *)reply->text.data);
-    } else if (!is_excused(sim, command, took_ns > limit_ns) && took_ns > limit_ns) {
+    } else {
         sim_fail(sim, CHECK_ROUND_TRIPS,
                  "%s of client %u took %" PRIu64 " ms on n%u, and may take %" PRIu64 " ms", name,
                  client->index, took_ns / NS_PER_MS, client->node + 1, limit_ns / NS_PER_MS);

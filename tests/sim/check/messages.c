@@ -31,9 +31,8 @@ struct sim_messages {
     struct sim_event step;
     unsigned setups_left; /* Connections and replies that are awaited before the first command. */
     bool is_relaying;
-    uint64_t down_ns;                   /* When a node was last seen to take the victim for down. */
-    uint64_t changed_ns[SIM_NODES_MAX]; /* Of each node's link to the victim. */
-    int64_t acknowledged[SERIES_COUNT]; /* The number of commands. */
+    uint64_t changed_ns[SIM_NODES_MAX];                   /* Of each node's link to the victim. */
+    int64_t acknowledged[SERIES_COUNT];                   /* The number of commands. */
     struct message_client connections[2 * SIM_NODES_MAX]; /* Per node: subscriber, publisher. */
 };
 
@@ -85,6 +84,7 @@ static void publish(struct sim *sim, unsigned index)
 static void watch_victim(struct sim *sim)
 {
     struct sim_messages *messages = sim->messages;
+    const struct subject victim = {.nodes = 1U << sim->swarm.victim};
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (i == sim->swarm.victim) {
@@ -92,7 +92,7 @@ static void watch_victim(struct sim *sim)
         }
         const struct link_peer *link = &sim->nodes[i].core->links.peers[sim->swarm.victim];
         if (!link->live || link->changed_ns != messages->changed_ns[i]) {
-            messages->down_ns = sim->now_ns;
+            excuses_note(sim, EXCUSE_NODE_CONSIDERED_DOWN, victim, sim->now_ns, sim->now_ns);
         }
         messages->changed_ns[i] = link->changed_ns;
     }
@@ -186,8 +186,10 @@ static void on_message(struct sim *sim, unsigned index, const struct resp_value 
         return;
     }
     watch_victim(sim);
-    bool may_be_late = sent_ns != 0 && (uint64_t)sent_ns <= sim->messages->down_ns;
-    if (number <= connection->received[series] && !may_be_late) {
+    const struct anomaly late = {.kinds = ANOMALY_LATE_MESSAGE,
+                                 .subject.nodes = 1U << sim->swarm.victim,
+                                 .from_ns = (uint64_t)sent_ns};
+    if (number <= connection->received[series] && (sent_ns == 0 || !excuses_allow(sim, &late))) {
         sim_fail(sim, CHECK_MESSAGES,
                  "the subscriber of n%u has received %" PRId64 " after %" PRId64
                  " on channel %" PRId64,

@@ -220,9 +220,13 @@ static void apply_write(struct sim_scans *scans, enum state state)
     }
 }
 
-static bool is_guaranteed(const struct sim *sim)
+static bool is_excused(struct sim *sim, unsigned key)
 {
-    return !sim->clone.made && !sim->swarm.faults[FAULT_SILENT_LOSS];
+    char name[16];
+
+    (void)snprintf(name, sizeof(name), "s%u", key);
+    return excuses_allow_ever(sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
+                              subject_of_name(sim, name));
 }
 
 static void check_keys(struct sim *sim, const struct resp_value *names)
@@ -240,7 +244,8 @@ static void check_keys(struct sim *sim, const struct resp_value *names)
         struct scanned_key *item = &scans->keys[key];
         if (item->is_returned) {
             sim_fail(sim, CHECK_SCAN, "a scan returns s%u twice", (unsigned)key);
-        } else if (item->state != UNKNOWN && !passes(scans, (unsigned)key) && is_guaranteed(sim)) {
+        } else if (item->state != UNKNOWN && !passes(scans, (unsigned)key) &&
+                   !is_excused(sim, (unsigned)key)) {
             sim_fail(sim, CHECK_SCAN, "a scan returns s%u, which is absent or fails the filter",
                      (unsigned)key);
         }
@@ -254,8 +259,9 @@ static void end_scan(struct sim *sim)
 
     scans->is_scanning = false;
     sim_mark(sim, MARK_SCAN_CHECKED);
-    for (unsigned key = 0; key < KEYS_COUNT && is_guaranteed(sim); key++) {
-        if (scans->keys[key].is_required && !scans->keys[key].is_returned) {
+    for (unsigned key = 0; key < KEYS_COUNT; key++) {
+        if (scans->keys[key].is_required && !scans->keys[key].is_returned &&
+            !is_excused(sim, key)) {
             sim_fail(sim, CHECK_SCAN, "a scan misses s%u, which has existed throughout", key);
             return;
         }
@@ -269,12 +275,13 @@ static void check_copy(struct sim *sim)
     sim_mark(sim, scans->consumer.has_fallen_behind ? MARK_CHANGES_BEHIND
                   : scans->consumer.has_flush       ? MARK_CHANGES_FLUSH
                                                     : MARK_CHANGES_CHECKED);
-    for (unsigned key = 0; key < KEYS_COUNT && is_guaranteed(sim); key++) {
+    for (unsigned key = 0; key < KEYS_COUNT; key++) {
         const struct scanned_key *item = &scans->keys[key];
         int64_t expected = item->state == STRING ? (int64_t)item->value
                            : item->state == HASH ? COPIED_HASH
                                                  : COPIED_ABSENT;
-        if (item->state != UNKNOWN && scans->consumer.copy[key] != expected) {
+        if (item->state != UNKNOWN && scans->consumer.copy[key] != expected &&
+            !is_excused(sim, key)) {
             sim_fail(sim, CHECK_CHANGES, "the consumer has %" PRId64 " for s%u instead of %" PRId64,
                      scans->consumer.copy[key], key, expected);
             return;
@@ -290,7 +297,9 @@ static void on_consumer_reply(struct sim *sim, const struct resp_value *reply)
 
     if (result == CONSUMER_CAUGHT_UP) {
         check_copy(sim);
-    } else if (result == CONSUMER_INVALID_REPLY && is_guaranteed(sim)) {
+    } else if (result == CONSUMER_INVALID_REPLY &&
+               !excuses_allow_ever(sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
+                                   (struct subject){0})) {
         sim_fail(sim, CHECK_CHANGES, "the consumer has received an invalid reply");
     } else if (result == CONSUMER_INVALID_REPLY) {
         sim->scans->has_drained = true;

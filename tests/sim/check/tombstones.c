@@ -70,8 +70,7 @@ static const struct dotset *vector_of(const struct sim *sim, unsigned node, unsi
 
 /* Return whether only a clone or its original had `dot` when a newer tombstone arrived. The other
  * process does not report the dot, so the tombstone can be collected and the write can reappear. */
-static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
-                                 const struct sim_dot *dot)
+static bool is_held_by_one_clone(struct sim *sim, unsigned partition, const struct sim_dot *dot)
 {
     if (dot == NULL ||
         (!dot->of_duplicate && !clone_wrote(sim, dot->node, dot->boots, dot->committed))) {
@@ -86,7 +85,7 @@ static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
     }
     coverage_count("write_held_by_one_clone",
                    dot->of_duplicate && !clone_wrote(sim, dot->node, dot->boots, dot->committed));
-    return true;
+    return excuses_allow_ever(sim, ANOMALY_DISJOINT_QUORUMS, (struct subject){0});
 }
 
 /* Record which older dots a node has when `tombstone` arrives. `before` is its previous state. */
@@ -207,7 +206,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     uint64_t epoch = quorum_replica_sets(quorum, partition)->epoch;
     state->committed = sim->nodes[node].committed;
     if (quorum_transfer_reason(quorum, partition) == TRANSFER_DROPPING ||
-        workload_is_silently_lost(sim, key)) {
+        excuses_allow_ever(sim, ANOMALY_CHANGED_RECORD, subject_of_record(sim, key))) {
         state->held = state->collected = state->shows =
             false; /* The node dropped or lost the key. */
         return;

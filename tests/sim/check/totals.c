@@ -41,6 +41,9 @@ void totals_join(struct sim_totals *totals, const struct sim_totals *other)
     for (unsigned i = 0; i < MARKS_COUNT; i++) {
         totals->marks.counts[i] += other->marks.counts[i];
     }
+    for (enum excuse i = 0; i < EXCUSES_COUNT; i++) {
+        totals->marks.excuses[i] += other->marks.excuses[i];
+    }
 }
 
 double totals_seeds_per_hour(const struct sim_totals *totals)
@@ -83,12 +86,23 @@ static unsigned print_unreached(const struct sim_totals *totals)
     return unreached;
 }
 
+static void print_excuses(const struct sim_totals *totals)
+{
+    (void)printf("runs with each excuse:");
+    for (enum excuse i = 0; i < EXCUSES_COUNT; i++) {
+        (void)printf("%s %s %" PRIu64, i == 0 ? "" : ",", excuses_row(i)->name,
+                     totals->marks.excuses[i]);
+    }
+    (void)printf("\n");
+}
+
 bool totals_print(const struct sim_totals *totals, bool marks)
 {
     if (marks) {
         print_marks(totals);
     }
     unsigned unreached = print_unreached(totals);
+    print_excuses(totals);
     const uint64_t *counts = totals->marks.counts;
     (void)printf(
         "%" PRIu64 " runs, %" PRIu64 " failed; %" PRIu64 " commands done, %" PRIu64

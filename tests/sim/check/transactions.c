@@ -531,8 +531,11 @@ void transactions_check(struct sim *sim)
 
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
-        lists_whole = lists_whole && !(key->class == KEY_LIST && key->missed);
-        accounts_whole = accounts_whole && !(key->class == KEY_ACCOUNT && key->missed);
+        if (key->class >= KEY_LIST &&
+            workload_excuses(sim, key, ANOMALY_LOST_WRITE | ANOMALY_DISJOINT_QUORUMS)) {
+            lists_whole &= key->class != KEY_LIST;
+            accounts_whole &= key->class != KEY_ACCOUNT;
+        }
         if (key->class == KEY_ACCOUNT && key->audit_value[0] != 0) {
             total += (int64_t)key->audit_value[0] - BALANCE_BIAS;
         }

@@ -68,6 +68,7 @@ static void make(struct sim *sim)
         return;
     }
     sim->clone.made = true;
+    excuses_note_lasting(sim, EXCUSE_CLONE, (struct subject){0});
     sim->clone.of = of;
     sim->clone.boots = original->boots;
     sim->clone.committed = original->committed;

@@ -92,7 +92,7 @@ void data_loss_inject(struct sim *sim)
         return;
     }
     node->damaged = true;
-    sim->data_losses++;
+    excuses_on_data_loss(sim);
     node->damaged_epoch = quorum_store_epoch(node_quorum(node->core), (uint16_t)index);
     node_crash(sim, index, false /* power */);
     struct peer_record copy = {.known = true, .run_id = 1};
@@ -123,8 +123,10 @@ void data_loss_update(struct sim *sim)
             forgot = forgot || sim->nodes[i].damaged;
             damaged_last += sim->nodes[i].damaged || (sim->damaged_last[p] >> i & 1) != 0;
         }
-        sim->unrecoverable[p] =
-            sim->unrecoverable[p] || (forgot && damaged_last >= effective(sim, sim->swarm.shape.w));
+        if (forgot && damaged_last >= effective(sim, sim->swarm.shape.w)) {
+            excuses_note_lasting(sim, EXCUSE_DISKS_LOST_TOGETHER,
+                                 (struct subject){.partitions = 1U << p});
+        }
     }
 }
 

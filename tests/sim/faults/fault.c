@@ -161,11 +161,8 @@ static void damage_record(struct sim *sim, bool silent)
         tombstones_on_silent_loss(sim, node->index, key);
         node->silently_lost = true;
     } else {
-        unsigned partition = invariants_partition(sim, key);
-        workload_on_corruption(sim, key);
         data_loss_update(sim);
-        sim->corrupt_together[partition] |=
-            (sim->damaged_last[partition] & ~(1U << node->index)) != 0;
+        excuses_on_corruption(sim, node->index, key);
     }
     node->reads_failed = true;
 }

@@ -195,7 +195,7 @@ static bool lose_leaver(struct sim *sim)
     node_crash(sim, leaver, false /* power */);
     sim->nodes[leaver].left = true;
     sim->members.leaving = true; /* No other disk may fail until the data is replicated again. */
-    sim->data_losses++;
+    excuses_on_data_loss(sim);
     return true;
 }
 

@@ -69,6 +69,8 @@ void outdated_inject(struct sim *sim)
         if ((chosen >> i & 1) != 0) {
             storage_put(node->storage, STORAGE_DATA, outdated->earlier[i].key,
                         outdated->earlier[i].record);
+            excuses_note_lasting(sim, EXCUSE_RECORD_OUTDATED,
+                                 subject_of_record(sim, outdated->earlier[i].key));
         }
     }
     bool is_stored = storage_commit(node->storage) == OK && storage_sync(node->storage) == OK;

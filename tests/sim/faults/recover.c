@@ -171,8 +171,8 @@ void recover_run(struct sim *sim)
         for (unsigned i = 0; i < workload->keys_count && sim->failed == CHECK_NONE; i++) {
             const struct sim_key *key = &workload->keys[i];
             uint64_t now = key->audit_value[0];
-            if (key->class != KEY_EXPIRY && !key->silently_lost && now != before[i] &&
-                (kept[i] || now != 0)) {
+            if (key->class != KEY_EXPIRY && now != before[i] && (kept[i] || now != 0) &&
+                !workload_excuses(sim, key, ANOMALY_CHANGED_RECORD)) {
                 sim_fail(sim, CHECK_RECOVER,
                          "key %s had value %" PRIu64 " before and %" PRIu64
                          " after RF.RECOVER; a replica survived: %d",

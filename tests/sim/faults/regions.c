@@ -183,6 +183,13 @@ static void end_fault(struct sim *sim)
     regions->down = 0;
 }
 
+/* Record that a fault begins or ends at `at_ns`. */
+static void note_change(struct sim *sim, uint64_t at_ns)
+{
+    sim->regions->changed_ns = at_ns;
+    excuses_note(sim, EXCUSE_FAULT_UNNOTICED, (struct subject){0}, at_ns, at_ns + SETTLE_NS);
+}
+
 static void fault_run(struct sim *sim, struct sim_event *event)
 {
     struct sim_regions *regions = sim->regions;
@@ -191,7 +198,7 @@ static void fault_run(struct sim *sim, struct sim_event *event)
 
     (regions->is_faulty ? end_fault : begin_fault)(sim);
     regions->is_faulty = !regions->is_faulty;
-    regions->changed_ns = sim->now_ns;
+    note_change(sim, sim->now_ns);
     if (regions->is_faulty) {
         sim_after(sim, event, 200 * NS_PER_MS + prng_below(&sim->prng, 7 * NS_PER_SECOND));
     } else if (regions->splits_count < SPLITS_MAX) {
@@ -207,7 +214,7 @@ void regions_begin(struct sim *sim)
     uint64_t least_ns = sim->swarm.layout.is_calm ? SETTLE_NS + NS_PER_SECOND : NS_PER_SECOND;
     sim->regions = mem_alloc_zero(1, sizeof(*sim->regions));
     sim->regions->event.run = fault_run;
-    sim->regions->changed_ns = NS_PER_SECOND; /* The cluster has formed by then. */
+    note_change(sim, NS_PER_SECOND); /* The cluster has formed by then. */
     for (unsigned r = 0; r < SIM_REGIONS_MAX; r++) {
         sim->regions->lacked_ns[r] = NS_PER_SECOND;
     }
@@ -218,7 +225,7 @@ void regions_end_faults(struct sim *sim)
 {
     if (sim->regions != NULL) {
         end_fault(sim);
-        sim->regions->changed_ns = sim->now_ns;
+        note_change(sim, sim->now_ns);
         sim_cancel(sim, &sim->regions->event);
     }
 }

@@ -75,6 +75,7 @@ struct command {
     uint64_t marker;                 /* The number to echo, or the kind of a TTL command. */
     bool must_fail;                  /* An -ERR reply is expected. */
     bool has_token;                  /* The request may be repeated. */
+    bool is_transaction;             /* Only for COMMAND_TIMED. */
     bool is_regional;                /* The request must not wait for another region. */
     uint64_t sent_ns;
 };

@@ -410,6 +410,7 @@ static void after_step(struct sim *sim, unsigned index, const struct event *even
         }
     }
     data_loss_check(sim, index);
+    excuses_observe(sim, index);
     set_deadline(sim, node, deadline_ns);
     if (event->type == EVENT_TIMER) {
         note_timer(sim, node, event, deadline_ns);
@@ -593,6 +594,8 @@ void node_pause(struct sim *sim, unsigned index, uint64_t until_ns)
         trace_line(&sim->trace, sim->now_ns, "%s: paused", sim->nodes[index].name);
         /* Never shorten a pause, because events were postponed to its end. */
         sim->nodes[index].paused_until_ns = MAX(sim->nodes[index].paused_until_ns, until_ns);
+        excuses_note(sim, EXCUSE_NODE_PAUSED, (struct subject){.nodes = 1U << index}, sim->now_ns,
+                     until_ns);
     }
 }
 

@@ -9,10 +9,6 @@
 #include "tests/sim/check/ttl.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
-#include "tests/sim/world/state.h"
-
-enum { CLEAN_FROM_MS = 3000 };           /* Without faults, every node is serving by this time. */
-enum { CONTEXT_AHEAD_MS = 3600 * 1000 }; /* A node accepts a context that is this far ahead. */
 
 /* What an error reply says about the outcome of a write. */
 enum refusal {
@@ -52,27 +48,17 @@ static enum refusal classify(struct sim *sim, const struct command *command,
         }
     }
     bool causal = command->kind == COMMAND_CAUSAL_SET || command->kind == COMMAND_CAUSAL_DEL;
-    /* A node refuses a context from a wrong clock until its own hybrid clock has followed. */
-    bool clocks_differ = sim->wall_high_ms - sim->wall_low_ms > CONTEXT_AHEAD_MS;
-    if (causal && (begins_with(reply, "ERR too many siblings") ||
-                   (clocks_differ && begins_with(reply, "ERR the context is far ahead")))) {
+    const struct anomaly refused = {.kinds = ANOMALY_CONTEXT_REFUSED,
+                                    .from_ns = command->sent_ns,
+                                    .command = command,
+                                    .reply = reply};
+    if (causal &&
+        (begins_with(reply, "ERR too many siblings") ||
+         (begins_with(reply, "ERR the context is far ahead") && excuses_allow(sim, &refused)))) {
         sim_mark(sim, MARK_REPLY_OTHER);
         return REFUSAL_CERTAIN;
     }
     return REFUSAL_INVALID;
-}
-
-/* Return true if the command is a write that may have been forwarded, and cannot be sent again. */
-static bool may_be_forwarded_once(const struct sim *sim, const struct command *command)
-{
-    bool is_repeatable = command->kind != COMMAND_CAUSAL_SET &&
-                         command->kind != COMMAND_CAUSAL_DEL && command->kind != COMMAND_CONVERGENT;
-
-    if (is_repeatable && command->kind < COMMAND_QUEUED && command->keys_count > 0) {
-        enum key_class class = sim->workload.keys[command->keys[0]].class;
-        is_repeatable = class != KEY_QUORUM && class != KEY_COUNTER;
-    }
-    return !is_repeatable && sim->swarm.shape.nodes > sim->swarm.shape.n;
 }
 
 /* Fail on any error that the client did not cause, if the run has no faults or only another node
@@ -83,23 +69,24 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
     /* A membership change moves slots, so -MOVED is expected. */
     bool expected = resp_is_error(reply, "CROSSSLOT") || resp_is_error(reply, "ERR") ||
                     resp_is_error(reply, "MOVED") || resp_is_error(reply, "EXECABORT");
-    /* A node that has just joined sends cluster clients elsewhere until it has reached a peer. */
-    uint64_t up_ns = sim->now_ns - sim->nodes[client->node].boot_at_ns;
-    expected = expected || (resp_is_error(reply, "CLUSTERDOWN") &&
-                            up_ns <= (uint64_t)CLEAN_FROM_MS * 1000 * 1000);
-    /* A transaction cannot commit while its key has expired for the voters but not for itself. */
-    expected = expected || (!invariants_clocks_are_close(sim) &&
-                            begins_with(reply, "TRYAGAIN the transaction did not commit within"));
-    if (expected || member_has_left(sim, client->node) || state_awaits_cleanup(sim) ||
-        sim->now_ns <= (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
+    bool is_bystander = sim->swarm.has_victim && client->node != sim->swarm.victim;
+
+    if (expected || (sim->swarm.faults_any && !is_bystander)) {
+        return;
+    }
+    const struct anomaly anomaly = {.kinds = ANOMALY_ERROR,
+                                    .subject = subject_of_command(sim, command, client->node),
+                                    .from_ns = command->sent_ns,
+                                    .command = command,
+                                    .reply = reply};
+    if (excuses_allow(sim, &anomaly)) {
         return;
     }
     int size = (int)MIN(reply->text.size, (size_t)200);
     if (!sim->swarm.faults_any) {
         sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
                  client->index, client->node + 1, size, (const char *)reply->text.data);
-    } else if (sim->swarm.has_victim && client->node != sim->swarm.victim &&
-               !(resp_is_error(reply, "UNCERTAIN") && may_be_forwarded_once(sim, command))) {
+    } else {
         sim_fail(sim, CHECK_BYSTANDER, "client %u: only n%u fails, but n%u replied -%.*s",
                  client->index, sim->swarm.victim + 1, client->node + 1, size,
                  (const char *)reply->text.data);
@@ -131,10 +118,7 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
         fail_invalid_reply(sim, client, command, reply);
         return;
     }
-    if (command->kind != COMMAND_BULK_WRITE || refusal != REFUSAL_UNKNOWN) {
-        /* A concurrent write may outrank a bulk write. */
-        check_clean(sim, client, command, reply);
-    }
+    check_clean(sim, client, command, reply);
     bool refused = refusal == REFUSAL_CERTAIN;
     sim->workload.refused += refused;
     sim->workload.unknown += !refused;

@@ -77,20 +77,11 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
     return true;
 }
 
-bool state_awaits_cleanup(const struct sim *sim)
+const struct env *state_env(const struct sim *sim, unsigned i)
 {
-    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        const struct node *core = sim->nodes[i].core;
-        const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
-        for (uint32_t p = 0; quorum != NULL && p < quorum->env.options.partitions_count; p++) {
-            const struct replica_set *set = &quorum->env.replica_sets[p].new;
-            if (quorum_transfer_reason(quorum, (uint16_t)p) == TRANSFER_DROPPING &&
-                set->w == set->count && replica_set_index(set, quorum->env.options.self) >= 0) {
-                return true;
-            }
-        }
-    }
-    return false;
+    const struct node *core = sim->nodes[i].core;
+
+    return core == NULL || node_quorum(core) == NULL ? NULL : &node_quorum(core)->env;
 }
 
 bool state_has_jobs(const struct sim *sim)

@@ -9,6 +9,7 @@
 #include "quorum/record/rank.h"
 
 struct buf;
+struct env;
 struct sim;
 
 /* Print one line for each partition of each node that is in a transfer, in a handoff or damaged. */
@@ -16,9 +17,8 @@ void state_print(const struct sim *sim, FILE *out);
 /* Set `*damaged` to whether node `i` needs or is running a rebuild of `partition`. Return false if
  * the node is down or has not loaded the partition. */
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged);
-/* Return true if writes need all replicas of a partition, and one of them is still deleting the
- * copy that it had before. That replica refuses writes until it is done. */
-bool state_awaits_cleanup(const struct sim *sim);
+/* Return the environment of the replication layer of node `i`, or NULL if it has none now. */
+const struct env *state_env(const struct sim *sim, unsigned i);
 /* Return true if the transaction scheduler of a running member has a job. */
 bool state_has_jobs(const struct sim *sim);
 /* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */
