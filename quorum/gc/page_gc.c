@@ -4,7 +4,6 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
-#include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/layer.h"
@@ -17,7 +16,7 @@ enum {
     /* The period of the attempts at a reclaim, and the head start of the responsible replica. */
     RETRY_MS = 5000,
     ALIGN_MS = 100, /* The changes of a collection within this time share an entry. */
-    /* No entry is further ahead, unless the wall clock was set back. */
+    /* No entry is further ahead. */
     DELAY_MAX_MS = RETRY_MS + (VNODE_REPLICAS_MAX + 1) * CANDIDATE_DELAY_MS,
     CANDIDATE_NS = 500000, /* The throttle: 2,000 collections per second. */
     FAILED_MS = 1000,      /* The pause after a failed scan. */
@@ -39,6 +38,11 @@ enum reason {
 
 /* -- The candidates. */
 
+static int64_t steady_ms(const struct page_gc *gc)
+{
+    return due_index_steady_ms(gc->due, DUE_PAGES, DELAY_MAX_MS);
+}
+
 /* Return the number of reclaims that may begin now. */
 static uint32_t room(const struct page_gc *gc)
 {
@@ -58,8 +62,8 @@ static void arm(struct page_gc *gc)
         env->drain_ns != UINT64_MAX) {
         return;
     }
-    int64_t left_ms = cursor - wall_clock_ms(env);
-    uint64_t wait_ns = left_ms <= 0 || left_ms > DELAY_MAX_MS ? 1 : (uint64_t)left_ms * NS_PER_MS;
+    int64_t left_ms = MIN(cursor - steady_ms(gc), (int64_t)DELAY_MAX_MS);
+    uint64_t wait_ns = left_ms <= 0 ? 1 : (uint64_t)left_ms * NS_PER_MS;
     timer_set(env->timers, &gc->timer, MAX(env->now.ns + wait_ns, gc->read_ns));
 }
 
@@ -73,7 +77,7 @@ static struct due_entry entry_of(struct page_gc *gc, const struct collection_id 
 static int64_t enqueue(struct page_gc *gc, const struct collection_id *id, enum reason reason,
                        int64_t delay_ms)
 {
-    int64_t due_ms = (MAX(wall_clock_ms(gc->env), (int64_t)0) + delay_ms) / ALIGN_MS * ALIGN_MS;
+    int64_t due_ms = (steady_ms(gc) + delay_ms) / ALIGN_MS * ALIGN_MS;
 
     if (!MUTANT(page_gc_no_queue)) {
         due_index_add(gc->due, entry_of(gc, id, reason, due_ms));
@@ -128,12 +132,11 @@ static void on_read_end(void *context, enum err err)
 static void on_timer(void *context, struct timer *timer)
 {
     struct page_gc *gc = context;
-    int64_t cursor = due_index_cursor(gc->due, DUE_PAGES), now_ms = wall_clock_ms(gc->env);
-    int64_t until = cursor - now_ms > DELAY_MAX_MS ? DUE_TIME_MAX : now_ms;
+    int64_t now_ms = steady_ms(gc);
 
     ASSERT(timer == &gc->timer);
-    if (cursor <= until && room(gc) > 0) {
-        due_reader_start(&gc->reader, DUE_PAGES, until, room(gc));
+    if (due_index_cursor(gc->due, DUE_PAGES) <= now_ms && room(gc) > 0) {
+        due_reader_start(&gc->reader, DUE_PAGES, now_ms, room(gc));
     } else {
         arm(gc);
     }

@@ -490,11 +490,8 @@ static bool read_fields(struct sweep *sweep)
 
 static bool read_retries(struct sweep *sweep)
 {
-    int64_t now_ms = wall_clock_ms(sweep->env);
-    bool was_set_back =
-        due_index_cursor(sweep->reader.index, DUE_RETRY) > now_ms + SWEEP_RETRY_MAX_MS;
-
-    return read_queue(sweep, SWEEP_RETRIES, DUE_RETRY, was_set_back ? DUE_TIME_MAX : now_ms);
+    return read_queue(sweep, SWEEP_RETRIES, DUE_RETRY,
+                      sweep_schedule_retry_now_ms(sweep->schedule));
 }
 
 static bool read_backlogs(struct sweep *sweep)

@@ -6,7 +6,6 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
-#include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/layer.h"
 #include "ring/slot.h"
@@ -191,7 +190,7 @@ enum err checkpoint_recover_journal(struct checkpoint *checkpoint, uint16_t inde
 void checkpoint_serve(struct checkpoint *checkpoint)
 {
     struct vnode_layer *layer = checkpoint->layer;
-    int64_t now_ms = MAX(wall_clock_ms(layer->env), (int64_t)0);
+    int64_t now_ms = sweep_schedule_retry_now_ms(&layer->schedule);
 
     checkpoint->has_ended = true;
     set_timer(checkpoint);

@@ -3,6 +3,7 @@
 
 #include "base/time_units.h"
 #include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/group_commit.h"
@@ -25,7 +26,8 @@ void due_index_init(struct due_index *index, struct group_commit *commit)
     };
     index->queues = mem_alloc(index->queues_count * sizeof(index->queues[0]));
     for (uint32_t i = 0; i < index->queues_count; i++) {
-        index->queues[i] = (struct due_queue){.cursor = DUE_NEVER, .stored = DUE_NEVER};
+        index->queues[i] = (struct due_queue){
+            .cursor = DUE_NEVER, .stored = DUE_NEVER, .steady_offset_ms = INT64_MIN / 2};
         buf_init(&index->queues[i].cursor_key, SIZE_MAX);
     }
     buf_init(&index->scratch, SIZE_MAX);
@@ -84,6 +86,21 @@ void due_index_recover(struct due_index *index, uint16_t id, struct bytes value)
 int64_t due_index_cursor(const struct due_index *index, uint16_t queue)
 {
     return queue_of(index, queue)->cursor;
+}
+
+int64_t due_index_steady_ms(struct due_index *index, uint16_t id, int64_t delay_max_ms)
+{
+    struct due_queue *queue = queue_of(index, id);
+    int64_t monotonic_ms = (int64_t)(index->env->now.ns / NS_PER_MS);
+    int64_t wall_ms = MAX(wall_clock_ms(index->env), (int64_t)0);
+    int64_t now_ms = MAX(monotonic_ms + queue->steady_offset_ms, wall_ms);
+
+    /* A cursor comes from the disk, and must leave room for the times of later entries. */
+    if (queue->cursor > now_ms + delay_max_ms && queue->cursor <= DUE_TIME_MAX / 2) {
+        now_ms = queue->cursor;
+    }
+    queue->steady_offset_ms = now_ms - monotonic_ms;
+    return now_ms;
 }
 
 /* -- Entries. */

@@ -22,8 +22,8 @@ struct group_commit;
 
 enum due_queue_id {
     DUE_EXPIRY, /* A version expires. The time is its expiry time in Unix ms. */
-    DUE_RETRY,  /* A visit has left work undone. The time is that of the next attempt. */
-    DUE_PAGES,  /* A collection may have ended: gc/page_gc.h. */
+    DUE_RETRY,  /* A visit has left work undone. The time is by due_index_steady_ms. */
+    DUE_PAGES,  /* A collection may have ended: gc/page_gc.h. The time is by that clock too. */
     DUE_FIELDS, /* A field of a hash has expired by this time, in Unix ms: gc/field_expiry.h. */
     DUE_LIVE,   /* The key exists. The time is its database: eviction/live_index.h. */
     /* Plus the partition: a tombstone waits for the other replicas. The time is only an order. */
@@ -41,12 +41,13 @@ struct due_entry {
 };
 
 struct due_queue {
-    int64_t cursor;        /* No entry is earlier. */
-    struct buf cursor_key; /* No entry at the time `cursor` has a lower key. */
-    int64_t latest;        /* No entry is later. */
-    int64_t stored;        /* The bound in the meta family; DUE_NEVER: there is none. */
-    int64_t unseen;        /* The earliest entry that was added since the last scan began. */
-    uint64_t active_ns;    /* When a scan last found an entry, or the first scan began. */
+    int64_t cursor;           /* No entry is earlier. */
+    struct buf cursor_key;    /* No entry at the time `cursor` has a lower key. */
+    int64_t latest;           /* No entry is later. */
+    int64_t stored;           /* The bound in the meta family; DUE_NEVER: there is none. */
+    int64_t unseen;           /* The earliest entry that was added since the last scan began. */
+    int64_t steady_offset_ms; /* Of due_index_steady_ms, from the monotonic clock. */
+    uint64_t active_ns;       /* When a scan last found an entry, or the first scan began. */
 };
 
 struct due_index {
@@ -91,6 +92,10 @@ void due_index_add(struct due_index *index, struct due_entry entry);
 void due_index_remove(struct due_index *index, struct due_entry entry);
 /* Return a time before which `queue` has no entry, or DUE_NEVER if it is known to be empty. */
 int64_t due_index_cursor(const struct due_index *index, uint16_t queue);
+/* Return the time in ms for a queue whose entries are delays of at most `delay_max_ms`. This time
+ * follows the wall clock, but never goes back, so an entry does not wait longer if a clock is set
+ * back. It leaps to the entries that an earlier process has left further ahead. */
+int64_t due_index_steady_ms(struct due_index *index, uint16_t queue, int64_t delay_max_ms);
 /* Return the number of entries that have been added since the start, including repeated ones. */
 uint64_t due_index_added_count(const struct due_index *index);
 /* Return the key under which an entry is stored. It is valid until the next call of the module. */

@@ -99,6 +99,16 @@ static void add_early(struct sweep_schedule *schedule, struct due_entry entry, i
     }
 }
 
+/* Add an entry for a record that is overdue. An entry in the past would take the cursor back over
+ * the entries that were removed since, so it gets the present time, `now_ms`. If the clock were set
+ * back before its visit, the entry would wait for that time. A retry then schedules it again. */
+static void add_overdue(struct sweep_schedule *schedule, uint16_t queue, int64_t now_ms,
+                        struct bytes key)
+{
+    due_index_add(schedule->due, (struct due_entry){queue, now_ms, key});
+    sweep_schedule_retry_key(schedule, key);
+}
+
 /* -- The fields of hashes. */
 
 static int64_t fields_visit_ms(int64_t expiry_ms)
@@ -120,14 +130,14 @@ int64_t object_fields_due_ms(const struct object *object)
     return DUE_NEVER;
 }
 
-/* An entry in the past would take the cursor back over the entries that were removed since. */
 void sweep_schedule_fields(struct sweep_schedule *schedule, struct bytes key, int64_t expiry_ms)
 {
-    int64_t due_ms = expiry_ms == DUE_NEVER
-                         ? DUE_NEVER
-                         : fields_visit_ms(MAX(expiry_ms, sweep_schedule_expired_ms(schedule)));
+    int64_t now_ms = fields_visit_ms(sweep_schedule_expired_ms(schedule));
+    int64_t due_ms = fields_visit_ms(expiry_ms);
 
-    if (due_ms != DUE_NEVER) {
+    if (due_ms < now_ms) {
+        add_overdue(schedule, DUE_FIELDS, now_ms, key);
+    } else if (due_ms != DUE_NEVER) {
         due_index_add(schedule->due, (struct due_entry){DUE_FIELDS, due_ms, key});
     }
 }
@@ -282,16 +292,20 @@ static void change_expiries(struct sweep_schedule *schedule, struct bytes key,
         change_entries(schedule, key, after, before, due_index_add);
         add_early_expiries(schedule, key, after, before, 0);
     }
-    /* An entry in the past would take the cursor back over the entries that were removed since. */
     if (has_expired(after, expired_ms)) {
-        due_index_add(schedule->due, (struct due_entry){DUE_EXPIRY, expired_ms, key});
+        add_overdue(schedule, DUE_EXPIRY, expired_ms, key);
     }
+}
+
+int64_t sweep_schedule_retry_now_ms(struct sweep_schedule *schedule)
+{
+    return due_index_steady_ms(schedule->due, DUE_RETRY, SWEEP_RETRY_MAX_MS);
 }
 
 void sweep_schedule_retry_key(struct sweep_schedule *schedule, struct bytes key)
 {
     /* Each key has its own moment in the period, so repeated requests give one entry. */
-    int64_t last_ms = MAX(wall_clock_ms(schedule->env), (int64_t)0) + SWEEP_RETRY_MAX_MS;
+    int64_t last_ms = sweep_schedule_retry_now_ms(schedule) + SWEEP_RETRY_MAX_MS;
     uint64_t early_ms = ((uint64_t)last_ms + (uint32_t)hash_xxh3(key)) % RETRY_PERIOD_MS;
 
     due_index_add(schedule->due, (struct due_entry){DUE_RETRY, last_ms - (int64_t)early_ms, key});
@@ -424,7 +438,7 @@ void sweep_schedule_restore(struct sweep_schedule *schedule, struct bytes key,
     int64_t expired_ms = sweep_schedule_expired_ms(schedule);
 
     if (has_expired(object, MIN(expired_ms, sweep_schedule_next_expiry_ms(schedule) - 1))) {
-        due_index_add(schedule->due, (struct due_entry){DUE_EXPIRY, expired_ms, key});
+        add_overdue(schedule, DUE_EXPIRY, expired_ms, key);
     }
     if (object_fields_due_ms(object) <
         MIN(expired_ms, due_index_cursor(schedule->due, DUE_FIELDS))) {

@@ -83,6 +83,8 @@ void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *object, bool fresh);
 /* Add a key to the backlog of its partition, in the open batch. */
 void sweep_schedule_backlog(struct sweep_schedule *schedule, struct bytes key);
+/* Return the time in ms up to which the entries of DUE_RETRY are due. */
+int64_t sweep_schedule_retry_now_ms(struct sweep_schedule *schedule);
 /* Schedule another visit to a key, within SWEEP_RETRY_MAX_MS. */
 void sweep_schedule_retry_key(struct sweep_schedule *schedule, struct bytes key);
 /* Schedule a visit to a stored record that seems to have missed one. The scrub calls this for every
