@@ -327,9 +327,10 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
         journal_add_key(&sweep->vnodes->journal, JOURNAL_TOMBSTONE, key);
     }
     /* A start puts the keys that had orphans into this queue, because the set of orphans is only in
-     * memory. */
+     * memory. A running transfer would not find them: it skips the slots that are equal on its
+     * sender. */
     if (sweep->reader.queue == DUE_RETRY) {
-        orphan_set_note(sweep->orphans, key, &object, NULL);
+        orphan_set_note(sweep->orphans, key, &object, &(struct dotset){0});
     }
     /* If the clock was set back, the value has not expired yet, and needs a new entry. */
     sweep_schedule_expiry(sweep->schedule, key, &object);
