@@ -14,6 +14,7 @@
 #include "quorum/record/meta.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -345,7 +346,8 @@ static void increment_amend(struct coordinator *coordinator, struct request *req
 
 /* -- Active expiry. */
 
-/* The `decide` step of active expiry. Nothing is written unless the key has expired versions. */
+/* The `decide` step of active expiry. Nothing is written unless the key has expired versions, or
+ * the tombstone of a flush that was lost. */
 static enum decision increment_decide_expiry(struct coordinator *coordinator,
                                              struct request *request,
                                              const struct query_result *found)
@@ -353,8 +355,14 @@ static enum decision increment_decide_expiry(struct coordinator *coordinator,
     ASSERT(request->op.kind == OP_DELETE_EXPIRED);
     put_report_previous(coordinator, request, found);
     const struct object *object = &found->merged.object;
-    bool expired = object_has_hidden(object, object_expired_ms(coordinator->env, object));
-    return expired ? DECISION_WRITE : DECISION_REPLY;
+    if (object_has_hidden(object, object_expired_ms(coordinator->env, object))) {
+        return DECISION_WRITE;
+    }
+    if (range_tombstone_find_stranded(coordinator->vnodes, request->op.key, object) == NULL) {
+        return DECISION_REPLY;
+    }
+    request->result.found = true; /* Nothing has expired, so no event is due. */
+    return DECISION_WRITE;
 }
 
 static bool is_expired(const struct object *object, const struct version *version, int64_t wall_ms)
@@ -383,7 +391,8 @@ static struct version tombstone_above(const struct version *version, struct dot 
     };
 }
 
-/* The `build` step of active expiry: a tombstone that replaces the expired versions. */
+/* The `build` step of active expiry: a tombstone that replaces the expired versions, or that
+ * outranks the tombstone of a lost flush. */
 static struct new_version increment_build_expiry(struct coordinator *coordinator,
                                                  struct request *request,
                                                  const struct query_result *found)
@@ -394,6 +403,10 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     int64_t wall_ms = object_expired_ms(coordinator->env, object);
     const struct version *newest = NULL;
 
+    if (!object_has_hidden(object, wall_ms)) {
+        write.version = tombstone_above(object_top(object), next_dot(coordinator, request));
+        return write;
+    }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (is_expired(object, version, wall_ms)) {

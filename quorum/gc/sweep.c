@@ -167,22 +167,24 @@ static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes
     }
 }
 
-/* Compact a convergent collection. That needs all replicas, so the key waits in the backlog while
- * one is away. */
-static void compact(struct sweep *sweep, uint16_t partition, struct bytes key)
+/* Start a delete that queries all replicas, if `is_responsible`. The key waits in the backlog while
+ * a replica is away. */
+static void delete_with_all(struct sweep *sweep, struct bytes key, bool compacts,
+                            bool is_responsible)
 {
     const struct op op = {.kind = OP_DELETE_EXPIRED,
-                          .compacts = true,
+                          .compacts = compacts,
                           .r = MUTANT(convergent_compact_early) ? 0 : ROUND_ALL_REPLICAS,
                           .timeout_ms = DELETE_TIMEOUT_MS,
                           .key = key};
 
-    if (!vnode_has_all_replicas(sweep->vnodes, partition) && !MUTANT(convergent_compact_early)) {
+    if (!vnode_has_all_replicas(sweep->vnodes, partition_of_key(sweep->env, key)) &&
+        !MUTANT(convergent_compact_early)) {
         sweep_schedule_backlog(sweep->schedule, key);
         return;
     }
     sweep_schedule_retry_key(sweep->schedule, key);
-    if (sweep->env->replicas[partition].self == 0) {
+    if (is_responsible) {
         start_delete(sweep, &op);
     }
 }
@@ -244,7 +246,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
      * wall clock is set back (scrub/compare.c). */
     hlc_observe(env,
                 expired > 0 ? (uint64_t)(limit_ms + env->config->max_clock_drift_ms) << 16 : 0);
-    bool collected = false;
+    bool collected = false, is_stranded = false;
     bool waits = must_outrank_writes(sweep, key, &object);
     /* A range tombstone stays until the flush sweep has rewritten the records that it hides, which
      * would otherwise reappear. */
@@ -258,6 +260,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         /* A tombstone whose dot is in no dot set would stay forever, unless it is resolved as an
          * orphan. */
         orphan_set_note(sweep->orphans, key, &object, NULL);
+        is_stranded = range_tombstone_find_stranded(sweep->vnodes, key, &object) != NULL;
     }
     vnode_prune_residual(partition, &object);
     env->stats.versions_expired += expired;
@@ -273,7 +276,9 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     if (object_has_hidden(&object, limit_ms)) {
         delete_expired(sweep, index, key);
     } else if (compacts) {
-        compact(sweep, index, key);
+        delete_with_all(sweep, key, true /* compacts */, self == 0);
+    } else if (is_stranded) { /* The other replicas may not hold it. */
+        delete_with_all(sweep, key, false /* compacts */, true /* is_responsible */);
     }
     if (gone) { /* This comes last, because the callback may start commands on this key. */
         env->options.io.removed(env->options.io.context, key, PURGE_EXPIRED_KEY);

@@ -5,6 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/vnodes.h"
 
 /* -- Applying range tombstones. */
@@ -118,6 +119,25 @@ bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint6
         }
     }
     return covered;
+}
+
+const struct version *range_tombstone_find_stranded(const struct vnodes *vnodes, struct bytes key,
+                                                    const struct object *object)
+{
+    const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    const struct version *top = object_top(object);
+
+    if (top == NULL || (top->flags & VERSION_IMPLIED) == 0 ||
+        dotset_has(&vnode->vector, top->dot) ||
+        top->timestamp >= settling_collectable(vnodes->env->hlc)) {
+        return NULL;
+    }
+    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        if (dot_equal(vnode->range_tombstones[i].dot, top->dot)) {
+            return NULL;
+        }
+    }
+    return top;
 }
 
 /* -- The range tombstones of a vnode. */

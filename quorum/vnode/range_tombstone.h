@@ -72,3 +72,9 @@ bool range_tombstone_changed(const struct vnodes *vnodes, struct bytes key, uint
 /* Return true if a range tombstone applies to `key`. Set `arrived` to the batch of the newest one,
  * or to 0 if all are from before the start. */
 bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint64_t *arrived);
+/* Return the implied tombstone of `object` if its flush has not reached this vnode for seconds, or
+ * else NULL. The only node that stored the flush may have lost it, and the tombstone could then
+ * never be collected. Its dot cannot be adopted like an orphan, because it stands for other keys
+ * too. A tombstone directly above it can replace it: no transaction can still take that rank. */
+const struct version *range_tombstone_find_stranded(const struct vnodes *vnodes, struct bytes key,
+                                                    const struct object *object);
