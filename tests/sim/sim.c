@@ -7,6 +7,7 @@
 #include "base/coverage.h"
 #include "base/time_units.h"
 #include "node/wiring.h"
+#include "storage/memory.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/backups.h"
 #include "tests/sim/check/caches.h"
@@ -261,6 +262,20 @@ static unsigned damaged_replicas(const struct sim *sim)
     return count;
 }
 
+/* Return the time that a node needs to copy all records from each other replica, one chunk after
+ * another. With chunks of one key, that can exceed the usual time limit. */
+static uint64_t copying_ms(const struct sim *sim)
+{
+    const struct swarm *swarm = &sim->swarm;
+    uint64_t chunk_ns = 2 * (swarm->net.high + swarm->disk_read.high + swarm->disk_sync.high);
+    uint64_t records_count = 0;
+
+    for (unsigned i = 0; i < swarm->shape.nodes; i++) {
+        records_count = MAX(records_count, memory_keys(sim->nodes[i].storage, STORAGE_DATA));
+    }
+    return records_count * (swarm->shape.n - 1) / swarm->transfer_chunk_keys * chunk_ns / NS_PER_MS;
+}
+
 /* Run until the replicas have converged. Damaged replicas are rebuilt one at a time, so the time
  * limit restarts whenever their number reaches a new minimum. A replica that is rebuilt again and
  * again reaches no new minimum, and the run fails. The limit also restarts after the one forced
@@ -269,7 +284,8 @@ static void settle(struct sim *sim)
 {
     /* Only the periodic replica comparison finds a record that was silently lost before a
      * restart. */
-    uint64_t max_ms = (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS;
+    uint64_t max_ms =
+        (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS + copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     unsigned damaged_min = damaged_replicas(sim);
     bool has_recovered = false;

@@ -456,7 +456,8 @@ static bool awaits_cleanup(const struct sim *sim, unsigned node, uint16_t partit
 {
     const struct env *env = state_env(sim, node);
 
-    if (env == NULL || partition >= env->options.partitions_count) {
+    if (env == NULL || !members_replicas_change(sim) ||
+        partition >= env->options.partitions_count) {
         return false;
     }
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);

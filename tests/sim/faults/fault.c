@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "node/wiring.h"
 #include "quorum/record/key.h"
 #include "storage/memory.h"
 #include "tests/sim/check/tombstones.h"
@@ -310,6 +311,20 @@ static void set_clocks(struct sim *sim)
     }
 }
 
+/* A peer queue that is smaller than that of any real node is a fault too. It exercises the paths of
+ * an overflow, but may be too small for the requests that the recovery needs at once. */
+static void restore_queues(struct sim *sim)
+{
+    const uint64_t real_min_bytes = 512 << 10;
+
+    sim->swarm.peer_queue_max_bytes = MAX(sim->swarm.peer_queue_max_bytes, real_min_bytes);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (sim->nodes[i].core != NULL) {
+            sim->nodes[i].core->env.options.peer_queue_max_bytes = sim->swarm.peer_queue_max_bytes;
+        }
+    }
+}
+
 void faults_end(struct sim *sim)
 {
     trace_line(&sim->trace, sim->now_ns, "all faults end");
@@ -326,6 +341,7 @@ void faults_end(struct sim *sim)
     net_heal(sim);
     net_settle(sim);
     set_clocks(sim);
+    restore_queues(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         disk_end_faults(sim, i);
         if (!node_is_up(sim, i) && member_may_run(sim, i)) {
