@@ -233,11 +233,13 @@ static uint32_t find_destination(const struct command *command, const struct byt
     /* Like Redis, this also takes the unit of GEORADIUS, argument 5, for a possible option. */
     uint32_t first = command_options_index(command), found = 0;
 
-    for (uint32_t at = MIN(first, 5U); at + 1 < argc; at += 1 + option_values_count(argv[at])) {
+    for (uint32_t at = MIN(first, 5U); at + 1 < argc; at++) {
         bool stores =
             bytes_match_option(argv[at], "STORE") ||
             (command->keys == KEYS_GEORADIUS && bytes_match_option(argv[at], "STOREDIST"));
         found = stores ? at + 1 : found;
+        /* The options of SORT, such as GET, have no values in GEORADIUS. */
+        at += command->keys == KEYS_GEORADIUS ? stores : option_values_count(argv[at]);
     }
     return found;
 }

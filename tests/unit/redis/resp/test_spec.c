@@ -84,6 +84,7 @@ TEST(the_value_of_an_option_is_not_taken_for_a_keyword)
     expect_keys(sort, "sort store by store get x ", "store ");
     expect_keys(sort, "sort a store b store c store ", "a c ");
     expect_keys(geo, "georadiusbymember a store 1 m store storedist storedist b ", "a b ");
+    expect_keys(geo, "georadiusbymember a m 1 m get storedist b ", "a b ");
 }
 END_TEST
 
