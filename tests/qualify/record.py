@@ -62,7 +62,7 @@ class Record:
         texts = [match[0] for match in re.finditer(step.failure, output, re.MULTILINE)] if problem else []
         if problem and not texts:
             texts = ["\n".join([problem, *output.splitlines()[1 - FAILURE_LINES_MAX:]])]
-        if not problem and step.counts and not any(counts.values()):
+        if not problem and (not all(counts.values()) or step.summary and not summaries):
             texts = ["The command has succeeded, but reports that it did nothing."]
         first = len(self.failures()) + 1
         failures = [Failure(first + i, shortened(text)) for i, text in enumerate(dict.fromkeys(texts))]

@@ -445,8 +445,12 @@ def compare_with(server, program, given):
         print(f"{server}, {mode}: {done} commands in {time.monotonic() - begin:.0f} s, {len(found)} differences; "
               f"--seed {given.seed} --commands {commands} --mode {mode} --server {program}", flush=True)
         count("commands_compared_with_redis", done)
+        check(done > 0 or found, f"the mode {mode} has compared at least one command")
         check(done < ENOUGH or how is not compare or not world.not_done,
               f"each command has worked at least once in Redis, but not {sorted(world.not_done)}")
+    for line in accepted.lines:
+        if line.used:
+            print(f"  excused {line.used} times: {line.command} | {line.how}")
     if everything:
         print(f"{total:,} random commands, {failed} differences from {server}; --seed {given.seed} "
               f"--commands {given.commands}", flush=True)

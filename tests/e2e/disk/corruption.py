@@ -9,12 +9,16 @@ logs cover. Clients set, delete, increment and expire their own keys throughout.
 every key is read through every node and compared with the replies that its writer received.
 Then `ringfort repair` must find and repair what is left of the damage.
 
+A wrong answer passes only if a row of EXCUSES applies to its key at that time.
+
 `./dev test --all` runs only the negative test (--negative).
 """
 
 import argparse
+import dataclasses
 import math
 import os
+import pathlib
 import random
 import shutil
 import sys
@@ -29,8 +33,75 @@ KEYS = 60          # Per client.
 PACE_S = 0.03      # Pause between a client's commands. This test is not about load.
 ROUND_S = 150      # Time limit for repairing one round's damage.
 COPIES_MAX = 3
+LAG_S = 1          # A healthy replica has received a write after this time.
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "docs"
 OPTIONS = {"log-max-bytes": 0, "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
            "cache-bytes": "1mb", "large-value-bytes": "4kb"}
+
+
+@dataclasses.dataclass
+class Excuse:
+    """An anomaly that a page of the manual allows, and how often it has occurred."""
+
+    name: str
+    page: str
+    sentence: str
+    used: int = 0
+
+
+# The victim has lost the record, and another node may have missed its last write: see expose. This lasts until the
+# key is set again, or the cluster has healed.
+LAST_WRITE_MISSED = Excuse("last_write_missed", "concepts/guarantees.md",
+                           "If one of them had also missed the last write of that key, a request that asks only these two can "
+                           "act on the earlier state until anti-entropy has delivered the write.")
+EXCUSES = [LAST_WRITE_MISSED]
+
+
+class ExposedKey(KeyTruth):
+    """A key to which LAST_WRITE_MISSED applies while `is_exposed`."""
+
+    def __init__(self):
+        super().__init__()
+        self.is_exposed = False
+        self.written = (-math.inf, -math.inf)  # When the last acknowledged write began and ended.
+        self.undeleted = set()  # The values that a DEL of the earlier state has left in place.
+
+    def on_written(self, began, before, is_delete):
+        self.written = (began, time.monotonic())
+        if is_delete and self.is_exposed:
+            self.undeleted.add(before)
+        else:
+            self.is_exposed, self.undeleted = False, set()
+
+    def problem(self, value, asked=0):
+        problem = super().problem(value, asked)
+        if problem and (value in self.undeleted or self.is_exposed and (value is None or value in self.superseded)):
+            LAST_WRITE_MISSED.used += 1
+            return None
+        return problem
+
+
+class ExposedCounter(CounterTruth):
+    """A counter to which LAST_WRITE_MISSED applies while `is_exposed`. An increment of its earlier state drops the
+    increments that this state lacks, or is dropped itself."""
+
+    def __init__(self):
+        super().__init__()
+        self.is_exposed = False
+        self.written = (-math.inf, -math.inf)
+        self.ends = []  # When each acknowledged increment ended.
+        self.missed = self.dropped = 0  # Upper bounds: what the earlier state lacks, and what is gone for good.
+
+    def on_written(self, began):
+        self.written = (began, time.monotonic())
+        self.ends.append(self.written[1])
+
+    def problem(self, value, _asked=0):
+        problem = super().problem(value)
+        if problem and 0 < self.acknowledged - int(value or 0) <= self.dropped + self.missed * self.is_exposed:
+            LAST_WRITE_MISSED.used += 1
+            return None
+        return problem
 
 
 class MixedClient(Client):
@@ -39,6 +110,22 @@ class MixedClient(Client):
     def __init__(self, node, number, seed):
         super().__init__(node, number)
         self.random.seed(f"{seed}:{number}")
+
+    def set(self, connection, key, life_s=math.inf, is_large=False):
+        truth = self.truths.setdefault(key, ExposedKey())
+        began, before = time.monotonic(), truth.acknowledged
+        super().set(connection, key, life_s, is_large)
+        if truth.acknowledged != before:
+            truth.on_written(began, before, life_s == 0)
+
+    def increment(self, connection, key):
+        truth = self.truths.setdefault(key, ExposedCounter())
+        began, before = time.monotonic(), truth.acknowledged
+        if truth.is_exposed:
+            truth.dropped, truth.missed = truth.dropped + truth.missed + 1, 0
+        super().increment(connection, key)
+        if truth.acknowledged != before:
+            truth.on_written(began)
 
     def step(self, connection):
         key = f"{self.number}:{self.random.randrange(KEYS)}:"
@@ -51,6 +138,25 @@ class MixedClient(Client):
             life_s = {"set": math.inf, "expire": self.random.choice([0.3, 1.5, 4]), "delete": 0}[kind]
             self.set(connection, key, life_s, is_large=self.random.random() < 0.1)
         time.sleep(PACE_S)
+
+
+def truths_of(clients):
+    return {key: truth for client in clients.clients for key, truth in list(client.truths.items())}
+
+
+def expose(clients, text, since, killed):
+    """Apply LAST_WRITE_MISSED to the keys that contain `text`, if their last write ended after `since`, from when on a
+    replica may have missed it, and began before the victim was `killed`, and so may have counted on its disk."""
+    for key, truth in truths_of(clients).items():
+        if text in key and truth.written[1] >= since and truth.written[0] <= killed:
+            if isinstance(truth, ExposedCounter):
+                truth.missed = sum(end >= since for end in truth.ends)
+            truth.is_exposed = True
+
+
+def end_exposure(clients):
+    for truth in truths_of(clients).values():
+        truth.is_exposed = False
 
 
 def is_healed(cluster):
@@ -81,6 +187,7 @@ class Faults:
     def __init__(self, cluster, clients, given):
         self.cluster, self.clients, self.harm = cluster, clients, given.store_corrupt
         self.random, self.copies = random.Random(given.seed), []
+        self.damaged = 0  # The rounds that have changed a disk.
 
     def wait(self, least, most):
         end = time.monotonic() + self.random.uniform(least, most)
@@ -125,8 +232,8 @@ class Faults:
             file.write(harmed)
         return f"{len(harmed)} bytes of {os.path.basename(path)} at {at}"
 
-    def damage(self, node):
-        """Damage the data of a stopped node."""
+    def damage(self, node, since, killed):
+        """Damage the data of a stopped node. The times are those of `expose`."""
         copies = [copy for replica, copy in self.copies if replica is node]
         kind = self.random.choice(["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"] +
                                   3 * ["copy"] * bool(copies))
@@ -149,20 +256,25 @@ class Faults:
                 kind = "nothing"
         else:
             text = self.random.choice(["count:", f":{self.random.randrange(10)}", f"{self.random.randrange(3)}:"])
+            if kind == "vanish":
+                expose(self.clients, text, since, killed)
             kind += f" {run([self.harm, data_loss.store(node), kind, text]).split()[-1]} records"
+        self.damaged += kind != "nothing" and not kind.endswith(" 0 records")
         print(f"   {node.name} is damaged: {kind}", flush=True)
 
     def round(self):
         """Damage one node amid other faults, and return it."""
         victim = self.random.choice(self.cluster.nodes)
         others = [node for node in self.cluster if node is not victim]
+        since = time.monotonic() - LAG_S
         if self.random.random() < 0.5:
             self.disturb(self.random.choice(others))
         victim.kill()
+        killed = time.monotonic()
         if len(self.copies) < COPIES_MAX:
             self.keep_copy(victim)
         self.wait(0, self.random.choice([1, 10, 25]))
-        self.damage(victim)
+        self.damage(victim, since, killed)
         victim.start()
         for _ in range(self.random.randrange(4)):
             self.wait(0, 2)
@@ -207,8 +319,19 @@ def negative_test(cluster, clients):
             (("SET", key, value + PADDING[:-1]), ("SET", key, value + PADDING)),
             (("SET", deleted, value), ("DEL", deleted)), (("SET", expired, past.acknowledged), ("DEL", expired)),
             (("INCRBY", number, step), ("DECRBY", number, step)), (("DECRBY", number, step), ("INCRBY", number, step))]
+    # The excuse hides nothing on other keys, after a write that no replica can have missed, or once it has ended.
+    expose(clients, kinds()[0][1][0], -math.inf, math.inf)
+    expose(clients, key, time.monotonic(), math.inf)
+    expose(clients, key, -math.inf, lasting.written[0] - 1)
     for lie, truth in lies:
         refuses(clients, cluster, lie, truth)
+    expose(clients, key, -math.inf, math.inf)
+    expose(clients, number, -math.inf, math.inf)
+    check(lasting.problem(None) is None and counted.problem(counted.acknowledged - 1) is None and LAST_WRITE_MISSED.used == 2,
+          "the earlier state of an exposed key is excused")
+    end_exposure(clients)
+    refuses(clients, cluster, *lies[0])
+    refuses(clients, cluster, *lies[-1])
     count("damage_lies_noticed", len(lies))
 
 
@@ -224,16 +347,19 @@ def body():
     end, rounds = time.monotonic() + given.seconds, 0
     partitions = random.Random(given.seed).choice([2, 4, 16])
     print(f"--seed {given.seed}", flush=True)
+    for excuse in EXCUSES:
+        check(excuse.sentence in " ".join((MANUAL / excuse.page).read_text().split()), f"{excuse.page} says: {excuse.sentence}")
     with Cluster(given.ringfort, given.nodes, options={**OPTIONS, "partitions": partitions}) as cluster:
         clients = Load(cluster, lambda node, number: MixedClient(node, number, given.seed), threads=1)
         if given.negative:
             negative_test(cluster, clients)
             return
         trouble = Faults(cluster, clients, given)
-        while rounds == 0 or time.monotonic() < end:
+        while trouble.damaged == 0 or time.monotonic() < end:
             victim = trouble.round()
             clients.stop()  # The audit needs stable values.
             wait_until(lambda: is_healed(cluster), "all is healed and the same", ROUND_S)
+            end_exposure(clients)
             answers, _ = audit(cluster, clients, retries=False)
             # Damage that no read has met would otherwise coincide with that of the next round.
             run([cluster.binary, "repair", "-p", str(victim.port)], ROUND_S)
@@ -242,7 +368,9 @@ def body():
             print(f"ok round {rounds}: {answers} answers audited", flush=True)
             clients.start()
         clients.stop()
-    count("damage_rounds", rounds)
+    for excuse in EXCUSES:
+        print(f"excused {excuse.used} times: {excuse.name}")
+    count("damage_rounds", trouble.damaged)
 
 
 if __name__ == "__main__":
