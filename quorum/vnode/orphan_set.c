@@ -6,6 +6,7 @@
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
 #include <string.h>
@@ -144,6 +145,11 @@ static void note_if_unknown(struct orphan_set *orphans, uint16_t index, struct b
     struct vnode *vnode = &orphans->vnodes->partitions[index];
 
     if (dotset_has(&vnode->vector, dot)) {
+        /* A start ignores the log entries of the batch that has reset the vnode, even those that
+         * follow the reset. It would then know nothing of a dot that the disk holds. */
+        if (orphans->vnodes->commit->sequence <= orphans->vnodes->handoffs[index].log_floor) {
+            note_stored(orphans, vnode, key, dot);
+        }
         return;
     }
     note_stored(orphans, vnode, key, dot);

@@ -274,7 +274,26 @@ TEST(discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
     fixture_release(&fixture);
 }
 
-UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
+TEST(a_write_in_the_batch_that_voids_the_log_is_known_to_be_stored)
+{
+    begin();
+    struct vnode *vnode = &fixture.layer.vnodes.partitions[fixture.partition];
+    const struct version voided = peer_write(1, "a"), logged = peer_write(2, "b");
+
+    handoff_state_void_log(&fixture.layer.vnodes, fixture.partition);
+    ck_assert(dotset_add(&vnode->vector, voided.dot));
+    save(fixture.key, voided);
+    ck_assert(dotset_has(&vnode->stored, voided.dot));
+
+    fixture_sync(&fixture);
+    ck_assert(dotset_add(&vnode->vector, logged.dot));
+    save(fixture.key, logged);
+    ck_assert(!dotset_has(&vnode->stored, logged.dot));
+    fixture_release(&fixture);
+}
+
+UNIT_MAIN(a_write_in_the_batch_that_voids_the_log_is_known_to_be_stored,
+          concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
           a_read_waits_until_a_write_past_the_cache_is_durable,
           a_record_that_is_damaged_while_it_is_cached_is_not_served,
           a_corrupt_record_is_an_error_and_not_an_absent_key,
