@@ -189,7 +189,7 @@ static bool judge(struct location *location, const struct counted *first,
 
     /* Of accidents in several databases, the most recent one is probably the reason to restore. */
     for (unsigned i = 0; i < (scope.is_partial ? QUORUM_DATABASES : 1U); i++) {
-        uint16_t databases = scope.databases & (scope.is_partial ? 1U << i : UINT16_MAX);
+        uint16_t databases = (uint16_t)(scope.databases & (scope.is_partial ? 1U << i : ~0U));
         const struct counted *found =
             databases != 0 ? last_good(first, last, databases, keys_min) : last;
         if (found != last && (affected == 0 || found > good)) {

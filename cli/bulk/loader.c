@@ -1131,7 +1131,8 @@ static uint16_t flushed_databases(const struct read_back *back)
         const redisReply *flush = reply->element[i];
         if (flush->elements >= 3 && flush->element[2]->integer >= back->loader->began_ms) {
             uint64_t database = (uint64_t)flush->element[1]->integer; /* -1 is FLUSHALL. */
-            databases |= database < OPTIONS_DATABASES_COUNT ? 1U << database : UINT16_MAX;
+            databases |=
+                (uint16_t)(database < OPTIONS_DATABASES_COUNT ? 1U << database : UINT16_MAX);
         }
     }
     freeReplyObject(reply);
