@@ -466,6 +466,28 @@ static bool has_dots_of_cursor(const struct changes_response *response)
            MUTANT(changes_listed_anywhere);
 }
 
+/* Return true if a majority has this replica's range tombstones. A listing omits the keys that they
+ * have removed. If a flush that only this replica has were then lost, the consumer would never get
+ * those keys (rule 4). */
+static bool majority_has_flushes(const struct changes_response *response)
+{
+    const struct env *env = response->source->env;
+    const struct vnode *vnode = vnode_of(response);
+    const struct replica_list *replicas = &env->replicas[response->partition];
+
+    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        unsigned count = 1;
+        for (int replica = 0; replica < replicas->count; replica++) {
+            count += replica != replicas->self && vnode->report_valid[replica] &&
+                     dotset_has(&vnode->reports[replica], vnode->range_tombstones[i].dot);
+        }
+        if (count <= placement_authoritative_set(env, response->partition)->count / 2U) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void scan(struct changes_response *response);
 
 static void on_scan(void *context, uint64_t id, enum err err, const struct quorum_scanned *records,
@@ -483,6 +505,12 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
      * keys whose dots the cursor has, and no log would bring them later. */
     if (!is_served(response->source, response->partition) || !has_dots_of_cursor(response)) {
         fail(response, OUTCOME_NO_QUORUM);
+        return;
+    }
+    /* A flush that has arrived during the scan hides keys too, and may yet be lost (rule 4). */
+    if (vnode_of(response)->range_tombstones_sequence > response->source->vnodes->commit->durable ||
+        !majority_has_flushes(response)) {
+        respond(response, false /* has_moved */);
         return;
     }
     for (size_t i = 0; i < count; i++) {
@@ -521,28 +549,6 @@ static void scan(struct changes_response *response)
                (struct scan_range){
                    bytes_compare(response->scanned_to, from) > 0 ? response->scanned_to : from, to,
                    response->keys_max - response->keys_count, PAGE_BYTES});
-}
-
-/* Return true if a majority has this replica's range tombstones. A listing omits the keys that they
- * have removed. If a flush that only this replica has were then lost, the consumer would never get
- * those keys (rule 4). */
-static bool majority_has_flushes(const struct changes_response *response)
-{
-    const struct env *env = response->source->env;
-    const struct vnode *vnode = vnode_of(response);
-    const struct replica_list *replicas = &env->replicas[response->partition];
-
-    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
-        unsigned count = 1;
-        for (int replica = 0; replica < replicas->count; replica++) {
-            count += replica != replicas->self && vnode->report_valid[replica] &&
-                     dotset_has(&vnode->reports[replica], vnode->range_tombstones[i].dot);
-        }
-        if (count <= placement_authoritative_set(env, response->partition)->count / 2U) {
-            return false;
-        }
-    }
-    return true;
 }
 
 static void on_durable(void *context, const struct durable_waiter *waiter)

@@ -52,40 +52,56 @@ TEST(keys_in_the_response_to_a_create_are_ignored)
     txn_cluster_free(cluster);
 }
 
-/* Ask the only replica of `partition` for a listing of all databases, in the name of the other
- * node. */
+/* Ask the only replica of `partition` for one key of database 1, in the name of the other node. The
+ * replica then needs one scan for each key of database 0. */
 static void request_listing(struct txn_cluster *cluster, uint16_t replica, uint16_t partition)
 {
     struct buf cursor = arena_buf(&cluster->arena, 64);
 
-    log_cursor_encode(
-        &(struct log_cursor){.phase = CURSOR_LISTING, .databases = CURSOR_ALL_DATABASES}, &cursor);
+    log_cursor_encode(&(struct log_cursor){.phase = CURSOR_LISTING, .databases = 1 << 1}, &cursor);
     change_source_on_request(&cluster->nodes[replica].quorum->change_source, replica == A ? B : A,
                              &(struct message){.type = MESSAGE_CHANGES,
                                                .partition = partition,
                                                .request = 1,
-                                               .changes = {buf_bytes(&cursor), 100}});
+                                               .changes = {buf_bytes(&cursor), 1}});
+}
+
+static void start_flush(struct txn_cluster *cluster, uint16_t replica, uint16_t partition)
+{
+    uint32_t first, end;
+
+    partition_slots(&cluster->nodes[replica].quorum->env, partition, &first, &end);
+    (void)txn_cluster_start(
+        cluster, replica,
+        (struct op){.kind = OP_DEL,
+                    .key = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)first)});
+}
+
+/* Return a cluster in which the only replica of a partition has some keys and a stalled disk. */
+static struct txn_cluster *stalled_cluster_new(uint16_t *replica, uint16_t *partition)
+{
+    struct txn_cluster *cluster = txn_cluster_new(2, 1, 1, 1);
+    const struct env *env = &cluster->nodes[A].quorum->env;
+
+    *partition = partition_of_key(env, txn_cluster_key(cluster, "x"));
+    *replica = env->replicas[*partition].members[0];
+    for (char name[] = "{x}0"; name[3] <= '9'; name[3]++) {
+        ck_assert(set(cluster, *replica, name, "v")->ok);
+    }
+    cluster->config.request_timeout_ms = 2000;
+    txn_cluster_filter(cluster, park_pages);
+    cluster->nodes[*replica].stalled = true;
+    return cluster;
 }
 
 /* A crash undoes a flush that is not durable. A listing that had passed the flushed keys would
  * never send them. */
 TEST(a_listing_waits_until_a_flush_is_durable)
 {
-    struct txn_cluster *cluster = txn_cluster_new(2, 1, 1, 1);
-    const struct env *env = &cluster->nodes[A].quorum->env;
-    uint16_t partition = partition_of_key(env, txn_cluster_key(cluster, "x"));
-    uint16_t replica = env->replicas[partition].members[0];
-    uint32_t first, end;
+    uint16_t replica, partition;
+    struct txn_cluster *cluster = stalled_cluster_new(&replica, &partition);
 
-    partition_slots(env, partition, &first, &end);
-    ck_assert(set(cluster, replica, "x", "v")->ok);
-    cluster->config.request_timeout_ms = 2000;
-    txn_cluster_filter(cluster, park_pages);
-    cluster->nodes[replica].stalled = true;
-    (void)txn_cluster_start(
-        cluster, replica,
-        (struct op){.kind = OP_DEL,
-                    .key = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)first)});
+    start_flush(cluster, replica, partition);
     txn_cluster_run(cluster, 300);
     request_listing(cluster, replica, partition);
     txn_cluster_run(cluster, 10);
@@ -98,4 +114,18 @@ TEST(a_listing_waits_until_a_flush_is_durable)
     txn_cluster_free(cluster);
 }
 
-UNIT_MAIN(keys_in_the_response_to_a_create_are_ignored, a_listing_waits_until_a_flush_is_durable)
+TEST(a_flush_during_the_scan_leaves_the_cursor_where_it_is)
+{
+    uint16_t replica, partition;
+    struct txn_cluster *cluster = stalled_cluster_new(&replica, &partition);
+
+    request_listing(cluster, replica, partition);
+    start_flush(cluster, replica, partition);
+    txn_cluster_run(cluster, 300);
+    ck_assert_uint_eq(cluster->parked_count, 1);
+    ck_assert_uint_eq(cluster->parked[0].message->changes_page.cursor.size, 0);
+    txn_cluster_free(cluster);
+}
+
+UNIT_MAIN(keys_in_the_response_to_a_create_are_ignored, a_listing_waits_until_a_flush_is_durable,
+          a_flush_during_the_scan_leaves_the_cursor_where_it_is)
