@@ -373,7 +373,7 @@ static void advance(struct sampler *sampler)
     if (sampler->reads_count > 0) {
         return;
     }
-    /* volatile-ttl wants the keys that expire first, so its next sample begins the index anew. */
+    /* Under volatile-ttl, the keys that expire first are evicted, so each sample starts over. */
     if (sampler->found_count > 0 &&
         options_policy(sampler->env->config, sampler->database) == POLICY_VOLATILE_TTL) {
         buf_clear(&sampler->due_cursors[sampler->database]);

@@ -211,7 +211,7 @@ static void propose(struct transaction *txn, enum txn_verdict proposal)
     tracer_leave(&txn->protocol->env->tracer, outer);
 }
 
-/* Abort the attempt. Votes may still be on their way, and a recovery that finds a quorum of yes
+/* Abort the attempt. Votes may still be in flight, and a recovery that finds a quorum of yes
  * commits, so the abort must be chosen in the second round. A two-round attempt needs none, because
  * no recovery commits it unless this node has proposed that (rule 7). */
 static void abort_attempt(struct transaction *txn)

@@ -85,7 +85,7 @@ void entry_free(struct entries *entries, struct entry *entry)
 {
     uint64_t *floor = &entries->floors[entry->id.coordinator];
 
-    /* The first PREPARE may still be on its way, and must get a no. A yes would lock keys for an
+    /* The first PREPARE may still be in flight, and must get a no. A yes would lock keys for an
      * attempt whose outcome the other voters have forgotten. */
     if (!entry->only_reads && !MUTANT(txn_done_id_forgotten)) {
         *floor = MAX(*floor, MIN(entry->id.stamp, entries->env->hlc));

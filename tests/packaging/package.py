@@ -165,7 +165,7 @@ def check_backup_unit(machine):
         wait_until(lambda: text in shell(command), lambda: f"the unit logs '{text}': {shell('journalctl -u ringfort-backup')}", 180)
 
     def restart(*settings):
-        shell(f"printf '%s\\n' {shlex.join(settings)} >>/etc/ringfort/backup.conf; systemctl restart ringfort-backup || true")
+        shell(f"printf '%s\\n' {shlex.join(settings)} >>/etc/ringfort/backup.conf; systemctl restart ringfort-backup || true")  # Some settings are invalid.
 
     check_equal((show("UnitFileState"), show("ActiveState")), ("disabled", "inactive"), "the unit after the installation")
     shell("systemctl start ringfort; redis-cli set a b; systemctl enable --now ringfort-backup")
