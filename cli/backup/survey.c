@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 enum {
-    COMPARED_SIZE_MAX = 64 << 10,
+    COMPARED_SIZE_MAX = 16 << 20, /* Of one value, and of those that are awaited together. */
     CHANGED_SHOWN_MAX = 100,
     KEY_OVERHEAD = 40, /* In the logical size. */
     ELEMENT_OVERHEAD = 8,
@@ -39,7 +39,8 @@ struct survey {
     struct loader_answer answer;
     struct survey_database databases[OPTIONS_DATABASES_COUNT];
     uint64_t changed_count;
-    struct buf note; /* database u8 | probe u8 | size varint | key | numbers be64... */
+    uint64_t awaited_size; /* Of the values that were asked for since the last wait. */
+    struct buf note;       /* database u8 | probe u8 | size varint | key | numbers be64... */
 };
 
 /* Return true if a reply about a key that exists agrees with the `numbers` of its note. */
@@ -100,9 +101,9 @@ static enum probe probe_of(const struct value *value)
     const struct rdb_record *record = &value->records[value->count - 1];
     bool is_small = MAX(record->decoded_size, record->body.size) <= COMPARED_SIZE_MAX;
 
-    if (record->type == VALUE_STRING) {
-        return value->is_causal || (is_small && record->form == RDB_STRING_DECODED) ? PROBE_STRING
-                                                                                    : PROBE_LENGTH;
+    if (record->type == VALUE_STRING &&
+        (value->is_causal || (is_small && record->form == RDB_STRING_DECODED))) {
+        return PROBE_STRING;
     }
     if ((record->type == VALUE_STREAM && !is_small) ||
         rdb_object_has_field_ttls(record->type_byte)) {
@@ -144,8 +145,17 @@ static bool ask(struct survey *survey, const struct value *value, uint64_t size)
                            : record->type == VALUE_STRING ? record->decoded_size
                                                           : record->elements_count);
     }
-    return loader_ask(survey->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
-                      buf_bytes(note), &survey->answer);
+    if (!loader_ask(survey->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
+                    buf_bytes(note), &survey->answer)) {
+        return false;
+    }
+    /* The loader limits the size of its requests, but not of their replies. */
+    survey->awaited_size += probe < PROBE_LENGTH ? MAX(record->decoded_size, record->body.size) : 0;
+    if (survey->awaited_size < COMPARED_SIZE_MAX) {
+        return true;
+    }
+    survey->awaited_size = 0;
+    return loader_flush(survey->loader);
 }
 
 bool survey_take(struct survey *survey, const struct value *value)

@@ -1,6 +1,7 @@
 /* cli/backup/survey.h - compares the keys of a snapshot with a cluster, and writes nothing.
  *
- * Small values are compared by a hash of their contents, and large ones by their length. */
+ * Values of up to 16 MB are compared by a hash of their contents, and larger ones by their length.
+ */
 #pragma once
 
 #include "cli/backup/converter.h"

@@ -128,6 +128,20 @@ def keys_that_the_options_leave_out_are_named(world):
     world.expect(2, "restore", "--no-keys", world.backup, has=["--no-keys needs"])
 
 
+def an_edit_that_keeps_the_length_of_a_large_value_is_found(world):
+    location = world.backup + ".large"
+    send(world.source, ["SET", "large:page", "p" * 300000], ["SETBIT", "large:bits", 8000000, 1],
+         ["ZADD", "large:scores", *(word for i in range(900) for word in (i, f"{i:0100}"))])
+    world.expect(0, "backup", "--last", location, port=world.source_port)
+    send(world.source, ["DEL", "large:page", "large:bits", "large:scores"])
+    world.reset()
+    words = "restore", "--match", "large:*", location
+    world.expect(0, *words)
+    check("other value" not in world.expect(0, *words), "equal keys are not named")
+    send(world.target, ["SETRANGE", "large:page", 7, "q"], ["SETBIT", "large:bits", 7, 1], ["ZINCRBY", "large:scores", 1, f"{7:0100}"])
+    world.expect(0, *words, has=["3 keys exist"])
+
+
 def a_flush_during_the_load_is_reported(world):
     for command, words in ((["FLUSHALL"], ["import", world.rdb]), (["FLUSHALL"], ["restore", "--keep", world.backup]),
                            (["FLUSHALL"], ["restore", world.backup])):
@@ -306,6 +320,7 @@ def body():
     with Cluster(arguments("skew").ringfort, 1, OPTIONS) as source, Cluster(arguments("skew").ringfort, 1, OPTIONS) as target:
         run_claims([eviction_is_reported_and_the_advice_works, eviction_is_found_without_info, eviction_in_another_database_is_no_loss,
                     a_cache_may_evict_other_keys, clients_may_change_and_delete_what_was_loaded, keys_that_the_options_leave_out_are_named,
+                    an_edit_that_keeps_the_length_of_a_large_value_is_found,
                     a_flush_during_the_load_is_reported, copies_of_an_unfinished_restore_are_incomplete,
                     a_repeated_restore_spares_the_writes_of_clients, a_volatile_policy_spares_keys_without_a_ttl,
                     a_wrong_clock_loses_no_key_silently, siblings_and_parts_are_not_lost_silently,
