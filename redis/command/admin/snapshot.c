@@ -83,8 +83,8 @@ static void on_counted(struct call *call, const void *answer)
 
 enum run run_rf_snapshot_keys(struct invocation *in)
 {
-    const struct count_query count = {.timeout_ms = in->call->consistency.timeout_ms,
-                                      .regional = in->call->consistency.regional,
+    const struct count_query count = {.timeout_ms = in->clients->options->request_timeout_ms,
+                                      .regional = clients_view(in->clients)->is_regional,
                                       .takes_global = true};
 
     operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
