@@ -205,7 +205,8 @@ def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
             connection.call("SET", "fixture", i)
         check_equal(connection.call("DBSIZE"), 1, "DBSIZE")
         connection.call("DEL", "fixture")
-    rows = re.findall(r"^(\w{8}) +\S+ +FLUSHALL +(\d+)", undo(cluster, "--list"), re.MULTILINE)
+    # The list also has flushes of which no key is kept any more, and marks them as incomplete.
+    rows = re.findall(r"^(\w{8}) +\S+ +FLUSHALL +([1-9]\d*)", undo(cluster, "--list"), re.MULTILINE)
     count("flushes_kept", len(rows))
     check(len(rows) <= 20, f"the nodes keep {len(rows)} flushes")
     undo(cluster, next(name for name, keys in rows if int(keys) == len(expected)))
