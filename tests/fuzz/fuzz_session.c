@@ -251,7 +251,7 @@ static void probe_visit(void *context, struct bytes key, struct bytes value)
 
     ASSERT(key_decode(key, &parts) == OK);
     ASSERT(object_decode(value, key, probed->arena, &object) == OK);
-    if (parts.tag == KEY_TAG_STRING && probed->count < PROBED_KEYS_MAX &&
+    if (parts.tag == KEY_TAG_STRING && !key_is_internal(key) && probed->count < PROBED_KEYS_MAX &&
         parts.user.size <= PROBED_NAME_MAX) {
         probed->dots_may_change[probed->count] = dots_may_change(&object);
         probed->keys[probed->count++] = arena_copy_bytes(probed->arena, key);
