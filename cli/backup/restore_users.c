@@ -192,6 +192,7 @@ static void restore_user(struct users *users, struct bytes line)
     } else if (reply != NULL || is_plan) {
         printf("The user %s %s %s.\n", shown, is_plan ? "would be" : "was",
                has(&users->present, name) ? "replaced" : "created");
+        (void)fflush(stdout); /* After a kill, the next run finds the user and does not name it. */
         users->written_count++;
     }
     freeReplyObject(reply);

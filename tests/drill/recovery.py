@@ -24,6 +24,7 @@ class Operator:
         self.good = None              # The last snapshot before the accident.
         self.database = None          # The only database that has lost keys, or None.
         self.revoked = []             # The users that were deleted after the accident.
+        self.announced = set()        # The users that some restore has named as created.
         self.remedy = None            # A word for the resource that the target lacks, and a function that provides it.
         self.interlude = None         # A function to call with the state after a restore was killed.
         self.state = None             # The result of the latest read.
@@ -161,8 +162,9 @@ class Operator:
         for state in snapshot.states:
             if is_partial:
                 state = {name: entry for name, entry in keys_of(state).items() if database in (None, str(name[0])) and slot_of(name[1]) in slots}
-            # A deleted user may return only if the output says so.
-            state = {name: entry for name, entry in state.items() if name not in self.revoked or name[1].decode() in result.text}
+            # The backup may not know that a user was deleted. Such a user may return only if the operator was told.
+            state = {name: entry for name, entry in state.items()
+                     if name not in self.revoked or name[1].decode() in self.announced or name[1].decode() in result.text}
             states.append({**own, **state} if "--replace" in words else {**state, **own})
         return states
 
@@ -184,6 +186,7 @@ class Operator:
             before, troubles_count = self.state, len(troubles)
             result = self.run(words, lambda process: troubles and troubles[0](process) and troubles.pop(0))
             tried.append(words)
+            self.announced.update(re.findall(r"^The user (\S+) was created", result.text, re.M))
             if result.status is None:
                 self.after_kill()
                 continue
