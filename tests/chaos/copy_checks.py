@@ -144,8 +144,20 @@ class CopyAudit:
         check(status in statuses and "corrupt" not in output, f"ringfort {' '.join(words)} has the status {status}:\n{output[-2000:]}")
         return output
 
+    def keys_with_siblings(self):
+        with contextlib.closing(self.source.link(60)) as link:
+            return [key for key in served(link, "KEYS", "*:causal:*") if len(fields(served(link, "RF.GET", key))["siblings"]) > 1]
+
+    def is_expected(self, tool, status):
+        """The load can end with siblings, which an export and a follower leave out. They must then name those keys."""
+        return status == 0 or status == 3 and any(f'"{key.decode()}": only the newest sibling' in tail(tool.log, 100)
+                                                  for key in self.keys_with_siblings())
+
     def read(self, link):
-        return read_server(link, self.records.has_field_ttls)
+        """Return the contents of a server, without the list in which a follower keeps the keys that have siblings."""
+        return {name: entry for name, entry in read_server(link, self.records.has_field_ttls).items()
+                if name == LIBRARIES or not (name[1].startswith(b"ringfort:work-list:") and
+                                             entry[2] <= {b"m" + key for key in self.keys_with_siblings()})}
 
     def export(self, when):
         """Export a snapshot of the backup, and return the path. Siblings make the exit status 3."""
@@ -161,7 +173,7 @@ class CopyAudit:
         wait_until(lambda: len(copies.summaries()) >= stored + 2, lambda: f"the backup goes on:\n{tail(copies.backup.log)}")
         running = self.finding("the backup and the followers outlived every fault of the cluster")
         running.looked = len(copies.tools())
-        if copies.finish(copies.backup) != 0:
+        if not self.is_expected(copies.backup, copies.finish(copies.backup)):
             running.object(f"the backup fails after SIGINT:\n{tail(copies.backup.log, 6)}")
         for message in copies.exits:
             running.object(message)
@@ -197,7 +209,7 @@ class CopyAudit:
         source = self.read(self.source.link(60))
         for (follower, port), status in zip(copies.followers.items(), statuses):
             check_equal_contents(follower.name, self.read(local_link(port)), source, cut_over)
-            if status != 0:
+            if not self.is_expected(follower, status):
                 cut_over.object(f"{follower.name} has the exit status {status}:\n{tail(follower.log, 6)}")
         self.last = source
 
