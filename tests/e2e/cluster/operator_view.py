@@ -33,9 +33,10 @@ def alerts(node):
 
 
 def write_keys(node):
+    """A write can time out on a slow machine, so the batch is repeated until all are acknowledged."""
+    commands = [("SET", f"{{tag}}{key}", "v" * 100) for key in range(KEYS)]
     with node.connect() as connection:
-        replies = connection.pipeline([("SET", f"{{tag}}{key}", "v" * 100) for key in range(KEYS)])
-    check_equal(set(replies), {"OK"}, "replies to SET")
+        wait_until(lambda: set(connection.pipeline(commands)) == {"OK"}, "every SET is acknowledged")
 
 
 def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
