@@ -8,7 +8,7 @@
 #include "config/address.h"
 #include "node/io/process.h"
 #include "quorum/record/key.h"
-#include "quorum/snapshot/flush_reader.h"
+#include "quorum/undo/flush_reader.h"
 #include "ring/host.h"
 #include "ring/slot.h"
 

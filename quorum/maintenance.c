@@ -66,7 +66,7 @@ void quorum_visit_flushes(const struct quorum *quorum,
                           void (*visit)(void *context, const struct kept_flush *flush),
                           void *context)
 {
-    kept_flushes_visit(&quorum->vnode.kept, visit, context);
+    kept_flushes_visit(&quorum->kept, visit, context);
 }
 
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)

@@ -31,11 +31,13 @@
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/txn/protocol.h"
+#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/layer.h"
 
 struct quorum {
     struct env env;
     struct vnode_layer vnode;
+    struct kept_flushes kept;
     struct dataset dataset;
     struct access_table access;
     struct notifier notifier;

@@ -39,7 +39,7 @@ bool quorum_recover_kept_flush(struct quorum *quorum, struct bytes name, struct 
     if (!kept_flushes_owns_record(name)) {
         return false;
     }
-    kept_flushes_recover(&quorum->vnode.kept, name, value);
+    kept_flushes_recover(&quorum->kept, name, value);
     return true;
 }
 

@@ -224,7 +224,7 @@
         "How long the oldest expired key has been waiting for its deletion.") \
     STORED(tombstones_deferred, COUNTER, RINGFORT, "ringfort_tombstones_deferred_total", \
         "Tombstones that were queued on disk, because their queue in memory was full.") \
-    SAMPLED(flush_undo_bytes, quorum->vnode.kept.stored_size, GAUGE, RINGFORT, \
+    SAMPLED(flush_undo_bytes, quorum->kept.stored_size, GAUGE, RINGFORT, \
         "ringfort_flush_undo_bytes", \
         "Flushed records that this node stores for ringfort undo-flush, before compression.") \
     STORED(flush_undo_shortages, COUNTER, RINGFORT, "ringfort_flush_undo_shortages_total", \

@@ -9,6 +9,7 @@
 #include "quorum/replica/actor_fence.h"
 #include "quorum/txn/vote.h"
 #include "quorum/txn/waiting.h"
+#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/layer.h"
 
 enum {
@@ -236,7 +237,7 @@ static bool apply_item(struct txn_voter *voter, struct entry *entry,
         return false;
     }
     if (applies) {
-        kept_flushes_on_commit(&voter->layer->kept, it->key, &it->version, &object);
+        kept_flushes_on_commit(voter->layer->store.kept, it->key, &it->version, &object);
     }
     if (item->state == ITEM_NEEDS_OWN_DOT) {
         applies = applies && apply_is_news(it, &object);

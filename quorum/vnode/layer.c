@@ -15,8 +15,7 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
     quarantine_init(&layer->quarantine, &layer->summary);
     orphan_set_init(&layer->orphans, &layer->vnodes);
     health_init(&layer->health, &layer->quarantine, &layer->orphans);
-    kept_flushes_init(&layer->kept, &layer->health);
-    store_init(&layer->store, &layer->kept);
+    store_init(&layer->store, &layer->health);
     locks_init(&layer->locks, &layer->vnodes);
     checkpoint_init(&layer->checkpoint, layer);
 }
@@ -26,7 +25,6 @@ void vnode_layer_release(struct vnode_layer *layer)
     checkpoint_release(&layer->checkpoint);
     locks_release(&layer->locks);
     store_release(&layer->store);
-    kept_flushes_release(&layer->kept);
     health_release(&layer->health);
     orphan_set_release(&layer->orphans);
     quarantine_release(&layer->quarantine);

@@ -9,7 +9,6 @@
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
-#include "quorum/vnode/kept_flushes.h"
 #include "quorum/vnode/locks.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
@@ -33,7 +32,6 @@ struct vnode_layer {
     struct quarantine quarantine;
     struct orphan_set orphans;
     struct health health;
-    struct kept_flushes kept;
     struct store store;
     struct locks locks;
     struct checkpoint checkpoint;

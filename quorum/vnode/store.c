@@ -8,7 +8,6 @@
 #include "quorum/record/message.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
-#include "quorum/vnode/kept_flushes.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -50,10 +49,8 @@ void store_release(struct store *store)
     buf_release(&store->scratch);
 }
 
-void store_init(struct store *store, struct kept_flushes *kept)
+void store_init(struct store *store, struct health *health)
 {
-    struct health *health = kept->health;
-
     *store = (struct store){
         .env = health->env,
         .commit = health->commit,
@@ -62,7 +59,6 @@ void store_init(struct store *store, struct kept_flushes *kept)
         .quarantine = health->quarantine,
         .orphans = health->orphans,
         .health = health,
-        .kept = kept,
     };
     cache_init(&store->cache, store->env->config->cache_bytes / 2, store->env->options.hash_seed);
     store->generations =
@@ -355,7 +351,9 @@ static void count_change_under_range_tombstone(struct store *store, struct bytes
     range_tombstone_apply(store->vnodes, key, &visible, false);
     summary_unhide(store->summary, key, &stored, &visible);
     range_tombstone_apply(store->vnodes, key, object, false);
-    kept_flushes_on_change(store->kept, key, &stored, object);
+    if (store->kept != NULL) {
+        store->on_change(store->kept, key, &stored, object);
+    }
     summary_on_change(store->summary, key, &stored, object);
     count_shrinkage(store, key, &stored, object);
 }
@@ -373,7 +371,9 @@ static void save_range_tombstone(struct store *store, struct bytes key, const st
     be16_set(name + 1, index);
     group_commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
                      record.size > 0 ? &record : NULL);
-    kept_flushes_on_range_tombstones(store->kept, key, object);
+    if (store->kept != NULL) {
+        store->on_range_tombstones(store->kept, key, object);
+    }
     if (range_tombstones_replace(store->vnodes, key, object, store->commit->sequence)) {
         summary_on_range_tombstone(store->summary, index, key_database(key));
     }
@@ -391,7 +391,9 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
     if (store->vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key)) {
         count_change_under_range_tombstone(store, key, object, before);
     } else {
-        kept_flushes_on_change(store->kept, key, before, object);
+        if (store->kept != NULL) {
+            store->on_change(store->kept, key, before, object);
+        }
         summary_on_change(store->summary, key, before, object);
         count_shrinkage(store, key, before, object);
     }
@@ -574,7 +576,8 @@ bool store_has_nothing_to_flush(const struct store *store, struct bytes key)
 
     ASSERT(key_is_range_tombstone(key));
     return summary_is_empty(store->summary, partition, key_database(key)) &&
-           !kept_flushes_have_foreign_pages(store->kept, partition, key_database(key));
+           (store->kept == NULL ||
+            !store->have_foreign_pages(store->kept, partition, key_database(key)));
 }
 
 void store_drop_range_tombstones(struct store *store, uint16_t index)
@@ -585,7 +588,9 @@ void store_drop_range_tombstones(struct store *store, uint16_t index)
 
     ASSERT(index < store->env->options.partitions_count);
     object_init(&none);
-    kept_flushes_on_swept(store->kept, index);
+    if (store->kept != NULL) {
+        store->on_swept(store->kept, index);
+    }
     while (partition->range_tombstones_held > 0) {
         uint8_t database = partition->range_tombstones[0].database;
         store_save(store, key_encode_range_tombstone(&store->env->step, database, slot), &none,

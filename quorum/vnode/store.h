@@ -60,7 +60,13 @@ struct store {
     struct quarantine *quarantine;
     struct orphan_set *orphans;
     struct health *health;
-    struct kept_flushes *kept;
+    /* The undo sets these hooks to its functions of the same names (undo/kept_flushes.h). */
+    struct kept_flushes *kept; /* NULL: the hooks are not set. */
+    void (*on_change)(struct kept_flushes *, struct bytes, const struct object *,
+                      const struct object *);
+    void (*on_range_tombstones)(struct kept_flushes *, struct bytes, const struct object *);
+    bool (*have_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
+    void (*on_swept)(struct kept_flushes *, uint16_t);
 
     struct cache cache;
     /* By partition and database; the internal databases share the last column. A cache entry of an
@@ -77,8 +83,8 @@ struct store {
 
 /* Free all memory. Waiters are dropped without a callback. */
 void store_release(struct store *store);
-/* Initialize the store with an empty cache, on the modules that `kept` uses. */
-void store_init(struct store *store, struct kept_flushes *kept);
+/* Initialize the store with an empty cache, on the modules that `health` uses. */
+void store_init(struct store *store, struct health *health);
 /* Handle the result of disk read `id`: cache the record and call its waiters in order. An unknown
  * id is ignored. */
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record);

@@ -2,7 +2,7 @@
 
 #include "quorum/maintenance.h"
 #include "quorum/record/key.h"
-#include "quorum/snapshot/flush_reader.h"
+#include "quorum/undo/flush_reader.h"
 #include "redis/session/call.h"
 #include "redis/session/invocation.h"
 #include "redis/session/survey.h"

@@ -11,7 +11,7 @@
 #include "quorum/record/key.h"
 #include "quorum/scheduler/view.h"
 #include "quorum/snapshot/request.h"
-#include "quorum/vnode/kept_flush.h"
+#include "quorum/undo/kept_flush.h"
 #include "redis/command/clients.h"
 #include "redis/host/event_log.h"
 #include "redis/session/env.h"

@@ -1,7 +1,7 @@
 /* tests/lib/harnesses/transcript_flushed.c - prints what `ringfort undo-flush` would read. */
 #include "node/node.h"
 #include "quorum/modules.h"
-#include "quorum/snapshot/flush_reader.h"
+#include "quorum/undo/flush_reader.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 /* The requests are answered at once, from the memory and the disks of the running nodes. */
@@ -56,7 +56,7 @@ static void io_send(void *context, unsigned source, const struct kept_request *r
     buf_put_be32(out, 0);
     if (request->action == KEPT_LIST) {
         struct quorum *quorum = (struct quorum *)(uintptr_t)node_quorum(host->core);
-        kept_flushes_on_request(&quorum->vnode.kept, request, (struct callback){on_list, out, 0});
+        kept_flushes_on_request(&quorum->kept, request, (struct callback){on_list, out, 0});
     } else {
         scan(host->directory.storage, request, out);
     }

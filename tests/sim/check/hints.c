@@ -9,7 +9,7 @@
 #include "quorum/membership.h"
 #include "quorum/modules.h"
 #include "quorum/record/key.h"
-#include "quorum/vnode/kept_flush.h"
+#include "quorum/undo/kept_flush.h"
 #include "quorum/vnode/vnodes.h"
 #include "storage/memory.h"
 #include "tests/sim/sim.h"

@@ -1,4 +1,4 @@
-/* quorum/vnode/kept_flushes.h - sets aside what a flush deletes, for `flush-undo-s`.
+/* quorum/undo/kept_flushes.h - sets aside what a flush deletes, for `flush-undo-s`.
  *
  * model/flush_undo_model.py is the specification. The flush itself is unchanged: the sweep deletes
  * its records, and its range tombstone is collected. The batch that changes a record also copies
@@ -22,10 +22,11 @@
 #include "base/callback.h"
 #include "base/list.h"
 #include "base/timers.h"
-#include "quorum/vnode/kept_flush.h"
+#include "quorum/undo/kept_flush.h"
 
 struct env;
 struct health;
+struct store;
 
 enum { KEPT_PER_PARTITION_MAX = 16, KEPT_NEWEST = 4 };
 
@@ -58,8 +59,8 @@ struct kept_flushes {
     uint64_t checked_ns; /* When the ages were last checked. */
 };
 
-/* Initialize without flushes, on the modules that `health` uses. */
-void kept_flushes_init(struct kept_flushes *kept, struct health *health);
+/* Initialize without flushes, on the modules that `store` uses, and set its hooks. */
+void kept_flushes_init(struct kept_flushes *kept, struct store *store);
 /* Free all memory. Requests are dropped without a callback. */
 void kept_flushes_release(struct kept_flushes *kept);
 /* Return true if `name` is that of a meta record of this module. */

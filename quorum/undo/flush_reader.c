@@ -1,4 +1,4 @@
-#include "quorum/snapshot/flush_reader.h"
+#include "quorum/undo/flush_reader.h"
 
 #include "base/hash.h"
 #include "base/map.h"

@@ -1,4 +1,4 @@
-#include "quorum/vnode/kept_flush.h"
+#include "quorum/undo/kept_flush.h"
 
 #include "quorum/env/io.h"
 #include "quorum/record/key.h"

@@ -1,9 +1,9 @@
-/* quorum/vnode/kept_flush.h - what one replica keeps of one flush of one partition, so that the
+/* quorum/undo/kept_flush.h - what one replica keeps of one flush of one partition, so that the
  * flush can be undone.
  *
  * A kept flush describes the replica at the instant before the flush reached it. Its entries are
  * the records that the flush has changed since, in their earlier form. They are local to the node,
- * and follow the hints in their family. kept_flushes.h writes them, and snapshot/flush_reader.h
+ * and follow the hints in their family. kept_flushes.h writes them, and flush_reader.h
  * reads them.
  *
  *     description   format u8 = 1 | number u64 | partition u16 | state u8 | Unix ms u64

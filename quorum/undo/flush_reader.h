@@ -1,5 +1,5 @@
-/* quorum/snapshot/flush_reader.h - reads the keys that a flush has deleted, from what the members
- * have kept of it (vnode/kept_flush.h).
+/* quorum/undo/flush_reader.h - reads the keys that a flush has deleted, from what the members
+ * have kept of it (kept_flush.h).
  *
  * model/flush_undo_model.py is the specification. A replica that was behind has kept outdated
  * records, so the copies of a partition are merged as in a quorum read:
@@ -19,7 +19,7 @@
 #pragma once
 
 #include "quorum/record/key.h"
-#include "quorum/vnode/kept_flush.h"
+#include "quorum/undo/kept_flush.h"
 
 /* Pipelined access to the members, with the contract of struct snapshot_io. */
 struct flush_io {
@@ -98,7 +98,7 @@ bool flush_reader_is_kept_by(const struct flush_reader *reader, const struct lis
 void flush_reader_refresh(struct flush_reader *reader);
 /* Return true if too few replicas of a part had finished their sweep when they were last asked. */
 bool flush_reader_must_wait(const struct flush_reader *reader, uint32_t part);
-/* Tell all members that an undo is running, as any read does (vnode/kept_flushes.h). */
+/* Tell all members that an undo is running, as any read does (kept_flushes.h). */
 void flush_reader_keep_alive(struct flush_reader *reader);
 /* Visit the keys of a part in their stored order. */
 MUST_CHECK enum flush_read flush_reader_scan(struct flush_reader *reader, uint32_t part,

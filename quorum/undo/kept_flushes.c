@@ -1,4 +1,4 @@
-#include "quorum/vnode/kept_flushes.h"
+#include "quorum/undo/kept_flushes.h"
 
 #include "base/hash.h"
 #include "base/mutant.h"
@@ -12,6 +12,7 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
@@ -81,13 +82,13 @@ static void wake(struct kept_flushes *kept, uint64_t delay_ms)
     timer_set_by(kept->env->background, &kept->timer, kept->env->now.ns + delay_ms * NS_PER_MS);
 }
 
-void kept_flushes_init(struct kept_flushes *kept, struct health *health)
+void kept_flushes_init(struct kept_flushes *kept, struct store *store)
 {
-    uint32_t partitions_count = health->env->options.partitions_count;
+    uint32_t partitions_count = store->env->options.partitions_count;
 
     *kept = (struct kept_flushes){
-        .env = health->env,
-        .health = health,
+        .env = store->env,
+        .health = store->health,
         .partitions = mem_alloc_zero(partitions_count, sizeof(*kept->partitions)),
         .free_bytes = UINT64_MAX,
         .timer = {.fire = on_timer, .context = kept, .rank = TIMER_RANK_SWEEP},
@@ -100,6 +101,11 @@ void kept_flushes_init(struct kept_flushes *kept, struct health *health)
     list_init(&kept->scans);
     buf_init(&kept->scratch, SIZE_MAX);
     buf_init(&kept->from_key, SIZE_MAX);
+    store->kept = kept;
+    store->on_change = kept_flushes_on_change;
+    store->on_range_tombstones = kept_flushes_on_range_tombstones;
+    store->have_foreign_pages = kept_flushes_have_foreign_pages;
+    store->on_swept = kept_flushes_on_swept;
 }
 
 static void entry_free(struct kept_entry *entry)
