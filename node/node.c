@@ -137,7 +137,7 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
     for (size_t i = 0; i < scan->entries_count; i++) {
         entries[i] = (struct quorum_scanned){scan->entries[i].key, scan->entries[i].value};
     }
-    if (!snapshots_on_scan(node, scan, entries)) {
+    if (!snapshots_on_scan(&node->snapshots, scan, entries)) {
         quorum_on_scan(env->quorum, env->now, scan->id, scan->err, entries, scan->entries_count,
                        scan->more);
     }
@@ -153,12 +153,12 @@ static void on_read(struct node *node, const struct event_disk_read *read)
 static void advance_commits(struct node *node)
 {
     while (node->env.state != NODE_STOPPED) {
-        uint64_t durable = snapshots_take_durable(node);
+        uint64_t durable = snapshots_take_durable(&node->snapshots);
         if (durable != 0) {
             on_durable(node, durable);
         } else if (snapshots_are_requested(&node->snapshots)) {
             on_batch_end(node);
-            snapshots_create(node);
+            snapshots_create(&node->snapshots);
         } else {
             return;
         }

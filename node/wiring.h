@@ -5,8 +5,7 @@
  * implements.
  *
  *     node.c       dispatches events               startup.c    loads the store
- *     frames.c     dispatches frames from peers    shutdown.c   stops gracefully
- *     snapshots.c  holds snapshots for backups     snapshot_peers.c  shares them for SYNC */
+ *     frames.c     dispatches frames from peers    shutdown.c   stops gracefully */
 #pragma once
 
 #include "node/cluster/dry_run.h"
@@ -16,8 +15,8 @@
 #include "node/peer/barrier.h"
 #include "node/peer/server_query.h"
 #include "node/shutdown.h"
-#include "node/snapshot_peers.h"
-#include "node/snapshots.h"
+#include "node/snapshot/snapshot_peers.h"
+#include "node/snapshot/snapshots.h"
 #include "node/startup.h"
 #include "redis/command/clients.h"
 
@@ -67,6 +66,10 @@ struct node {
     struct force_recover force_recover;
     struct view_cache view;
 
+    /* node/snapshot */
+    struct snapshots snapshots;
+    struct snapshot_peers snapshot_peers;
+
     /* The client side; NULL before EVENT_START. */
     struct clients *clients;
     uint32_t spare_us;                   /* Of the current event. */
@@ -78,8 +81,6 @@ struct node {
     struct frames frames;
     struct startup startup;
     struct shutdown shutdown;
-    struct snapshots snapshots;
-    struct snapshot_peers snapshot_peers;
 };
 
 /* Connect and initialize the modules of a zeroed node, except the quorum layer and the client side,

@@ -1,5 +1,5 @@
 /* redis/command/admin/snapshot.h - RF.SNAPSHOT, through which `ringfort backup` and `ringfort
- * export` read a node's store. node/snapshots.h holds the snapshots. */
+ * export` read a node's store. node/snapshot/snapshots.h holds the snapshots. */
 #pragma once
 
 #include "redis/session/env.h"

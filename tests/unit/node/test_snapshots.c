@@ -1,5 +1,5 @@
 /* tests/unit/node/test_snapshots.c - who gets a snapshot, and how its reads yield to clients. */
-#include "node/snapshots.h"
+#include "node/snapshot/snapshots.h"
 
 #include "base/time_units.h"
 #include "tests/lib/harnesses/cluster.h"

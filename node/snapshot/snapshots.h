@@ -1,4 +1,4 @@
-/* node/snapshots.h - the snapshots of the store that clients hold for a backup, and their barriers.
+/* node/snapshot/snapshots.h - the snapshots that clients hold for a backup, and their barriers.
  *
  *     FREE -> REQUESTED -> HOLDING -> OPEN -> FREE
  *                             \-----> FREE  (the barrier's lease has expired)
@@ -20,7 +20,8 @@
 #include "quorum/env/throttle.h"
 #include "quorum/snapshot/request.h"
 
-struct node;
+struct feature_levels;
+struct view_cache;
 
 /* This bit marks a client that is no connection of this node, and therefore never closes. */
 #define SNAPSHOTS_INDIRECT_CLIENT ((uint64_t)1 << 63)
@@ -46,8 +47,14 @@ struct snapshot_slot {
     struct timer step;           /* Set while it waits for the throttle. */
 };
 
-/* All zero: no snapshot exists. */
+/* The owner sets the first group of fields, and zeroes the others. */
 struct snapshots {
+    struct node_env *env;
+    struct view_cache *view;
+    const struct feature_levels *levels;
+    bool (*is_client_open)(void *context, uint64_t client);
+    void *context;
+
     struct snapshot_slot slots[STORAGE_SNAPSHOTS_MAX];
     unsigned count;     /* The slots that are not free. */
     struct timer timer; /* Set while `count` is positive. */
@@ -59,18 +66,18 @@ struct snapshots {
 /* Free the memory of the reads in progress, whose waiters are not called. */
 void snapshots_release(struct snapshots *snapshots);
 /* Execute a request of the connection `client`. `waiter` receives a struct encoded_reply. */
-void snapshots_on_request(struct node *node, uint64_t client,
+void snapshots_on_request(struct snapshots *snapshots, uint64_t client,
                           const struct snapshot_request *request, struct callback waiter);
 /* Return true if a snapshot waits for snapshots_create. */
 bool snapshots_are_requested(const struct snapshots *snapshots);
 /* Take one requested snapshot. The open batch must have been committed. */
-void snapshots_create(struct node *node);
+void snapshots_create(struct snapshots *snapshots);
 /* Handle a disk scan, whose `entries` are converted. Return false if the scan belongs to another
  * module. */
-bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
+bool snapshots_on_scan(struct snapshots *snapshots, const struct event_disk_scan *scan,
                        const struct quorum_scanned *entries);
 /* Record that the disk has made all commits up to `sequence` durable. */
 void snapshots_on_durable(struct snapshots *snapshots, uint64_t sequence);
 /* Return the commit that the node may now treat as durable, or 0 if there is no new one. A stopping
  * node ends its barriers. */
-uint64_t snapshots_take_durable(struct node *node);
+uint64_t snapshots_take_durable(struct snapshots *snapshots);

@@ -1,6 +1,6 @@
-#include "node/snapshots.h"
+#include "node/snapshot/snapshots.h"
 
-#include "node/wiring.h"
+#include "node/cluster/view_cache.h"
 #include "quorum/maintenance.h"
 #include "quorum/txn/log.h"
 
@@ -21,9 +21,9 @@ enum {
 /* The ids of disk requests: this number plus the index of the slot. */
 static const uint64_t FIRST_ID = UINT64_MAX - STORAGE_SNAPSHOTS_MAX + 1;
 
-static uint32_t number_of(const struct node *node, const struct snapshot_slot *snapshot)
+static uint32_t number_of(const struct snapshots *snapshots, const struct snapshot_slot *snapshot)
 {
-    return 1 + (uint32_t)(snapshot - node->snapshots.slots);
+    return 1 + (uint32_t)(snapshot - snapshots->slots);
 }
 
 static void reply(struct callback waiter, struct bytes body)
@@ -38,36 +38,36 @@ static void refuse(struct callback waiter, const char *error)
 
 /* -- Taking and releasing. */
 
-static void release(struct node *node, struct snapshot_slot *snapshot)
+static void release(struct snapshots *snapshots, struct snapshot_slot *snapshot)
 {
     ASSERT(snapshot->state >= SNAPSHOT_HOLDING);
     ASSERT(!snapshot->is_reading);
-    node_env_effect(&node->env, EFFECT_DISK_SNAPSHOT)->disk_snapshot =
-        (struct effect_disk_snapshot){.number = number_of(node, snapshot), .is_held = false};
+    node_env_effect(snapshots->env, EFFECT_DISK_SNAPSHOT)->disk_snapshot =
+        (struct effect_disk_snapshot){.number = number_of(snapshots, snapshot), .is_held = false};
     *snapshot = (struct snapshot_slot){0};
-    node->snapshots.count--;
+    snapshots->count--;
 }
 
 /* Release the snapshots that have expired or lost their connection, and set the timer. */
 static void release_unused(void *context, struct timer *timer)
 {
-    struct node *node = context;
-    uint64_t next_ns = node_env_after_ns(&node->env, CHECK_MS);
+    struct snapshots *snapshots = context;
+    uint64_t next_ns = node_env_after_ns(snapshots->env, CHECK_MS);
 
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
-        struct snapshot_slot *snapshot = &node->snapshots.slots[i];
+        struct snapshot_slot *snapshot = &snapshots->slots[i];
         if (snapshot->state < SNAPSHOT_HOLDING || snapshot->is_reading) {
             continue;
         }
-        if (snapshot->until_ns <= node->env.now.ns ||
+        if (snapshot->until_ns <= snapshots->env->now.ns ||
             ((snapshot->client & SNAPSHOTS_INDIRECT_CLIENT) == 0 &&
-             !clients_is_open(node->clients, snapshot->client))) {
-            release(node, snapshot);
+             !snapshots->is_client_open(snapshots->context, snapshot->client))) {
+            release(snapshots, snapshot);
         } else {
             next_ns = MIN(next_ns, snapshot->until_ns);
         }
     }
-    timer_set(node->env.timers, timer, node->snapshots.count > 0 ? next_ns : UINT64_MAX);
+    timer_set(snapshots->env->timers, timer, snapshots->count > 0 ? next_ns : UINT64_MAX);
 }
 
 /* Return the index of the first slot in `state`, or STORAGE_SNAPSHOTS_MAX. */
@@ -81,22 +81,22 @@ static unsigned find_state(const struct snapshots *snapshots, enum snapshot_stat
     return i;
 }
 
-static void request_snapshot(struct node *node, uint64_t client, struct callback waiter)
+static void request_snapshot(struct snapshots *snapshots, uint64_t client, struct callback waiter)
 {
-    node->snapshots.timer.fire = release_unused;
-    node->snapshots.timer.context = node;
-    release_unused(node, &node->snapshots.timer);
-    unsigned index = find_state(&node->snapshots, SNAPSHOT_FREE);
+    snapshots->timer.fire = release_unused;
+    snapshots->timer.context = snapshots;
+    release_unused(snapshots, &snapshots->timer);
+    unsigned index = find_state(snapshots, SNAPSHOT_FREE);
     unsigned usable = STORAGE_SNAPSHOTS_MAX - ((client & SNAPSHOTS_INDIRECT_CLIENT) != 0);
 
-    if (node->env.state != NODE_SERVING || !view_cache_get(&node->view)->serving) {
+    if (snapshots->env->state != NODE_SERVING || !view_cache_get(snapshots->view)->serving) {
         refuse(waiter, "LOADING this node is not serving requests");
     } else if (index >= usable) {
         refuse(waiter, "BUSY too many backups and exports are reading from this node");
     } else {
-        node->snapshots.slots[index] =
+        snapshots->slots[index] =
             (struct snapshot_slot){.state = SNAPSHOT_REQUESTED, .client = client, .waiter = waiter};
-        node->snapshots.count++;
+        snapshots->count++;
     }
 }
 
@@ -106,10 +106,9 @@ bool snapshots_are_requested(const struct snapshots *snapshots)
            find_state(snapshots, SNAPSHOT_REQUESTED) < STORAGE_SNAPSHOTS_MAX;
 }
 
-void snapshots_create(struct node *node)
+void snapshots_create(struct snapshots *snapshots)
 {
-    struct snapshots *snapshots = &node->snapshots;
-    struct node_env *env = &node->env;
+    struct node_env *env = snapshots->env;
     struct buf description;
 
     ASSERT(snapshots_are_requested(snapshots));
@@ -120,10 +119,10 @@ void snapshots_create(struct node *node)
     timer_set_by(env->timers, &snapshots->timer,
                  MIN(snapshot->until_ns, node_env_after_ns(env, CHECK_MS)));
     node_env_effect(env, EFFECT_DISK_SNAPSHOT)->disk_snapshot =
-        (struct effect_disk_snapshot){.number = number_of(node, snapshot), .is_held = true};
+        (struct effect_disk_snapshot){.number = number_of(snapshots, snapshot), .is_held = true};
     buf_init(&description, SIZE_MAX);
-    quorum_describe_snapshot(env->quorum, env->now, view_cache_get(&node->view)->cluster_id,
-                             node->levels.required, &description);
+    quorum_describe_snapshot(env->quorum, env->now, view_cache_get(snapshots->view)->cluster_id,
+                             snapshots->levels->required, &description);
     reply(snapshot->waiter, buf_bytes(&description));
     buf_release(&description);
 }
@@ -135,15 +134,14 @@ void snapshots_on_durable(struct snapshots *snapshots, uint64_t sequence)
     snapshots->durable = MAX(snapshots->durable, sequence);
 }
 
-uint64_t snapshots_take_durable(struct node *node)
+uint64_t snapshots_take_durable(struct snapshots *snapshots)
 {
-    struct snapshots *snapshots = &node->snapshots;
     uint64_t durable = snapshots->durable;
 
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX && snapshots->count > 0; i++) {
         struct snapshot_slot *snapshot = &snapshots->slots[i];
-        if (snapshot->state == SNAPSHOT_HOLDING && node->env.state != NODE_SERVING) {
-            release(node, snapshot);
+        if (snapshot->state == SNAPSHOT_HOLDING && snapshots->env->state != NODE_SERVING) {
+            release(snapshots, snapshot);
         } else if (snapshot->state == SNAPSHOT_HOLDING) {
             durable = MIN(durable, snapshot->sequence);
         }
@@ -157,10 +155,11 @@ uint64_t snapshots_take_durable(struct node *node)
 
 /* -- Reading. */
 
-static void scan(struct node *node, struct snapshot_slot *snapshot, struct storage_range range)
+static void scan(struct snapshots *snapshots, struct snapshot_slot *snapshot,
+                 struct storage_range range)
 {
-    range.snapshot = number_of(node, snapshot);
-    node_env_scan(&node->env, FIRST_ID + range.snapshot - 1, &range);
+    range.snapshot = number_of(snapshots, snapshot);
+    node_env_scan(snapshots->env, FIRST_ID + range.snapshot - 1, &range);
 }
 
 /* An increment selects its keys. It must keep up with the writes, each of which has cost far more
@@ -174,24 +173,24 @@ static bool is_paced(const struct snapshot_batch *batch)
  * because it must have at least one part. */
 static void continue_batch(void *context, struct timer *timer)
 {
-    struct node *node = context;
+    struct snapshots *snapshots = context;
     struct snapshot_slot *snapshot = CONTAINER_OF(timer, struct snapshot_slot, step);
     const struct snapshot_batch *batch = &snapshot->batch;
     size_t units = UNPACED_STEP_UNITS;
     uint64_t retry_ns = 0;
 
-    if (is_paced(batch) && node->env.state == NODE_SERVING &&
-        node->env.now.ns < snapshot->until_ns) {
-        units = quorum_begin_background_step(node->env.quorum, node->env.now,
-                                             &node->snapshots.stream, STEP_UNITS_MAX, &retry_ns);
+    if (is_paced(batch) && snapshots->env->state == NODE_SERVING &&
+        snapshots->env->now.ns < snapshot->until_ns) {
+        units = quorum_begin_background_step(snapshots->env->quorum, snapshots->env->now,
+                                             &snapshots->stream, STEP_UNITS_MAX, &retry_ns);
     }
     if (units == 0) {
-        timer_set(node->env.timers, timer, retry_ns);
+        timer_set(snapshots->env->timers, timer, retry_ns);
         return;
     }
     size_t entries = units * READS_PER_UNIT;
     size_t bytes_left = batch->selection.bytes_max - batch->bytes;
-    scan(node, snapshot,
+    scan(snapshots, snapshot,
          (struct storage_range){
              .family = STORAGE_DATA,
              .from = buf_bytes(&batch->next),
@@ -201,7 +200,7 @@ static void continue_batch(void *context, struct timer *timer)
              .bytes_max = MIN(MIN(entries * KILOBYTE, (size_t)STEP_BYTES_MAX), bytes_left)});
 }
 
-static void start_batch(struct node *node, struct snapshot_slot *snapshot,
+static void start_batch(struct snapshots *snapshots, struct snapshot_slot *snapshot,
                         const struct snapshot_request *request)
 {
     struct snapshot_selection selection;
@@ -218,24 +217,25 @@ static void start_batch(struct node *node, struct snapshot_slot *snapshot,
         refuse(snapshot->waiter, "ERR the options of the scan are malformed or exceed a limit");
         return;
     }
-    selection.bytes_max = (uint32_t)MIN((uint64_t)selection.bytes_max,
-                                        node->env.options.client_output_max_bytes / OUTPUT_DIVISOR);
+    selection.bytes_max =
+        (uint32_t)MIN((uint64_t)selection.bytes_max,
+                      snapshots->env->options.client_output_max_bytes / OUTPUT_DIVISOR);
     snapshot_batch_init(&snapshot->batch, &selection, request->key);
     snapshot->is_reading = true;
-    snapshot->until_ns = node_env_after_ns(&node->env, BATCH_MS);
+    snapshot->until_ns = node_env_after_ns(snapshots->env, BATCH_MS);
     snapshot->step.fire = continue_batch;
-    snapshot->step.context = node;
-    continue_batch(node, &snapshot->step);
+    snapshot->step.context = snapshots;
+    continue_batch(snapshots, &snapshot->step);
 }
 
-static void start_get(struct node *node, struct snapshot_slot *snapshot, struct bytes key)
+static void start_get(struct snapshots *snapshots, struct snapshot_slot *snapshot, struct bytes key)
 {
-    struct buf next = arena_buf(&node->env.step, key.size + 1);
+    struct buf next = arena_buf(&snapshots->env->step, key.size + 1);
 
     buf_put_bytes(&next, key);
     buf_put_u8(&next, 0);
     snapshot->is_reading = true;
-    scan(node, snapshot,
+    scan(snapshots, snapshot,
          (struct storage_range){.family = txn_log_is_name(key) ? STORAGE_META : STORAGE_DATA,
                                 .from = key,
                                 .to = buf_bytes(&next),
@@ -243,30 +243,30 @@ static void start_get(struct node *node, struct snapshot_slot *snapshot, struct 
                                 .bytes_max = 1});
 }
 
-void snapshots_on_request(struct node *node, uint64_t client,
+void snapshots_on_request(struct snapshots *snapshots, uint64_t client,
                           const struct snapshot_request *request, struct callback waiter)
 {
     struct snapshot_slot *snapshot = NULL;
 
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
-        struct snapshot_slot *slot = &node->snapshots.slots[i];
+        struct snapshot_slot *slot = &snapshots->slots[i];
         snapshot = slot->state != SNAPSHOT_FREE && slot->client == client ? slot : snapshot;
     }
     if (snapshot != NULL && (snapshot->is_reading || snapshot->state == SNAPSHOT_REQUESTED)) {
         refuse(waiter, "ERR this connection's previous snapshot request has not finished");
     } else if (request->action == SNAPSHOT_CREATE) {
         if (snapshot != NULL) {
-            release(node, snapshot);
+            release(snapshots, snapshot);
         }
-        request_snapshot(node, client, waiter);
+        request_snapshot(snapshots, client, waiter);
     } else if (snapshot == NULL) {
         refuse(waiter, "TRYAGAIN this connection has no snapshot, or it has expired");
     } else if (request->action == SNAPSHOT_RESUME) {
         snapshot->state = SNAPSHOT_OPEN;
-        snapshot->until_ns = node_env_after_ns(&node->env, IDLE_MS);
+        snapshot->until_ns = node_env_after_ns(snapshots->env, IDLE_MS);
         reply(waiter, (struct bytes){NULL, 0});
     } else if (request->action == SNAPSHOT_RELEASE) {
-        release(node, snapshot);
+        release(snapshots, snapshot);
         reply(waiter, (struct bytes){NULL, 0});
     } else if (snapshot->state == SNAPSHOT_HOLDING) {
         refuse(waiter, "ERR a snapshot can be read only after RF.SNAPSHOT RESUME");
@@ -274,9 +274,9 @@ void snapshots_on_request(struct node *node, uint64_t client,
         snapshot->action = request->action;
         snapshot->waiter = waiter;
         if (request->action == SNAPSHOT_GET) {
-            start_get(node, snapshot, request->key);
+            start_get(snapshots, snapshot, request->key);
         } else {
-            start_batch(node, snapshot, request);
+            start_batch(snapshots, snapshot, request);
         }
     }
 }
@@ -296,7 +296,7 @@ void snapshots_release(struct snapshots *snapshots)
     }
 }
 
-static void end_read(struct node *node, struct snapshot_slot *snapshot,
+static void end_read(struct snapshots *snapshots, struct snapshot_slot *snapshot,
                      const struct encoded_reply *result)
 {
     struct callback waiter = snapshot->waiter;
@@ -304,11 +304,11 @@ static void end_read(struct node *node, struct snapshot_slot *snapshot,
     ASSERT(snapshot->is_reading);
     release_batch(snapshot);
     snapshot->is_reading = false;
-    snapshot->until_ns = node_env_after_ns(&node->env, IDLE_MS);
+    snapshot->until_ns = node_env_after_ns(snapshots->env, IDLE_MS);
     callback_run(&waiter, result);
 }
 
-static void add_to_batch(struct node *node, struct snapshot_slot *snapshot,
+static void add_to_batch(struct snapshots *snapshots, struct snapshot_slot *snapshot,
                          const struct event_disk_scan *scan, const struct quorum_scanned *entries)
 {
     struct snapshot_batch *batch = &snapshot->batch;
@@ -319,21 +319,20 @@ static void add_to_batch(struct node *node, struct snapshot_slot *snapshot,
         bytes += entries[i].key.size + entries[i].value.size;
     }
     if (is_paced(batch)) {
-        throttle_end(&node->snapshots.stream,
-                     (scan->entries_count + bytes / KILOBYTE) / READS_PER_UNIT);
+        throttle_end(&snapshots->stream, (scan->entries_count + bytes / KILOBYTE) / READS_PER_UNIT);
     }
     if (!snapshot_batch_add(batch, entries, scan->entries_count, scan->more) &&
-        node->env.now.ns < snapshot->until_ns && node->env.state == NODE_SERVING) {
-        continue_batch(node, &snapshot->step);
+        snapshots->env->now.ns < snapshot->until_ns && snapshots->env->state == NODE_SERVING) {
+        continue_batch(snapshots, &snapshot->step);
         return;
     }
     buf_init(&body, SIZE_MAX);
     snapshot_batch_encode(batch, &body);
-    end_read(node, snapshot, &(struct encoded_reply){.body = buf_bytes(&body)});
+    end_read(snapshots, snapshot, &(struct encoded_reply){.body = buf_bytes(&body)});
     buf_release(&body);
 }
 
-bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
+bool snapshots_on_scan(struct snapshots *snapshots, const struct event_disk_scan *scan,
                        const struct quorum_scanned *entries)
 {
     struct encoded_reply result = {0};
@@ -341,15 +340,15 @@ bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
     if (scan->id < FIRST_ID) {
         return false;
     }
-    struct snapshot_slot *snapshot = &node->snapshots.slots[scan->id - FIRST_ID];
+    struct snapshot_slot *snapshot = &snapshots->slots[scan->id - FIRST_ID];
     if (scan->err != OK) {
         result.error = "ERR this node cannot read its store; see its log";
     } else if (snapshot->action == SNAPSHOT_SCAN) {
-        add_to_batch(node, snapshot, scan, entries);
+        add_to_batch(snapshots, snapshot, scan, entries);
         return true;
     } else if (scan->entries_count > 0) {
         result.body = entries[0].value;
     }
-    end_read(node, snapshot, &result);
+    end_read(snapshots, snapshot, &result);
     return true;
 }

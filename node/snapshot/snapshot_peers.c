@@ -1,7 +1,8 @@
-#include "node/snapshot_peers.h"
+#include "node/snapshot/snapshot_peers.h"
 
 #include "base/hash.h"
-#include "node/wiring.h"
+#include "node/peer/peer_query.h"
+#include "node/snapshot/snapshots.h"
 
 #include <stdio.h>
 
@@ -17,9 +18,9 @@ struct origin {
 /* A request of a member, which can be this node, to this node's snapshots. */
 struct request {
     struct list link;
-    struct node *node;
+    struct snapshot_peers *peers;
     struct origin origin;
-    uint64_t client; /* As node/snapshots.h knows it. */
+    uint64_t client; /* As node/snapshot/snapshots.h knows it. */
     bool is_started;
     struct snapshot_request arguments; /* They point into `bytes`. */
     uint8_t bytes[];
@@ -39,17 +40,18 @@ void snapshot_peers_release(struct snapshot_peers *peers)
 
 /* -- Answering. */
 
-static void answer(struct node *node, const struct origin *origin,
+static void answer(struct snapshot_peers *peers, const struct origin *origin,
                    const struct encoded_reply *reply)
 {
     if (origin->connection == 0) {
-        callback_run(&origin->waiter, &(struct snapshot_member_reply){node->members.self, *reply});
+        callback_run(&origin->waiter,
+                     &(struct snapshot_member_reply){peers->members->self, *reply});
         return;
     }
-    struct connection *connection = link_find(&node->links, origin->connection);
+    struct connection *connection = link_find(peers->links, origin->connection);
     const struct bytes error = bytes_of(reply->error != NULL ? reply->error : "");
     if (connection != NULL) {
-        link_send_control(&node->links, connection,
+        link_send_control(peers->links, connection,
                           (struct control){.type = WIRE_SNAPSHOT_RESPONSE,
                                            .request = origin->number,
                                            .snapshot_response = {reply->body, error}});
@@ -59,16 +61,16 @@ static void answer(struct node *node, const struct origin *origin,
 static void on_reply(void *context, uint64_t token, const void *result);
 
 /* Start the oldest request of a client, unless it has been started. */
-static void start_next(struct node *node, uint64_t client)
+static void start_next(struct snapshot_peers *peers, uint64_t client)
 {
-    LIST_FOR (item, &node->snapshot_peers.requests) {
+    LIST_FOR (item, &peers->requests) {
         struct request *request = CONTAINER_OF(item, struct request, link);
         if (request->client != client) {
             continue;
         }
         if (!request->is_started) {
             request->is_started = true;
-            snapshots_on_request(node, client, &request->arguments,
+            snapshots_on_request(peers->snapshots, client, &request->arguments,
                                  (struct callback){on_reply, request, 0});
         }
         return;
@@ -78,24 +80,24 @@ static void start_next(struct node *node, uint64_t client)
 static void on_reply(void *context, uint64_t token, const void *result)
 {
     struct request *request = context;
-    struct node *node = request->node;
+    struct snapshot_peers *peers = request->peers;
     uint64_t client = request->client;
 
     (void)token;
-    answer(node, &request->origin, result);
+    answer(peers, &request->origin, result);
     list_remove(&request->link);
-    node->snapshot_peers.requests_count--;
+    peers->requests_count--;
     mem_free(request);
-    start_next(node, client);
+    start_next(peers, client);
 }
 
-static void enqueue(struct node *node, struct origin origin, uint64_t client,
+static void enqueue(struct snapshot_peers *peers, struct origin origin, uint64_t client,
                     const struct snapshot_request *arguments)
 {
     uint8_t name[sizeof(client)];
 
-    if (node->snapshot_peers.requests_count == REQUESTS_MAX) {
-        answer(node, &origin, &(struct encoded_reply){.error = "BUSY too many requests wait"});
+    if (peers->requests_count == REQUESTS_MAX) {
+        answer(peers, &origin, &(struct encoded_reply){.error = "BUSY too many requests wait"});
         return;
     }
     struct request *request = mem_alloc(sizeof(*request) + arguments->key.size +
@@ -105,24 +107,24 @@ static void enqueue(struct node *node, struct origin origin, uint64_t client,
     be64_set(name, client);
     client = hash_seeded((struct bytes){name, sizeof(name)}, origin.connection) |
              SNAPSHOTS_INDIRECT_CLIENT;
-    *request =
-        (struct request){.node = node, .origin = origin, .client = client, .arguments = *arguments};
+    *request = (struct request){
+        .peers = peers, .origin = origin, .client = client, .arguments = *arguments};
     for (size_t i = 0, at = 0; i < ARRAY_COUNT(fields); at += fields[i++]->size) {
         if (fields[i]->size > 0) {
             fields[i]->data = memcpy(request->bytes + at, fields[i]->data, fields[i]->size);
         }
     }
-    list_push_back(&node->snapshot_peers.requests, &request->link);
-    node->snapshot_peers.requests_count++;
-    start_next(node, client);
+    list_push_back(&peers->requests, &request->link);
+    peers->requests_count++;
+    start_next(peers, client);
 }
 
-void snapshot_peers_on_request(struct node *node, struct connection *connection,
+void snapshot_peers_on_request(struct snapshot_peers *peers, struct connection *connection,
                                const struct control *control)
 {
     const struct control_snapshot_request *body = &control->snapshot_request;
 
-    enqueue(node, (struct origin){.connection = connection->id, .number = control->request},
+    enqueue(peers, (struct origin){.connection = connection->id, .number = control->request},
             body->client,
             &(struct snapshot_request){(enum snapshot_action)body->action, body->key, body->end,
                                        body->options});
@@ -147,20 +149,20 @@ static void on_response(const struct peer_query_request *query,
     callback_run(&query->waiter, &result);
 }
 
-void snapshot_peers_start(struct node *node, const struct cluster_query *query)
+void snapshot_peers_start(struct snapshot_peers *peers, const struct cluster_query *query)
 {
     const struct snapshot_request *request = query->snapshot.request;
     uint16_t member = query->snapshot.member;
 
-    if (member == node->members.self) {
-        enqueue(node, (struct origin){.waiter = query->waiter}, query->snapshot.client, request);
+    if (member == peers->members->self) {
+        enqueue(peers, (struct origin){.waiter = query->waiter}, query->snapshot.client, request);
         return;
     }
     const struct control control = {.type = WIRE_SNAPSHOT_REQUEST,
                                     .snapshot_request = {query->snapshot.client,
                                                          (uint8_t)request->action, request->key,
                                                          request->end, request->options}};
-    peer_query_start(&node->queries,
+    peer_query_start(peers->queries,
                      &(struct peer_query_request){.control = &control,
                                                   .response_type = WIRE_SNAPSHOT_RESPONSE,
                                                   .only_member = &member,
