@@ -3,6 +3,7 @@
 #include "config/address.h"
 #include "quorum/record/multikey_op.h"
 #include "quorum/snapshot/request.h"
+#include "redis/command/data/changes.h"
 #include "redis/session/call.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -100,4 +101,101 @@ enum run run_rf_snapshot(struct invocation *in)
 
     struct cluster_query query = {CLUSTER_QUERY_SNAPSHOT, .snapshot = {in->session->id, &request}};
     return operation_run_encoded(in, query);
+}
+
+/* -- The dot log. A hold is a cursor, like that of a consumer of changes. */
+
+/* Parse the partition argv[at] and the next dot set, which the caller releases, or else reply. */
+static bool parse_dots(struct invocation *in, uint32_t at, uint16_t *partition, struct dotset *dots)
+{
+    struct reader encoded = reader_of(in->argv[at + 1]);
+    const struct place *place = clients_view(in->clients)->place;
+    int64_t number;
+
+    if (!changes_parse_number(in, in->argv[at], "the partition", 0,
+                              place != NULL ? (int64_t)place->partitions_count - 1 : -1, &number)) {
+        return false;
+    }
+    *partition = (uint16_t)number;
+    if (dotset_decode(dots, &encoded, DOTSET_INTERVALS_MAX) != OK || !reader_done(&encoded)) {
+        dotset_release(dots);
+        reply_error_printf(&in->reply, "ERR the dot set of partition %u is malformed", *partition);
+        return false;
+    }
+    return true;
+}
+
+enum run run_rf_snapshot_hold(struct invocation *in)
+{
+    struct arena *arena = &in->clients->arena;
+    struct partition_cursor *cursors = ARENA_ARRAY(arena, struct partition_cursor, in->argc / 2);
+    struct changes_query query = {CHANGES_HOLD, .cursors = cursors};
+
+    if (in->argc % 2 == 0) {
+        return invocation_syntax_error(in);
+    }
+    if (!changes_parse_name(in, CURSOR_OF_BACKUP, &query.name)) {
+        return RUN_REPLIED;
+    }
+    for (uint32_t i = 3; i < in->argc; i += 2) {
+        struct partition_cursor *next = &cursors[query.cursors_count++];
+        struct log_cursor cursor = {0};
+        struct buf encoded;
+        if (!parse_dots(in, i, &next->partition, &cursor.dots)) {
+            return RUN_REPLIED;
+        }
+        buf_init(&encoded, SIZE_MAX);
+        log_cursor_encode(&cursor, &encoded);
+        next->encoded = arena_copy_bytes(arena, buf_bytes(&encoded));
+        buf_release(&encoded);
+        dotset_release(&cursor.dots);
+    }
+    return changes_start(in->call, &query, changes_on_done);
+}
+
+static void on_released(struct call *call, const void *result)
+{
+    changes_on_done(call, &(struct changes_result){
+                              .failure = ((const struct changes_result *)result)->failure});
+}
+
+enum run run_rf_snapshot_release(struct invocation *in)
+{
+    struct changes_query query = {.action = CHANGES_DELETE};
+
+    return changes_parse_name(in, CURSOR_OF_BACKUP, &query.name)
+               ? changes_start(in->call, &query, on_released)
+               : RUN_REPLIED;
+}
+
+static void on_log(struct call *call, const void *answer)
+{
+    const struct log_page *page = answer;
+    struct reply reply = call_reply(call);
+
+    if (page == NULL) {
+        reply_error(&reply, "BUSY too many requests in flight");
+    } else {
+        reply_array(&reply, 2);
+        reply_integer(&reply, page->is_last ? -1 : (int64_t)page->position);
+        reply_bulk(&reply, page->entries);
+    }
+    call_finish(call);
+}
+
+enum run run_rf_snapshot_log(struct invocation *in)
+{
+    struct dotset dots = {0};
+    struct log_query query = {.dots = &dots};
+    int64_t position;
+
+    if (!changes_parse_number(in, in->argv[4], "the position", 0, INT64_MAX, &position) ||
+        !parse_dots(in, 2, &query.partition, &dots)) {
+        return RUN_REPLIED;
+    }
+    query.position = (uint64_t)position;
+    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_LOG, .log = &query}, on_log,
+                    NULL);
+    dotset_release(&dots);
+    return RUN_STARTED;
 }

@@ -23,3 +23,12 @@ enum run run_rf_snapshot_keys(struct invocation *in);
  * with a bulk string (quorum/snapshot/request.h). Errors: -LOADING, -BUSY with too many snapshots,
  * -TRYAGAIN without a snapshot, and -ERR for an unreadable store. */
 enum run run_rf_snapshot(struct invocation *in);
+/* RF.SNAPSHOT HOLD name [partition dot-set ...]: move and renew these holds of a backup. Without
+ * any, hold the whole log of each partition that has no hold of this name. Errors: -ERR for an
+ * invalid partition or dot set, or with too many names. */
+enum run run_rf_snapshot_hold(struct invocation *in);
+/* RF.SNAPSHOT RELEASE name: end the holds of a backup. */
+enum run run_rf_snapshot_release(struct invocation *in);
+/* RF.SNAPSHOT LOG partition dot-set position: reply with the next position, or -1 at the end, and
+ * the entries of a struct log_page. Errors: -ERR for an invalid argument, and -BUSY. */
+enum run run_rf_snapshot_log(struct invocation *in);

@@ -3,7 +3,6 @@
 #include "base/base64.h"
 #include "base/hash.h"
 #include "base/time_units.h"
-#include "quorum/record/changes_query.h"
 #include "redis/acl/acl.h"
 #include "redis/info/audit.h"
 #include "redis/script/catalog.h"
@@ -65,7 +64,7 @@ static bool check_user(const struct call *call, struct reply *reply)
     return is_allowed;
 }
 
-static bool parse_name(struct invocation *in, enum cursor_kind kind, struct bytes *name)
+bool changes_parse_name(struct invocation *in, enum cursor_kind kind, struct bytes *name)
 {
     if (kind == CURSOR_OF_CONSUMER && !check_user(in->call, &in->reply)) {
         return false;
@@ -81,31 +80,12 @@ static bool parse_name(struct invocation *in, enum cursor_kind kind, struct byte
     return true;
 }
 
-static bool parse_number(struct invocation *in, struct bytes text, const char *what, int64_t min,
-                         int64_t max, int64_t *out)
+bool changes_parse_number(struct invocation *in, struct bytes text, const char *what, int64_t min,
+                          int64_t max, int64_t *out)
 {
     if (!bytes_to_i64(text, out) || *out < min || *out > max) {
         reply_error_printf(&in->reply, "ERR %s must be an integer from %lld to %lld", what,
                            (long long)min, (long long)max);
-        return false;
-    }
-    return true;
-}
-
-/* Parse the partition argv[at] and the dot set after it, which the caller then releases. */
-static bool parse_dots(struct invocation *in, uint32_t at, uint16_t *partition, struct dotset *dots)
-{
-    struct reader encoded = reader_of(in->argv[at + 1]);
-    int64_t number;
-
-    if (!parse_number(in, in->argv[at], "the partition", 0,
-                      (int64_t)partitions_count(in->clients) - 1, &number)) {
-        return false;
-    }
-    *partition = (uint16_t)number;
-    if (dotset_decode(dots, &encoded, DOTSET_INTERVALS_MAX) != OK || !reader_done(&encoded)) {
-        dotset_release(dots);
-        reply_error_printf(&in->reply, "ERR the dot set of partition %u is malformed", *partition);
         return false;
     }
     return true;
@@ -173,8 +153,8 @@ static void keep_name(struct reading *reading, struct bytes name)
     }
 }
 
-static enum run start(struct call *call, const struct changes_query *query,
-                      void (*on_result)(struct call *, const void *))
+enum run changes_start(struct call *call, const struct changes_query *query,
+                       void (*on_result)(struct call *, const void *))
 {
     static const struct changes_result BUSY = {.failure.outcome = OUTCOME_BUSY};
     const struct acl_user *user = call->session->user;
@@ -236,7 +216,7 @@ static bool check_result(const struct call *call, struct reply *reply,
     return result->refusal == CHANGES_ACCEPTED;
 }
 
-static void on_done(struct call *call, const void *result)
+void changes_on_done(struct call *call, const void *result)
 {
     struct reply reply = call_reply(call);
 
@@ -266,15 +246,16 @@ enum run run_rf_changes_create(struct invocation *in)
     if (in->argc > 4 || (in->argc == 4 && !bytes_match_option(in->argv[3], "NOW"))) {
         return invocation_syntax_error(in);
     }
-    return parse_name(in, CURSOR_OF_CONSUMER, &query.name) ? start(in->call, &query, on_done)
-                                                           : RUN_REPLIED;
+    return changes_parse_name(in, CURSOR_OF_CONSUMER, &query.name)
+               ? changes_start(in->call, &query, changes_on_done)
+               : RUN_REPLIED;
 }
 
 static enum run run_with_token(struct invocation *in, enum changes_action action)
 {
     struct changes_query query = {.action = action};
 
-    if (!parse_name(in, CURSOR_OF_CONSUMER, &query.name)) {
+    if (!changes_parse_name(in, CURSOR_OF_CONSUMER, &query.name)) {
         return RUN_REPLIED;
     }
     if (in->argv[3].size > 0 && !decode_token(in->clients, in->argv[3], &query)) {
@@ -282,7 +263,7 @@ static enum run run_with_token(struct invocation *in, enum changes_action action
                                 "this consumer");
         return RUN_REPLIED;
     }
-    return start(in->call, &query, on_done);
+    return changes_start(in->call, &query, changes_on_done);
 }
 
 enum run run_rf_changes_ack(struct invocation *in)
@@ -299,8 +280,9 @@ enum run run_rf_changes_delete(struct invocation *in)
 {
     struct changes_query query = {.action = CHANGES_DELETE};
 
-    return parse_name(in, CURSOR_OF_CONSUMER, &query.name) ? start(in->call, &query, on_deleted)
-                                                           : RUN_REPLIED;
+    return changes_parse_name(in, CURSOR_OF_CONSUMER, &query.name)
+               ? changes_start(in->call, &query, on_deleted)
+               : RUN_REPLIED;
 }
 
 static void on_list(struct call *call, const void *answer)
@@ -327,7 +309,7 @@ static void on_list(struct call *call, const void *answer)
 enum run run_rf_changes_list(struct invocation *in)
 {
     return check_user(in->call, &in->reply)
-               ? start(in->call, &(struct changes_query){.action = CHANGES_LIST}, on_list)
+               ? changes_start(in->call, &(struct changes_query){.action = CHANGES_LIST}, on_list)
                : RUN_REPLIED;
 }
 
@@ -424,7 +406,7 @@ static void attempt(struct call *call)
     if (call->session == NULL) {
         call_finish(call);
     } else {
-        (void)start(call, &query, on_read);
+        (void)changes_start(call, &query, on_read);
     }
 }
 
@@ -493,12 +475,12 @@ enum run run_rf_changes_read(struct invocation *in)
             return invocation_syntax_error(in);
         }
         i++;
-        if (is_count ? !parse_number(in, in->argv[i], "COUNT", 1, COUNT_MAX, &count)
-                     : !parse_number(in, in->argv[i], "BLOCK", 0, INT32_MAX, &block_ms)) {
+        if (is_count ? !changes_parse_number(in, in->argv[i], "COUNT", 1, COUNT_MAX, &count)
+                     : !changes_parse_number(in, in->argv[i], "BLOCK", 0, INT32_MAX, &block_ms)) {
             return RUN_REPLIED;
         }
     }
-    if (!parse_name(in, CURSOR_OF_CONSUMER, &name)) {
+    if (!changes_parse_name(in, CURSOR_OF_CONSUMER, &name)) {
         return RUN_REPLIED;
     }
     struct reading *reading = call_set_state(in->call, mem_alloc(sizeof(*reading)), NULL);
@@ -513,81 +495,5 @@ enum run run_rf_changes_read(struct invocation *in)
     };
     keep_name(reading, name);
     attempt(in->call);
-    return RUN_STARTED;
-}
-
-/* -- Backups. */
-
-enum run run_rf_snapshot_hold(struct invocation *in)
-{
-    struct arena *arena = &in->clients->arena;
-    struct partition_cursor *cursors = ARENA_ARRAY(arena, struct partition_cursor, in->argc / 2);
-    struct changes_query query = {CHANGES_HOLD, .cursors = cursors};
-
-    if (in->argc % 2 == 0) {
-        return invocation_syntax_error(in);
-    }
-    if (!parse_name(in, CURSOR_OF_BACKUP, &query.name)) {
-        return RUN_REPLIED;
-    }
-    for (uint32_t i = 3; i < in->argc; i += 2) {
-        struct partition_cursor *next = &cursors[query.cursors_count++];
-        struct log_cursor cursor = {0};
-        struct buf encoded;
-        if (!parse_dots(in, i, &next->partition, &cursor.dots)) {
-            return RUN_REPLIED;
-        }
-        buf_init(&encoded, SIZE_MAX);
-        log_cursor_encode(&cursor, &encoded);
-        next->encoded = arena_copy_bytes(arena, buf_bytes(&encoded));
-        buf_release(&encoded);
-        dotset_release(&cursor.dots);
-    }
-    return start(in->call, &query, on_done);
-}
-
-static void on_released(struct call *call, const void *result)
-{
-    on_done(call,
-            &(struct changes_result){.failure = ((const struct changes_result *)result)->failure});
-}
-
-enum run run_rf_snapshot_release(struct invocation *in)
-{
-    struct changes_query query = {.action = CHANGES_DELETE};
-
-    return parse_name(in, CURSOR_OF_BACKUP, &query.name) ? start(in->call, &query, on_released)
-                                                         : RUN_REPLIED;
-}
-
-static void on_log(struct call *call, const void *answer)
-{
-    const struct log_page *page = answer;
-    struct reply reply = call_reply(call);
-
-    if (page == NULL) {
-        reply_error(&reply, "BUSY too many requests in flight");
-    } else {
-        reply_array(&reply, 2);
-        reply_integer(&reply, page->is_last ? -1 : (int64_t)page->position);
-        reply_bulk(&reply, page->entries);
-    }
-    call_finish(call);
-}
-
-enum run run_rf_snapshot_log(struct invocation *in)
-{
-    struct dotset dots = {0};
-    struct log_query query = {.dots = &dots};
-    int64_t position;
-
-    if (!parse_number(in, in->argv[4], "the position", 0, INT64_MAX, &position) ||
-        !parse_dots(in, 2, &query.partition, &dots)) {
-        return RUN_REPLIED;
-    }
-    query.position = (uint64_t)position;
-    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_LOG, .log = &query}, on_log,
-                    NULL);
-    dotset_release(&dots);
     return RUN_STARTED;
 }

@@ -1,5 +1,4 @@
-/* redis/command/data/changes.h - RF.CHANGES, and the subcommands of RF.SNAPSHOT that hold and read
- * the dot log for a backup. quorum/changes/consumers.h does the work.
+/* redis/command/data/changes.h - RF.CHANGES. quorum/changes/consumers.h does the work.
  *
  * A token is the base64url encoding of the cursors that an acknowledgement stores:
  *
@@ -9,6 +8,7 @@
  */
 #pragma once
 
+#include "quorum/record/changes_query.h"
 #include "redis/session/env.h"
 
 /* RF.CHANGES CREATE name [NOW]. Errors: -BUSYCONSUMER; -ERR with too many consumers. Every
@@ -29,12 +29,15 @@ enum run run_rf_changes_delete(struct invocation *in);
  * of each consumer that the user may use. */
 enum run run_rf_changes_list(struct invocation *in);
 
-/* RF.SNAPSHOT HOLD name [partition dot-set ...]: move and renew these holds of a backup. Without
- * any, hold the whole log of each partition that has no hold of this name. Errors: -ERR for an
- * invalid partition or dot set, or with too many names. */
-enum run run_rf_snapshot_hold(struct invocation *in);
-/* RF.SNAPSHOT RELEASE name: end the holds of a backup. */
-enum run run_rf_snapshot_release(struct invocation *in);
-/* RF.SNAPSHOT LOG partition dot-set position: reply with the next position, or -1 at the end, and
- * the entries of a struct log_page. Errors: -ERR for an invalid argument, and -BUSY. */
-enum run run_rf_snapshot_log(struct invocation *in);
+/* -- For RF.SNAPSHOT too. A function that returns false has replied with an error. */
+
+/* Set `name` to the cursor name for argv[2], from the step's arena. Errors: -ERR and -NOPERM. */
+bool changes_parse_name(struct invocation *in, enum cursor_kind kind, struct bytes *name);
+/* Parse an integer from `min` to `max`. The error, -ERR, calls it `what`. */
+bool changes_parse_number(struct invocation *in, struct bytes text, const char *what, int64_t min,
+                          int64_t max, int64_t *out);
+/* Start the borrowed `query` as the call's user. `on_result` receives a struct changes_result. */
+enum run changes_start(struct call *call, const struct changes_query *query,
+                       void (*on_result)(struct call *, const void *));
+/* Finish the call with OK, or with the error of `result`, a struct changes_result. */
+void changes_on_done(struct call *call, const void *result);
