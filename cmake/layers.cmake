@@ -23,7 +23,7 @@ endfunction()
 
 # Each folder of layers.txt is a library: quorum/env is rf_quorum_env. It links only the folders that
 # it may use, so a test of one folder is built from that folder and those below it.
-# CORE_FILES are the sources of a node without its shell, with the in-memory store.
+# CORE_FILES are the sources of a node without its shell, with the storage interface.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS cmake/layers.txt)
 file(STRINGS cmake/layers.txt lines REGEX "^[a-z]")
 list(TRANSFORM lines REPLACE "[ :].*" "" OUTPUT_VARIABLE listed)

@@ -1,7 +1,7 @@
 /* storage/storage.h - the interface to a node's local store: ordered keys, atomic batches, group
  * commit.
  *
- * storage/rocks.h implements the interface on RocksDB, and storage/memory.h for the simulator.
+ * storage/rocks.h implements the interface on RocksDB, and tests/lib/fakes/memory.h in memory.
  *
  * Threads: only the event loop calls put, delete and commit. Any thread may call get, scan and
  * sync.

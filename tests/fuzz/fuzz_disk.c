@@ -7,10 +7,10 @@
  * - the node can read its own writes after a crash. */
 #include "base/hash.h"
 #include "quorum/record/key.h"
-#include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"
 #include "tests/fuzz/fuzz_object.h"
+#include "tests/lib/fakes/memory.h"
 
 #include <string.h>
 

@@ -25,11 +25,11 @@
 #include "node/peer/wire.h"
 #include "quorum/record/timestamp.h"
 #include "ring/slot.h"
-#include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"
 #include "tests/fuzz/fuzz_object.h"
 #include "tests/fuzz/fuzz_replies.h"
+#include "tests/lib/fakes/memory.h"
 
 #include <string.h>
 

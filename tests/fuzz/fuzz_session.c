@@ -13,10 +13,10 @@
 #include "quorum/vnode/sweep_schedule.h"
 #include "redis/rdb/payload.h"
 #include "redis/resp/parser.h"
-#include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"
 #include "tests/fuzz/fuzz_replies.h"
+#include "tests/lib/fakes/memory.h"
 
 #include <string.h>
 

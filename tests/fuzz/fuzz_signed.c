@@ -6,11 +6,11 @@
  * - a later write replaces an earlier one;
  * - the hybrid clock ends at most an hour ahead of the wall clock. */
 #include "quorum/record/key.h"
-#include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"
 #include "tests/fuzz/fuzz_object.h"
 #include "tests/fuzz/fuzz_replies.h"
+#include "tests/lib/fakes/memory.h"
 
 #include <string.h>
 

@@ -7,7 +7,7 @@
 #include "base/coverage.h"
 #include "base/time_units.h"
 #include "node/wiring.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/backups.h"
 #include "tests/sim/check/caches.h"

@@ -4,7 +4,7 @@
 #include "base/prng.h"
 #include "base/time_units.h"
 #include "ring/feature_level.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/lib/harnesses/resp_client.h"
 

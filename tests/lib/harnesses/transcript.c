@@ -4,7 +4,7 @@
 #include "node/wiring.h"
 #include "quorum/record/key.h"
 #include "ring/feature_level.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 #include <stdio.h>

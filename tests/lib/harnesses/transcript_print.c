@@ -4,7 +4,7 @@
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
 #include "quorum/vnode/due_index.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 #include <ctype.h>

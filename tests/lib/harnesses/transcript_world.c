@@ -7,7 +7,7 @@
 #include "quorum/record/bulk.h"
 #include "quorum/vnode/journal.h"
 #include "ring/slot.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -11,7 +11,7 @@
 #include "quorum/record/key.h"
 #include "quorum/snapshot/reader.h"
 #include "ring/slot.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 

@@ -11,7 +11,7 @@
 #include "quorum/record/key.h"
 #include "quorum/undo/kept_flush.h"
 #include "quorum/vnode/vnodes.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"
 
 enum { ACTOR_RANDOM_BITS = 44 };

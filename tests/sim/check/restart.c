@@ -5,7 +5,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/modules.h"
 #include "ring/slot.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"
 
 /* What the stored records give. */

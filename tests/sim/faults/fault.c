@@ -5,7 +5,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/record/key.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/data_loss.h"
 #include "tests/sim/faults/net_partition.h"

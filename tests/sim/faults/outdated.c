@@ -4,7 +4,7 @@
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/record/key.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"
 
 static void remember(void *context, struct bytes key, struct bytes record)

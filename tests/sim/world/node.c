@@ -5,7 +5,7 @@
 #include "quorum/quorum.h"
 #include "ring/feature_level.h"
 #include "ring/region.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/sim/check/catch_up.h"
 #include "tests/sim/check/restart.h"

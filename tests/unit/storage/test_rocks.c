@@ -17,8 +17,8 @@
 
 #include "base/prefix_filter.h"
 #include "base/prng.h"
-#include "storage/memory.h"
 #include "storage/rocks_failure.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/storage_contract.h"
 #include "tests/lib/unit.h"
 

@@ -6,7 +6,7 @@
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
 #include "quorum/vnode/log_archive.h"
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/resp_client.h"
 
 #include "tests/lib/harnesses/cluster.h"

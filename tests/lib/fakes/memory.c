@@ -1,11 +1,11 @@
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 
 #include <string.h>
 
 #include "base/list.h"
 #include "base/prefix_filter.h"
 #include "base/prng.h"
-#include "storage/memory_table.h"
+#include "tests/lib/fakes/memory_table.h"
 
 enum { OPERATIONS_FIRST = 8, SCAN_ENTRIES_FIRST = 32 };
 

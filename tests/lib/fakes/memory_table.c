@@ -1,4 +1,4 @@
-#include "storage/memory_table.h"
+#include "tests/lib/fakes/memory_table.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
-/* tests/unit/storage/test_memory.c - the in-memory store: the storage contract, crashes and
+/* tests/unit/lib/test_memory.c - the in-memory store: the storage contract, crashes and
  * injected faults. The reference model is a plain array, copied after every commit, and shares no
  * code with memory.c. */
-#include "storage/memory.h"
+#include "tests/lib/fakes/memory.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* storage/memory.h - a deterministic in-memory store with fault injection, for the simulator.
+/* tests/lib/fakes/memory.h - a deterministic in-memory store with fault injection.
  *
  * The store models a node's disk, so it outlives the simulated process: memory_crash ends a process
  * and memory_reopen starts the next. A commit is visible at once and durable after a sync. A crash

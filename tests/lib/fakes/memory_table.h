@@ -1,4 +1,4 @@
-/* storage/memory_table.h - an ordered map of records: one family of the in-memory store.
+/* tests/lib/fakes/memory_table.h - an ordered map of records: one family of the in-memory store.
  *
  * The table is a sorted array of sorted chunks, in effect a two-level B-tree, so an insert or split
  * moves only a few kilobytes. Chunks are never merged, but empty ones are freed. Each entry caches
