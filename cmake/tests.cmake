@@ -133,7 +133,7 @@ add_test(NAME snapshot_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_D
 busy(6 hint_model topology_model range_tombstone_model partition_model silent_loss_model)
 
 # Set `out` to the files that contain `pattern`. The search runs at configure time, and a change to
-# base/mutant.h triggers a new one.
+# tests/mutants/list.h triggers a new one.
 function(files_with pattern out)
   set(found)
   foreach(file ${ARGN})
@@ -144,7 +144,7 @@ function(files_with pattern out)
   endforeach()
   set(${out} ${found} PARENT_SCOPE)
 endfunction()
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/mutant.h)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/mutants/list.h)
 
 # Set `out` to a copy of the production file `path` with the patches of tests/mutants/ that name it, and
 # add the rule that writes the copy. If the file is gone, the rule fails and names the patches.
@@ -171,7 +171,7 @@ list(REMOVE_DUPLICATES PATCHED_PATHS)
 list(REMOVE_ITEM PATCHED_PATHS storage/rocks.c) # Only tests/crash links RocksDB with mutants.
 add_test(NAME mutant_patches COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/tests/mutants/apply_test.py)
 
-# Production code with the mutants of base/mutant.h compiled in. Only files that contain a mutant are
+# Production code with the mutants of tests/mutants/list.h compiled in. Only files that contain a mutant are
 # compiled again. They form an object library, so the linker takes them before the ordinary libraries,
 # which define the same functions.
 files_with("MUTANT[(]|COVERAGE_MARK[(]" MUTANT_FILES ${CORE_FILES})
@@ -196,7 +196,7 @@ if(TEST test_convergent_replay)
 endif()
 
 # The simulator runs production code against a simulated network, disk and clock. ringfort-sim-mutants
-# is the same program with the mutants of base/mutant.h, which it enables one at a time.
+# is the same program with the mutants of tests/mutants/list.h, which it enables one at a time.
 file(GLOB_RECURSE SIM_FILES CONFIGURE_DEPENDS tests/sim/*.c)
 list(FILTER SIM_FILES EXCLUDE REGEX "/tests/sim/(gossip|scale)/")
 set(SIM_MAIN ${SIM_FILES})

@@ -188,6 +188,8 @@ def check_includes(source, layers):
         library = re.match(r"\s*#\s*include\s*<(.*?)>", line)
         if own and "/" not in own[1]:
             yield number, f'include "{own[1]}" does not name its folder'
+        elif own and (source.path, own[1]) == ("base/mutant.h", "tests/mutants/list.h"):
+            continue  # Only test programs are built with this line.
         elif own and source.is_product and not layers.allows(source.path, own[1]):
             yield number, f"{os.path.dirname(source.path)}/ must not include {own[1]}"
         elif library and source.is_product:

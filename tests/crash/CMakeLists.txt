@@ -10,7 +10,7 @@ if(TARGET ringfort)
   target_link_options(crash_shim PRIVATE -fno-sanitize=all)
   target_link_libraries(crash_shim PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
 
-  # The production program with the disk-related mutants compiled in (base/mutant.h).
+  # The production program with the disk-related mutants compiled in (tests/mutants/list.h).
   patched_copy(storage/rocks.c rocks)
   set(MUTANT_FILES ${CMAKE_SOURCE_DIR}/cli/main.c ${CMAKE_SOURCE_DIR}/node/io/disk.c
                    ${rocks} ${CMAKE_SOURCE_DIR}/storage/rocks_failure.c ${CMAKE_SOURCE_DIR}/storage/directory.c)

@@ -22,7 +22,7 @@ import faults
 IN_MEMORY = "/dev/shm"
 STORIES = 2
 TRIES = 24  # Attempts to detect a mutant. Thread scheduling decides which call is the k-th.
-# Negative tests: unsafe disks and settings, and mutants from base/mutant.h. Each maps to scenario
+# Negative tests: unsafe disks and settings, and mutants from tests/mutants/list.h. Each maps to scenario
 # options, or to the faults to try: (scene, class, first call, fault, error, thread).
 MUTANTS = {
     "sync=os": {"options": {"sync": "os"}},

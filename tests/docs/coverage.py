@@ -11,7 +11,7 @@ import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-MUTANTS = "base/mutant.h"
+MUTANTS = "tests/mutants/list.h"
 COMMANDS = "docs/reference/rf-commands.md"
 STORAGE = "docs/internals/storage-format.md"
 

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mutant.h"
+#include "tests/mutants/list.h"
 #include "tests/sim/options.h"
 #include "tests/sim/transcripts.h"
 #include "tests/sim/trial.h"
@@ -546,7 +547,7 @@ static bool choose(struct mutants *mutants, const char *names)
             mutant++;
         }
         if (mutant == TABLE_SIZE) {
-            (void)fprintf(stderr, "unknown mutant '%s'; see base/mutant.h for the list\n", name);
+            (void)fprintf(stderr, "unknown mutant '%s'; see tests/mutants/list.h\n", name);
             return false;
         }
         mutants->wanted[mutant] = true;

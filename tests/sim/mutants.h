@@ -1,6 +1,6 @@
 /* tests/sim/mutants.h - mutation testing: checks that the simulator detects each known bug.
  *
- * The mutants (base/mutant.h) are compiled only into ringfort-sim-mutants. With --mutants,
+ * The mutants (tests/mutants/list.h) are compiled only into ringfort-sim-mutants. With --mutants,
  * ringfort-sim executes that program instead. */
 #pragma once
 

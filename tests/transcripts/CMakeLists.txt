@@ -11,7 +11,7 @@ add_test(NAME transcript_negative COMMAND transcripts ${CMAKE_CURRENT_SOURCE_DIR
 set_tests_properties(transcript_negative PROPERTIES
   ENVIRONMENT UPDATE=0 PASS_REGULAR_EXPRESSION "wrong.txt: line 2 of the output differs")
 
-# The runner with the mutants of base/mutant.h. `./dev sim --mutants` uses it too.
+# The runner with the mutants of tests/mutants/list.h. `./dev sim --mutants` uses it too.
 add_executable(transcripts-mutants ${RUNNER_FILES} runner/mutants.c)
 set_target_properties(transcripts-mutants PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_libraries(transcripts-mutants PRIVATE rf_mutants)

@@ -3,6 +3,7 @@
  * Each gossip mutant must fail one named test of test_gossip. The exit status is 0 if all do. */
 #include "base/mutant.h"
 #include "tests/lib/unit.h"
+#include "tests/mutants/list.h"
 
 #include <string.h>
 

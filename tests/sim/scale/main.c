@@ -3,6 +3,7 @@
 #include "base/time_units.h"
 #include "ring/configuration.h"
 #include "ring/slot.h"
+#include "tests/mutants/list.h"
 #include "tests/sim/scale/churn.h"
 #include "tests/sim/scale/scale.h"
 #include "tests/sim/scale/sizing.h"

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Checks that the transcripts kill mutants (base/mutant.h).
+"""Checks that the transcripts kill mutants (tests/mutants/list.h).
 
     mutants.py TRANSCRIPTS-MUTANTS DIRECTORY [NAME ...]
     mutants.py --differs TRANSCRIPTS-MUTANTS DIRECTORY NAME

@@ -6,6 +6,7 @@
 #include "base/err.h"
 #include "base/mutant.h"
 #include "tests/lib/unit.h"
+#include "tests/mutants/list.h"
 
 TEST(memory_in_use_returns_to_where_it_was)
 {
