@@ -2,18 +2,20 @@
 
 #include "base/hash.h"
 #include "base/map.h"
-#include "base/mutant.h"
 #include "quorum/record/flush_record.h"
 #include "quorum/record/key.h"
+#include "quorum/undo/rules.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>
 
 enum {
-    ARENA_BLOCK_SIZE = 16 * 1024,
-    CLUSTER_FLUSH_MS = 10000, /* A client in cluster mode flushes all nodes within this time. */
-    LABEL_MEMBER_MASK = 0xffff,
-    GONE_MAX = 4096, /* Of the commands of which nothing is kept, only the newest are listed. */
+    ARENA_BLOCK_SIZE = 16 * 1024, /* Holds the versions of an ordinary key. */
+    CLUSTER_FLUSH_MS = 10000,     /* A client in cluster mode flushes all nodes within this time. */
+    LABEL_MEMBER_MASK = 0xffff,   /* See flush_record_label. */
+    /* A test suite leaves the records of many flushes of which nothing is kept. Each costs memory
+     * for all its partitions, so only the newest are listed. */
+    GONE_MAX = 4096,
 };
 
 struct flush_source {
@@ -22,68 +24,6 @@ struct flush_source {
     uint64_t room_bytes;     /* What the restored keys may still take of its disk. */
     uint32_t next_partition; /* Of the list that is being read. */
 };
-
-/* One member's kept flush. If no member has one of a recorded partition, a failed copy with the
- * number 0 stands in for it. */
-struct flush_copy {
-    struct kept_flush kept;
-    unsigned source;
-    bool is_failed;
-    bool is_recorded;
-    uint32_t flush; /* The index of its struct listed_flush. */
-};
-
-/* The copies of one flush of one partition. */
-struct flush_part {
-    struct flush_copy *copies;
-    unsigned count;
-};
-
-/* -- Rule 6. */
-
-static bool is_readable(const struct flush_copy *copy)
-{
-    return !copy->is_failed && copy->kept.state == KEPT_COMPLETE;
-}
-
-static bool is_not_failed(const struct flush_copy *copy)
-{
-    return !copy->is_failed;
-}
-
-static bool meet_every_quorum(const struct flush_part *part,
-                              bool (*counts)(const struct flush_copy *),
-                              const struct flush_source *sources)
-{
-    const struct kept_flush *latest = &part->copies[0].kept;
-    int found = 0;
-
-    for (unsigned i = 1; i < part->count; i++) {
-        latest = part->copies[i].kept.epoch > latest->epoch ? &part->copies[i].kept : latest;
-    }
-    for (unsigned i = 0; i < part->count; i++) {
-        found += counts(&part->copies[i]) &&
-                 replica_set_index(&latest->replicas, sources[part->copies[i].source].member) >= 0;
-    }
-    return found > latest->replicas.count - latest->replicas.w;
-}
-
-static bool suffice(const struct flush_reader *reader, const struct flush_part *part,
-                    bool (*counts)(const struct flush_copy *))
-{
-    struct dotset applied = {0};
-    bool has_any = false;
-
-    for (unsigned i = 0; i < part->count; i++) {
-        if (counts(&part->copies[i])) {
-            dotset_join(&applied, &part->copies[i].kept.vector);
-            has_any = true;
-        }
-    }
-    bool has_all = has_any && dotset_covers(&applied, &part->copies[0].kept.range.gone);
-    dotset_release(&applied);
-    return has_all || meet_every_quorum(part, counts, reader->sources);
-}
 
 /* -- Listing. */
 
@@ -98,7 +38,8 @@ static struct list_header read_header(struct reader *in)
 
     header.partitions_count = reader_varint(in);
     header.next_partition = reader_varint(in);
-    header.room_bytes = reader_varint(in) / 2; /* The rest is for the logs and for clients. */
+    /* The logs and other clients also take space during an undo, so the keys get only half. */
+    header.room_bytes = reader_varint(in) / 2;
     return header;
 }
 
@@ -141,6 +82,7 @@ static void list_source(struct flush_reader *reader, unsigned index, struct buf 
             break;
         }
         while (reader_left(&in) > 0 && kept_flush_decode(&in, &copy.kept)) {
+            copy.member = source->member;
             copy.is_failed = copy.kept.partition >= reader->partitions_count;
             buf_put(copies, &copy, sizeof(copy));
         }
@@ -367,7 +309,8 @@ static int compare_by_flush(const void *first, const void *second)
     return a->flush != b->flush ? compare_u64(a->flush, b->flush) : compare_copies(a, b);
 }
 
-/* Return true if commands[count] is one more of those that make up the listed flush `last`. */
+/* In cluster mode, a client sends one command to each node. Return true if commands[count] belongs
+ * to the same series as those of `last`: it is close in time, and went to yet another node. */
 static bool continues_last(const struct listed_flush *last, const struct flush_command *commands,
                            uint32_t count)
 {
@@ -431,22 +374,6 @@ static void group_parts(struct flush_reader *reader, uint32_t parts_count)
     mem_free(commands);
 }
 
-/* Return the keys of a part according to the replica that was least behind. */
-static uint64_t count_keys(const struct flush_part *part)
-{
-    uint64_t keys_count = 0, least = UINT64_MAX;
-
-    for (unsigned i = 0; i < part->count; i++) {
-        const struct kept_flush *kept = &part->copies[i].kept;
-        uint64_t missing = dotset_missing_count(&kept->range.gone, &kept->vector);
-        if (missing < least || (missing == least && kept->keys_count > keys_count)) {
-            least = missing;
-            keys_count = kept->keys_count;
-        }
-    }
-    return keys_count;
-}
-
 /* Return true if so many members have failed, have gone or have given the flush up that they could
  * be all replicas of a partition. */
 static bool lacks_replica_set(const struct flush_reader *reader, const struct listed_flush *flush)
@@ -458,7 +385,7 @@ static bool lacks_replica_set(const struct flush_reader *reader, const struct li
     for (uint32_t p = flush->first_part; p < flush->first_part + flush->parts_count; p++) {
         for (unsigned i = 0; i < reader->parts[p].count; i++) {
             const struct flush_copy *copy = &reader->parts[p].copies[i];
-            members[reader->sources[copy->source].member] |= HAS_COPY;
+            members[copy->member] |= HAS_COPY;
             replicas_count = MIN(replicas_count, copy->kept.replicas.count);
             for (unsigned j = 0; j < copy->kept.replicas.count; j++) {
                 members[copy->kept.replicas.members[j]] |= NAMED;
@@ -477,7 +404,9 @@ static bool lacks_replica_set(const struct flush_reader *reader, const struct li
     return empty_count + MAX(failed_count, gone_count) >= replicas_count;
 }
 
-/* Release 2.0 writes no records, so only the members show whether its flushes may lack parts. */
+/* Without the record of a flush, a partition that has no copy may have been empty or may have lost
+ * its copies. Release 2.0 writes no records, and would always get that warning. Its flushes
+ * therefore get it only if enough members are missing to explain the loss. */
 static bool may_lack_parts(const struct flush_reader *reader, const struct listed_flush *flush)
 {
     const struct flush_part *parts = &reader->parts[flush->first_part];
@@ -517,8 +446,8 @@ static void list_flushes(struct flush_reader *reader)
         const struct flush_part *part = &reader->parts[p];
         struct listed_flush *flush = &reader->flushes[part->copies[0].flush];
         flush->first_part = flush->parts_count++ == 0 ? p : flush->first_part;
-        flush->keys_count += count_keys(part);
-        flush->lacking_count += !suffice(reader, part, is_not_failed);
+        flush->keys_count += undo_count_keys(part);
+        flush->lacking_count += !undo_copies_suffice(part, undo_is_present);
         for (unsigned i = 0; i < part->count; i++) {
             flush->stored_size += part->copies[i].kept.stored_size;
             flush->is_kept = flush->is_kept || part->copies[i].kept.number != 0;
@@ -630,14 +559,7 @@ void flush_reader_refresh(struct flush_reader *reader)
 
 bool flush_reader_must_wait(const struct flush_reader *reader, uint32_t index)
 {
-    const struct flush_part *part = &reader->parts[index];
-    bool is_sweeping = false;
-
-    for (unsigned i = 0; i < part->count; i++) {
-        is_sweeping = is_sweeping || (!part->copies[i].is_failed && !is_readable(&part->copies[i]));
-    }
-    /* Only a quorum is sure to have the transactions that have committed below the flush. */
-    return is_sweeping && !meet_every_quorum(part, is_readable, reader->sources);
+    return undo_must_wait(&reader->parts[index]);
 }
 
 void flush_reader_keep_alive(struct flush_reader *reader)
@@ -659,8 +581,8 @@ void flush_reader_keep_alive(struct flush_reader *reader)
 
 /* -- Disk space. */
 
-/* The entries lack the pages that are still live, and the logical size leaves out their overhead.
- */
+/* Estimate the space that the restored keys take. The entries lack the pages that are still live,
+ * and the logical size leaves out the overhead of records, so the larger of the two counts. */
 static uint64_t size_of(const struct flush_copy *copy)
 {
     return copy->is_failed ? 0 : MAX(copy->kept.stored_size, copy->kept.flushed_size);
@@ -709,13 +631,10 @@ void flush_reader_release_part(struct flush_reader *reader, uint32_t index)
 /* The position in the entries of one copy. */
 struct cursor {
     struct flush_copy *copy;
-    bool is_current; /* The copy had applied every write that the flush has deleted. */
     struct arena arena;
     struct reader in;
     bool has_more;
     struct bytes entry_key, record; /* The key is empty at the end. */
-    struct object object;           /* The versions and residual dots of the key being merged. */
-    bool is_corrupt;                /* One of that key's entries cannot be decoded. */
 };
 
 static struct bytes key_of(const struct cursor *cursor)
@@ -761,21 +680,14 @@ static void cursor_advance(struct flush_reader *reader, struct cursor *cursor)
     cursor->entry_key.size = cursor->copy->is_failed ? 0 : cursor->entry_key.size;
 }
 
-/* Rule 8. A convergent collection can be later than the flush and still have earlier elements. */
-static bool precedes(const struct version *version, const struct range_tombstone *range)
-{
-    return version->timestamp < range->timestamp || dotset_has(&range->gone, version->dot) ||
-           version->kind == VERSION_CONVERGENT;
-}
-
-/* Move the cursor past the entries of `key`, and join them in its object. */
+/* Move the cursor past the entries of `key`, and join them in the object of its copy. */
 static void cursor_take(struct flush_reader *reader, struct cursor *cursor, struct bytes key,
                         struct arena *arena)
 {
     const struct dotset none = {0};
 
-    object_init(&cursor->object);
-    cursor->is_corrupt = false;
+    object_init(&cursor->copy->object);
+    cursor->copy->is_corrupt = false;
     for (; cursor->entry_key.size > 0 && bytes_equal(key_of(cursor), key);
          cursor_advance(reader, cursor)) {
         struct object entry;
@@ -783,74 +695,19 @@ static void cursor_take(struct flush_reader *reader, struct cursor *cursor, stru
             continue;
         }
         if (object_decode(arena_copy_bytes(arena, cursor->record), key, arena, &entry) != OK) {
-            cursor->is_corrupt = true;
+            cursor->copy->is_corrupt = true;
             continue;
         }
         for (uint32_t i = 0; i < entry.versions_count; i++) {
             const struct version *version = &entry.versions[i];
-            if (precedes(version, &cursor->copy->kept.range)) {
-                (void)object_insert(&cursor->object, &none, version, arena);
+            if (undo_precedes(version, &cursor->copy->kept.range)) {
+                (void)object_insert(&cursor->copy->object, &none, version, arena);
             }
         }
         for (uint32_t i = 0; i < entry.residual_count; i++) {
-            object_drop(&cursor->object, entry.residual[i], arena);
+            object_drop(&cursor->copy->object, entry.residual[i], arena);
         }
     }
-}
-
-static bool cursor_counts(const struct cursor *cursor)
-{
-    return !cursor->copy->is_failed && !cursor->is_corrupt;
-}
-
-/* Rule 7. */
-static bool is_replaced(const struct cursor *cursors, unsigned count, struct dot dot)
-{
-    for (const struct cursor *other = cursors; other < cursors + count; other++) {
-        if (cursor_counts(other) && object_find(&other->object, dot) == NULL &&
-            object_covers(&other->object, &other->copy->kept.vector, dot)) {
-            return !MUTANT(undo_ignores_vectors);
-        }
-    }
-    return false;
-}
-
-static struct object merge(const struct cursor *cursors, unsigned count, struct bytes key,
-                           struct arena *arena)
-{
-    const struct dotset none = {0};
-    struct object merged = {0};
-
-    for (const struct cursor *cursor = cursors; cursor < cursors + count; cursor++) {
-        for (uint32_t i = 0; cursor_counts(cursor) && i < cursor->object.versions_count; i++) {
-            const struct version *version = &cursor->object.versions[i];
-            if (cursor->is_current || version_deletes(version) ||
-                !is_replaced(cursors, count, version->dot)) {
-                (void)object_insert(&merged, &none, version, arena);
-            }
-        }
-    }
-    for (unsigned i = 0; i < count; i++) { /* Rule 8. */
-        kept_flush_apply_earlier(&cursors[i].copy->kept, key, &merged, arena);
-    }
-    return merged;
-}
-
-/* Return true if the copies suffice without those that have failed or have a corrupt entry. */
-static bool cursors_suffice(const struct flush_reader *reader, const struct flush_part *part,
-                            const struct cursor *cursors, unsigned count)
-{
-    bool are_intact = true;
-
-    for (unsigned i = 0; i < count; i++) {
-        are_intact = are_intact && cursor_counts(&cursors[i]);
-        cursors[i].copy->kept.state = cursors[i].is_corrupt ? KEPT_GIVEN_UP : KEPT_COMPLETE;
-    }
-    bool are_enough = are_intact || suffice(reader, part, is_readable);
-    for (unsigned i = 0; i < count; i++) {
-        cursors[i].copy->kept.state = KEPT_COMPLETE;
-    }
-    return are_enough;
 }
 
 static enum flush_read visit_keys(struct flush_reader *reader, const struct flush_part *part,
@@ -868,16 +725,18 @@ static enum flush_read visit_keys(struct flush_reader *reader, const struct flus
             }
         }
         if (key.size == 0) {
-            return suffice(reader, part, is_readable) ? result : FLUSH_READ_LACKING;
+            return undo_copies_suffice(part, undo_is_readable) ? result : FLUSH_READ_LACKING;
         }
         key = arena_copy_bytes(arena, key);
+        bool are_intact = true;
         for (unsigned i = 0; i < count; i++) {
             cursor_take(reader, &cursors[i], key, arena);
+            are_intact = are_intact && undo_is_readable(cursors[i].copy);
         }
-        if (!cursors_suffice(reader, part, cursors, count)) {
+        if (!are_intact && !undo_copies_suffice(part, undo_is_readable)) {
             result = FLUSH_READ_LACKING;
         } else if (kept_flush_covers(&part->copies[0].kept, key_database(key))) {
-            const struct object merged = merge(cursors, count, key, arena);
+            const struct object merged = undo_merge(part, key, arena);
             if (!visitor.visit(visitor.context, key, &merged)) {
                 return FLUSH_READ_STOPPED;
             }
@@ -892,10 +751,9 @@ static enum flush_read scan_part(struct flush_reader *reader, const struct flush
     unsigned count = 0;
 
     for (struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
-        if (is_readable(copy)) {
+        if (undo_is_readable(copy)) {
             struct cursor *cursor = &cursors[count++];
             cursor->copy = copy;
-            cursor->is_current = dotset_covers(&copy->kept.vector, &copy->kept.range.gone);
             arena_init(&cursor->arena, ARENA_BLOCK_SIZE);
             cursor_request(reader, cursor);
         }
@@ -908,6 +766,7 @@ static enum flush_read scan_part(struct flush_reader *reader, const struct flush
     }
     enum flush_read result = visit_keys(reader, part, cursors, count, visitor, arena);
     for (unsigned i = 0; i < count; i++) {
+        cursors[i].copy->is_corrupt = false;
         arena_release(&cursors[i].arena);
     }
     mem_free(cursors);
@@ -920,7 +779,7 @@ enum flush_read flush_reader_scan(struct flush_reader *reader, uint32_t index,
     const struct flush_part *part = &reader->parts[index];
     struct arena arena;
 
-    if (!suffice(reader, part, is_readable)) {
+    if (!undo_copies_suffice(part, undo_is_readable)) {
         return FLUSH_READ_LACKING;
     }
     arena_init(&arena, ARENA_BLOCK_SIZE);
@@ -955,71 +814,75 @@ static void receive_page(struct flush_reader *reader, unsigned source, struct by
     }
 }
 
-/* The copies in which some pages are looked up. */
+/* The pages of one collection, and the copies in which they are looked up. */
 struct page_lookup {
-    const struct flush_copy *first, *end; /* All copies of the pages' partition. */
+    const struct bytes *keys;
+    struct object *objects;
+    unsigned count;
     uint32_t flush;
     bool is_own; /* Use the copies of `flush`, or else all others. */
-    const struct bytes *keys;
-    bool *is_wanted;
-    unsigned count;
 };
 
-/* A page is live until the page collector gets to it, and then has an entry. Looking in this order
- * cannot miss it. */
-static void look_up(struct flush_reader *reader, const struct page_lookup *lookup,
-                    struct arena *arena, struct object *objects)
+struct page_request {
+    unsigned source, page;
+};
+
+/* Ask a copy for the pages that are still missing, and append each struct page_request to `sent`. A
+ * page is live until the page collector gets to it, and then has an entry. The live record is
+ * requested first, so a page that moves between the two requests is not missed. */
+static void request_pages(struct flush_reader *reader, const struct page_lookup *lookup,
+                          const struct flush_copy *copy, struct arena *arena, struct buf *sent)
 {
     static const char AFTER_ENTRIES[] = "\xff\xff\xff\xff\xff\xff\xff\xff\xff";
+    const uint64_t numbers[] = {0 /* the live records */, copy->kept.number};
 
-    for (int receives = 0; receives <= 1; receives++) {
-        for (const struct flush_copy *copy = lookup->first; copy < lookup->end; copy++) {
-            for (unsigned i = 0; i < 2 * lookup->count; i++) {
-                const struct bytes key = lookup->keys[i / 2];
-                if ((copy->flush == lookup->flush) != lookup->is_own || copy->is_failed ||
-                    !lookup->is_wanted[i / 2]) {
-                    continue;
-                }
-                if (receives) {
-                    receive_page(reader, copy->source, key, arena, &objects[i / 2]);
-                    continue;
-                }
-                reader->io.send(reader->io.context, copy->source,
-                                &(struct kept_request){
-                                    KEPT_SCAN, copy->kept.partition,
-                                    i % 2 == 0 ? 0 : copy->kept.number, key,
-                                    extend(arena, key, AFTER_ENTRIES, sizeof(AFTER_ENTRIES) - 1)});
-            }
+    for (unsigned i = 0; i < lookup->count; i++) {
+        for (size_t j = 0; j < ARRAY_COUNT(numbers) && lookup->objects[i].versions_count == 0;
+             j++) {
+            const struct kept_request request = {
+                KEPT_SCAN, copy->kept.partition, numbers[j], lookup->keys[i],
+                extend(arena, lookup->keys[i], AFTER_ENTRIES, sizeof(AFTER_ENTRIES) - 1)};
+            reader->io.send(reader->io.context, copy->source, &request);
+            buf_put(sent, &(struct page_request){copy->source, i}, sizeof(struct page_request));
         }
     }
+}
+
+/* All requests are sent before the first reply is awaited, so the members work in parallel. */
+static void look_up(struct flush_reader *reader, const struct page_lookup *lookup,
+                    struct arena *arena)
+{
+    uint16_t partition = slot_partition(key_slot(lookup->keys[0]), reader->partitions_count);
+    const struct flush_copy *end = seek_copies(reader, (uint16_t)(partition + 1));
+    struct buf sent;
+
+    buf_init(&sent, SIZE_MAX);
+    for (const struct flush_copy *copy = seek_copies(reader, partition); copy < end; copy++) {
+        if (!copy->is_failed && (copy->flush == lookup->flush) == lookup->is_own) {
+            request_pages(reader, lookup, copy, arena, &sent);
+        }
+    }
+    for (size_t at = 0; at < sent.size; at += sizeof(struct page_request)) {
+        const struct page_request *it = (const void *)(sent.data + at);
+        receive_page(reader, it->source, lookup->keys[it->page], arena, &lookup->objects[it->page]);
+    }
+    buf_release(&sent);
 }
 
 void flush_reader_get_pages(struct flush_reader *reader, const struct listed_flush *flush,
                             const struct bytes *keys, unsigned count, struct arena *arena,
                             struct object *objects)
 {
-    ASSERT(count >= 1);
-    uint16_t partition = slot_partition(key_slot(keys[0]), reader->partitions_count);
-    const struct flush_copy *end = reader->copies + reader->copies_count;
-    struct page_lookup lookup = {.first = seek_copies(reader, partition),
-                                 .flush = (uint32_t)(flush - reader->flushes),
-                                 .is_own = true,
-                                 .keys = keys,
-                                 .is_wanted = ARENA_ARRAY(arena, bool, count),
-                                 .count = count};
+    struct page_lookup lookup = {keys, objects, count, (uint32_t)(flush - reader->flushes),
+                                 .is_own = true};
 
-    for (lookup.end = lookup.first; lookup.end < end && lookup.end->kept.partition == partition;) {
-        lookup.end++;
-    }
+    ASSERT(count >= 1);
     for (unsigned i = 0; i < count; i++) {
         object_init(&objects[i]);
-        lookup.is_wanted[i] = true;
     }
-    look_up(reader, &lookup, arena, objects);
-    /* A collection that was written during a flush can survive it, and be ended by the next. */
-    for (unsigned i = 0; i < count; i++) {
-        lookup.is_wanted[i] = objects[i].versions_count == 0;
-    }
+    look_up(reader, &lookup, arena);
+    /* A collection that was written during a flush can survive it, and be ended by the next. Its
+     * pages may then be among the entries of the other flush. */
     lookup.is_own = false;
-    look_up(reader, &lookup, arena, objects);
+    look_up(reader, &lookup, arena);
 }

@@ -9,6 +9,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/record/flush_record.h"
 #include "quorum/record/page.h"
+#include "quorum/undo/rules.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -18,23 +19,20 @@
 #include "ring/slot.h"
 
 enum {
-    ENDED_MAX = 4096,   /* Far more collections than the page collector works on at once. */
-    CHECK_MS = 1000,    /* Between two checks of the ages. */
-    READ_LEASE_S = 600, /* An undo counts as running for at most this long after a read. */
-    GATHER_MS = 200,    /* The flushes that are given up within this time are deleted together. */
-    PAUSE_MS = 10,
-    PAUSE_SHORT_MS = 1,   /* The pause while the disk is short of space. */
-    GIVEN_UP_MAX = 65536, /* No flush is kept while more than these await their deletion. */
-    WORK_MAX = 2000,      /* The entries that are deleted between two pauses. */
-    SEEK_WORK = 8,        /* A scan counts as this many entries more. */
-    DELETE_BYTES_MAX = 8 * 1024 * 1024,
-    REPLY_BYTES_MAX = 512 * 1024,
-    REPLY_ENTRIES_MAX = 4096,
-    /* Writers may add this part of the entries' size until compaction has removed them. */
-    MARGIN_DIVISOR = 16,
-    COMPACTION_BUFFERS = 24, /* With less space than so many write buffers, nothing is compacted. */
-    WRITTEN_COPIES = 2,      /* A new entry is in the write-ahead log and in a table. */
-    NAME_SIZE = 4,           /* Of "kept", which a flush's number u64 or a partition u16 follows. */
+    ENDED_MAX = 4096,     /* Far more collections than the page collector works on at once. */
+    CHECK_MS = 1000,      /* Between two checks of the ages, whose limit is in whole seconds. */
+    READ_LEASE_S = 600,   /* After its last read, an operator has this long to repeat an undo. */
+    GATHER_MS = 200,      /* The partitions of a flush end within this time, and share one scan. */
+    WORK_MAX = 2000,      /* Entries deleted between two pauses: clients wait for milliseconds. */
+    PAUSE_MS = 10,        /* Longer than that work takes, so clients get most of the time. */
+    PAUSE_SHORT_MS = 1,   /* While the disk is short of space, freeing it comes first. */
+    SEEK_WORK = 8,        /* A scan counts as so many entries more, so that empty ones pause too. */
+    GIVEN_UP_MAX = 65536, /* Limits the memory if flushes arrive faster than they are deleted. */
+    DELETE_BYTES_MAX = 8 * 1024 * 1024, /* A scan loads the values, of which one may be so large. */
+    REPLY_BYTES_MAX = 512 * 1024,       /* Worth a round trip, yet a small output buffer. */
+    REPLY_ENTRIES_MAX = 4096,           /* Limits the time for a reply of small entries. */
+    WRITTEN_COPIES = 2,                 /* A new entry is in the write-ahead log and in a table. */
+    NAME_SIZE = 4, /* Of "kept", which a flush's number u64 or a partition u16 follows. */
     ALL_DATABASES = (1 << QUORUM_DATABASES) - 1,
 };
 
@@ -244,17 +242,10 @@ static void give_up_all(struct kept_flushes *kept)
     }
 }
 
-/* Return the free space below which all flushes are given up. The entries can free no more than
- * their size, so small ones need only a small margin. They free it only through a compaction, for
- * which a low disk-reserve leaves no space. */
 static uint64_t least_free_bytes(const struct kept_flushes *kept)
 {
-    const struct options *config = kept->env->config;
-    uint64_t reserve_bytes =
-        MAX(config->disk_reserve_bytes, COMPACTION_BUFFERS * config->write_buffer_bytes);
-
-    return reserve_bytes + MIN(2 * kept->stored_size, reserve_bytes) +
-           kept->stored_size / MARGIN_DIVISOR;
+    return undo_least_free_bytes(kept->stored_size, kept->env->config->disk_reserve_bytes,
+                                 kept->env->config->write_buffer_bytes);
 }
 
 static bool is_disk_short(const struct kept_flushes *kept)
@@ -279,15 +270,22 @@ void kept_flushes_on_disk(struct kept_flushes *kept, uint64_t free_bytes)
     check_disk(kept);
 }
 
-/* Give up the smallest of `count` flushes of one partition, in all partitions. Of equal ones the
- * first goes. */
-static void give_up_smallest(struct kept_flushes *kept, const uint64_t *labels, unsigned count)
+/* If the partition is full, give up one of its flushes. A flush is measured and given up in all
+ * partitions, because a part of it would be of little use. */
+static void make_room(struct kept_flushes *kept, uint16_t partition)
 {
     uint32_t partitions_count = kept->env->options.partitions_count;
-    uint64_t sizes[KEPT_PER_PARTITION_MAX] = {0};
-    unsigned smallest = 0;
+    uint64_t labels[KEPT_PER_PARTITION_MAX], sizes[KEPT_PER_PARTITION_MAX] = {0};
+    unsigned count = 0;
 
-    ASSERT(count <= ARRAY_COUNT(sizes));
+    LIST_FOR (link, &kept->partitions[partition].flushes) {
+        if (count < ARRAY_COUNT(labels)) {
+            labels[count++] = entry_at(link)->flush.range.label;
+        }
+    }
+    if (count < KEPT_PER_PARTITION_MAX) {
+        return;
+    }
     for (uint32_t p = 0; p < partitions_count; p++) {
         LIST_FOR (link, &kept->partitions[p].flushes) {
             const struct kept_entry *entry = entry_at(link);
@@ -298,41 +296,22 @@ static void give_up_smallest(struct kept_flushes *kept, const uint64_t *labels, 
             }
         }
     }
-    for (unsigned i = 1; i < count; i++) {
-        smallest = sizes[i] < sizes[smallest] ? i : smallest;
-    }
+    uint64_t victim = labels[undo_choose_victim(sizes)];
     for (uint32_t p = 0; p < partitions_count; p++) {
         LIST_FOR_SAFE (link, next, &kept->partitions[p].flushes) {
-            if (entry_at(link)->flush.range.label == labels[smallest]) {
+            if (entry_at(link)->flush.range.label == victim) {
                 give_up(kept, entry_at(link));
             }
         }
     }
 }
 
-static void make_room(struct kept_flushes *kept, uint16_t partition)
-{
-    uint64_t labels[KEPT_PER_PARTITION_MAX];
-    unsigned count = 0;
-
-    LIST_FOR (link, &kept->partitions[partition].flushes) {
-        if (count < ARRAY_COUNT(labels)) {
-            labels[count++] = entry_at(link)->flush.range.label;
-        }
-    }
-    if (count == KEPT_PER_PARTITION_MAX) {
-        give_up_smallest(kept, labels, count - (KEPT_NEWEST - 1));
-    }
-}
-
-/* A flush ends like a TTL, so a clock that jumps ahead destroys nothing at once. One that was set
- * far back must not keep deleted data for as long. */
 static bool is_too_old(const struct env *env, uint64_t timestamp, int64_t wall_ms)
 {
     int64_t limit_ms = (int64_t)options_flush_undo_s(env->config) * 1000;
 
-    return limit_ms == 0 || wall_ms - limit_ms > env->now.wall_ms ||
-           wall_clock_for_ttl_ms(env, timestamp, wall_ms + limit_ms) >= wall_ms + limit_ms;
+    return undo_is_too_old(wall_ms, limit_ms, env->now.wall_ms,
+                           wall_clock_for_ttl_ms(env, timestamp, wall_ms + limit_ms));
 }
 
 bool kept_flushes_are_read(const struct kept_flushes *kept)
@@ -668,48 +647,11 @@ static void set_aside(struct kept_flushes *kept, struct kept_entry *entry, struc
     buf_clear_shrink(&kept->scratch, REPLY_BYTES_MAX);
 }
 
-/* Return the timestamp of the newest implied tombstone, or 0. */
-static uint64_t implied_timestamp(const struct object *object)
-{
-    uint64_t timestamp = 0;
-
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if ((object->versions[i].flags & VERSION_IMPLIED) != 0) {
-            timestamp = MAX(timestamp, object->versions[i].timestamp);
-        }
-    }
-    return timestamp;
-}
-
-/* Return true if the flush removes or trims a version that the earlier flushes have left. */
-static bool is_changed_by(const struct kept_flush *flush, struct bytes key,
-                          const struct object *stored, struct arena *step)
-{
-    struct object before = object_clone(stored, step);
-
-    kept_flush_apply_earlier(flush, key, &before, step);
-    struct object after = object_clone(&before, step);
-    range_tombstone_apply_one(&flush->range, &flush->vector, key, &after, step);
-    for (uint32_t i = 0; i < before.versions_count; i++) {
-        const struct version *was = &before.versions[i], *is = object_find(&after, was->dot);
-        if ((was->flags & VERSION_IMPLIED) == 0 &&
-            (is == NULL || is->payload.size != was->payload.size)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void on_key_change(struct kept_flushes *kept, struct bytes key, const struct object *stored,
                           const struct object *after)
 {
     LIST_FOR (link, &kept->partitions[partition_of_key(kept->env, key)].flushes) {
-        const struct kept_flush *flush = &entry_at(link)->flush;
-        uint64_t timestamp = flush->range.timestamp;
-        if (flush->state == KEPT_IMPLIED
-                ? implied_timestamp(stored) < timestamp && timestamp <= implied_timestamp(after)
-                : flush->state == KEPT_SWEEPING && kept_flush_covers(flush, key_database(key)) &&
-                      is_changed_by(flush, key, stored, &kept->env->step)) {
+        if (undo_needs_entry(&entry_at(link)->flush, key, stored, after, &kept->env->step)) {
             set_aside(kept, entry_at(link), key, stored);
         }
     }
@@ -735,7 +677,7 @@ void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
                             const struct version *version, const struct object *loaded)
 {
     if (kept->count == 0 || key_is_internal(key) ||
-        implied_timestamp(loaded) < version->timestamp || MUTANT(undo_ignores_late_commit)) {
+        undo_implied_timestamp(loaded) < version->timestamp || MUTANT(undo_ignores_late_commit)) {
         return;
     }
     /* The version may have no dot. No member has the number 0, so no version vector has this one.

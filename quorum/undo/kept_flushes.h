@@ -28,8 +28,6 @@ struct env;
 struct health;
 struct store;
 
-enum { KEPT_PER_PARTITION_MAX = 16, KEPT_NEWEST = 4 };
-
 /* The struct must not move after kept_flushes_init. */
 struct kept_flushes {
     struct env *env;
