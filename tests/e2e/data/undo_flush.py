@@ -15,6 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import (Cluster, Connection, DemoNode, Error, Node, arguments, check, check_equal, count, exit_of, main,
                      reserve_ports, run, run_claims, served, wait_until)
 
+PARTITIONS = 16
 QUORUM_DATABASE = 1
 RESERVE_MAX = 1 << 40
 READS = {"string": ("GET",), "hash": ("HGETALL",), "list": ("LRANGE", 0, -1), "set": ("SMEMBERS",),
@@ -71,8 +72,30 @@ def restart(cluster, nodes):
     cluster.wait_all_live()
 
 
+def settle(cluster):
+    """A reply needs only W replicas. Wait for the others: the logs are empty once all have every write."""
+    wait_until(lambda: not any(figure(node, "log_entries") + figure(node, "log_archive_entries") for node in cluster),
+               "all replicas have all writes")
+
+
+def flush_everywhere(cluster):
+    """Flush so that every replica keeps and counts the same keys."""
+    settle(cluster)
+    write(cluster[0], [("FLUSHALL",)])
+    settle(cluster)
+
+
+def kept_partitions(node):
+    """Return the partitions of which the node keeps a flush. quorum/undo/kept_flush.h has the format."""
+    with node.connect(60) as connection:
+        lists = connection.pipeline([("RF.FLUSHED", "LIST", partition) for partition in range(PARTITIONS)])
+    firsts = [re.match(rb"(?s)..(?:[\x80-\xff]*[\x00-\x7f]){3}.{9}(..)", reply) for reply in lists]
+    return {int.from_bytes(first[1], "big") for first in firsts if first}
+
+
 def start_afresh(cluster):
     write(cluster[0], [("FLUSHALL",)])
+    settle(cluster)
     wait_until(lambda: undo(cluster, "--discard") and not any(figure(node, "flush_undo_bytes") for node in cluster),
                "the nodes have deleted the flushed keys")
 
@@ -86,6 +109,7 @@ def pages_deleted(cluster):
 
 
 def every_type_returns_after_a_crash_of_all_nodes(cluster):
+    start_afresh(cluster)
     write(cluster[0], [
         *[("SET", f"key:{i}", i) for i in range(500)], ("SET", "ttl", "v", "EX", 5000), ("SET", "gone", "v"), ("DEL", "gone"),
         large_hash("hash"), large_hash("moved"), ("RENAME", "moved", "renamed"), ("HSET", "small", "a", 1, "b", 2),
@@ -96,6 +120,7 @@ def every_type_returns_after_a_crash_of_all_nodes(cluster):
     for node in cluster:
         write(node, [("INCRBY", "counter", 5), ("SADD", "set", node.name), ("SET", node.name, "v")], QUORUM_DATABASE)
     expected = contents(cluster[0])
+    settle(cluster)
     write(cluster[1], [("FLUSHALL",), ("SET", "key:1", "since"), ("SET", "new", "since")])
     write(cluster[1], [("SET", "n1", "since")], QUORUM_DATABASE)
     expected.update(contents(cluster[0]))
@@ -121,6 +146,7 @@ def keys_that_exist_again_are_named_and_go_into_another_database(cluster):
     keys = [("HSET", "hash", "a", 1), ("RPUSH", "list", 1, 2), ("ZADD", "zset", 1, "a"), ("XADD", "stream", "1-1", "a", 1),
             ("SETBIT", "bitmap", 65 << 20, 1), *[("SET", i, 1) for i in range(100)]]
     write(cluster[0], keys)
+    settle(cluster)
     expected = {(2, key): value for (_, key), value in contents(cluster[0]).items()}
     write(cluster[0], [("FLUSHALL",), ("HSET", "hash", "a", 2), ("RPUSH", "list", 2, 1), ("ZADD", "zset", 2, "a"),
                        ("XADD", "stream", "1-1", "a", 2), ("SETBIT", "bitmap", (65 << 20) + 1, 1), *[("SET", i, 2) for i in range(100)]])
@@ -148,8 +174,9 @@ def pages_in_a_partition_without_keys_return(cluster):
 
 
 def a_node_that_was_down_revives_nothing(cluster):
-    start_afresh(cluster)
+    """One copy suffices only if no write was in flight, so this runs before there are pages to collect."""
     write(cluster[0], [("SET", f"key:{i}", "old") for i in range(300)])
+    settle(cluster)
     cluster[3].kill()
     write(cluster[0], [("DEL", f"key:{i}") if i % 2 else ("SET", f"key:{i}", "new") for i in range(200)])
     expected = contents(cluster[0])
@@ -165,6 +192,7 @@ def the_flushes_of_a_cluster_client_are_undone_together(cluster):
     start_afresh(cluster)
     write(cluster[0], [("SET", f"key:{i}", i) for i in range(200)])
     expected = contents(cluster[0])
+    settle(cluster)
     for node in cluster:
         with Connection(node.cluster_port) as connection:
             check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL in cluster mode")
@@ -190,6 +218,7 @@ def a_flush_that_is_alone_in_its_multi_is_undone(cluster):
 def a_flush_in_a_script_is_reported_as_not_kept(cluster):
     start_afresh(cluster)
     write(cluster[0], [("SET", "earlier", "v"), ("FLUSHDB",)])
+    settle(cluster)  # A replica may date a flush by its arrival.
     time.sleep(0.01)  # The times of flushes are compared in milliseconds.
     write(cluster[0], [("SET", "scripted", "v"), ("EVAL", "return redis.call('FLUSHDB')", 0)])
     output = undo_fails(cluster, 1, "a flush in a script")
@@ -198,6 +227,7 @@ def a_flush_in_a_script_is_reported_as_not_kept(cluster):
 
 
 def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
+    settle(cluster)
     expected = contents(cluster[0])
     with cluster[0].connect(60) as connection:
         for i in range(100):
@@ -205,10 +235,17 @@ def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
             connection.call("SET", "fixture", i)
         check_equal(connection.call("DBSIZE"), 1, "DBSIZE")
         connection.call("DEL", "fixture")
+
     # The list also has flushes of which no key is kept any more, and marks them as incomplete.
-    rows = re.findall(r"^(\w{8}) +\S+ +FLUSHALL +([1-9]\d*)", undo(cluster, "--list"), re.MULTILINE)
+    def listed(*more):
+        return re.findall(r"^(\w{8}) +\S+ +FLUSHALL +([1-9]\d*)", undo(cluster, "--list", *more), re.MULTILINE)
+    # A replica that lags gives up other flushes than its peers, so the limit holds for each node: 16 in the
+    # partition of the fixture, and one from before this claim.
+    for node in cluster:
+        kept_count = len(listed("--nodes", f"127.0.0.1:{node.port}"))
+        check(kept_count <= 17, f"{node.name} keeps {kept_count} flushes")
+    rows = listed()
     count("flushes_kept", len(rows))
-    check(len(rows) <= 20, f"the nodes keep {len(rows)} flushes")
     undo(cluster, next(name for name, keys in rows if int(keys) == len(expected)))
     check_contents(cluster[0], expected)
 
@@ -235,7 +272,9 @@ def a_flush_can_be_undone_after_a_join(cluster):
 
 
 def a_partition_whose_copies_are_gone_is_not_taken_for_an_empty_one(cluster):
-    write(cluster[0], [("FLUSHALL",), *[("SET", f"key:{i}", i) for i in range(200)], ("FLUSHALL",)])
+    start_afresh(cluster)
+    write(cluster[0], [("SET", f"key:{i}", i) for i in range(200)])
+    flush_everywhere(cluster)
     plan = run([cluster.binary, "leave", "-p", str(cluster[0].port), "--plan", "n2"])
     check("discards kept copies of the FLUSHALL" in plan and "(200 keys), and leaves enough" in plan, plan)
     with cluster[0].connect() as connection:
@@ -245,18 +284,31 @@ def a_partition_whose_copies_are_gone_is_not_taken_for_an_empty_one(cluster):
             write(node, [("RF.FLUSHED", "DISCARD")])
     check("incomplete" in undo(cluster, "--list").splitlines()[1], "the list marks the flush")
     undo_fails(cluster, 3, "partitions are missing")
-    write(cluster[0], [("FLUSHALL",), ("SET", "key:0", 1), ("FLUSHALL",)])
+    with cluster[0].connect() as connection:
+        earlier = next(key for key in map(str, range(200)) if connection.explain(key).keys() != replicas.keys())
+
+    # A flush also covers an empty partition that is still being swept or whose replicas differ, and an undo
+    # must then report it if its copies are gone. So repeat until the flushes have covered only their two keys.
+    def flush_two_keys():
+        start_afresh(cluster)
+        for key in (earlier, "key:0"):
+            write(cluster[0], [("SET", key, 1)])
+            flush_everywhere(cluster)
+        return len(set().union(*map(kept_partitions, cluster))) == 2
+    wait_until(flush_two_keys, "a flush passes over the empty partitions", 150)
     check("Restored 1 keys" in undo(cluster), "a flush of one key is complete")
-    write(cluster[0], [("FLUSHALL",)])
+    write(cluster[0], [("DEL", "key:0")])
     for node in cluster:
         if node.name in replicas:
             write(node, [("RF.FLUSHED", "DISCARD")])
     undo_fails(cluster, 3, "the keys of 1 partitions are missing")
     check_contents(cluster[0], {})
-    write(cluster[0], [*[("SET", f"key:{i}", i) for i in range(200)], ("FLUSHALL",)])
 
 
 def compaction_and_a_short_disk_end_the_undo(cluster):
+    write(cluster[0], [("SET", f"key:{i}", i) for i in range(200)])
+    flush_everywhere(cluster)
+    wait_until(lambda: all(figure(node, "flush_undo_bytes") for node in cluster), "all nodes have set keys aside")
     run([cluster.binary, "compact", "-p", str(cluster[0].port)])
     check_equal(figure(cluster[0], "flush_undo_bytes"), 0, "the space after `ringfort compact`")
     check(figure(cluster[1], "flush_undo_bytes") > 0, "another node keeps its part")
@@ -286,13 +338,13 @@ def a_node_that_waits_for_its_peers_is_named_and_survives(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, 4, {"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
+    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
         run_claims([
+            a_node_that_was_down_revives_nothing,
             every_type_returns_after_a_crash_of_all_nodes,
             keys_that_exist_again_are_named_and_go_into_another_database,
             a_flush_in_a_script_is_reported_as_not_kept,
             pages_in_a_partition_without_keys_return,
-            a_node_that_was_down_revives_nothing,
             the_flushes_of_a_cluster_client_are_undone_together,
             a_flush_that_is_alone_in_its_multi_is_undone,
             a_test_suite_keeps_little_and_spares_the_first_flush,
