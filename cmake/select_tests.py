@@ -23,6 +23,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 TRANSCRIPTS = ROOT / "tests/transcripts"
 # The short suite needs neither root nor the packages of [test-all]. The README's tour has a join, read repair and a partition.
+# It omits the tests with the label not_short, which take long to build or to run.
 SHORT_SUITE = ("test_*", "transcripts", "sim_smoke", "tidy", "format", "docs_references", "docs_generated", "docs_coverage",
                "bench_published", "docs_examples_readme", "e2e_kill9", "e2e_hints", "incomplete_type")
 
@@ -73,7 +74,7 @@ def main():
         if not found and not paths:
             print(unknown(name, [*tests, *transcripts]), file=sys.stderr)
             return 2
-        chosen.update(found)
+        chosen.update(test for test in found if sys.argv[2:] or "not_short" not in tests[test])
         files.update(paths)
     listing = subprocess.run(["ninja", "-C", build, "-t", "targets", "all"], check=True, text=True, capture_output=True)
     known = {line.split(":")[0] for line in listing.stdout.splitlines()}

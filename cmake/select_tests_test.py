@@ -33,6 +33,7 @@ for given, expected in SELECTIONS:
     assert result.stdout.splitlines() == expected, (given, result)
 _, short_suite, _, packages = select("").stdout.splitlines()
 assert packages == "test" and "|test_store|" in short_suite and "|e2e_kill9|" in short_suite and "chaos" not in short_suite, short_suite
+assert "|test_page_gc|" not in short_suite and "test_page_gc" in select("test_page_*").stdout
 for given in ("test_stroe", "store", "test_cache test_stroe"):
     result = select(given)
     assert result.returncode == 2 and "test_store" in result.stderr and not result.stdout, (given, result)

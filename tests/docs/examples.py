@@ -90,7 +90,7 @@ class Shell:
             os.kill(self.demo_pid, signal.SIGINT)
             os.waitpid(self.demo_pid, 0)
         # The subshell keeps the demo out of the job table, as if it ran in another terminal.
-        output = self.run(f"wait; : >demo.log; (build/release/ringfort demo {arguments} >demo.log 2>&1 & echo $!)")
+        output = self.run(f"wait; : >demo.log; (build/demo/ringfort demo {arguments} >demo.log 2>&1 & echo $!)")
         self.demo_pid = int(output.split()[-1])
         check(self, Example(0, f"cat demo.log {RETRY_COMMENT}", ["...", "Ctrl-C stops all nodes."]))
 
@@ -126,8 +126,8 @@ def check(shell, example):
 def run_page(binary, examples):
     with tempfile.TemporaryDirectory(prefix="ringfort-docs-") as name:
         directory = pathlib.Path(name)
-        (directory / "build/release").mkdir(parents=True)
-        (directory / "build/release/ringfort").symlink_to(binary)
+        (directory / "build/demo").mkdir(parents=True)
+        (directory / "build/demo/ringfort").symlink_to(binary)
         shell = Shell(directory)
         try:
             for example in examples:

@@ -106,7 +106,7 @@ class Checker:
 
     def source_problems(self):
         return ([f"{name}: {problem}" for name, text in self.sources.items() for problem in self.missing_paths(text)] +
-                [f"dev: starts {name}, which is not built" for name in re.findall(r"build/release/([\w/.-]+)", self.dev)
+                [f"dev: starts {name}, which is not built" for name in re.findall(r"build/(?:demo|release)/([\w/.-]+)", self.dev)
                  if name not in self.targets])
 
 

@@ -58,7 +58,7 @@ class Debian13:
         """Return the command that runs this platform's program among this machine's files, with the root's libraries."""
         layers = ":".join(f"{layer}/usr" for layer in (self.root.upper, *self.root.lower))
         return ["unshare", "--mount", "sh", "-ec", f'mount -t overlay -o lowerdir={layers} overlay /usr; exec "$0" "$@"',
-                f"{self.tree}/build/release/ringfort"]
+                f"{self.tree}/build/demo/ringfort"]
 
 
 class RocksDB11:
@@ -72,7 +72,7 @@ class RocksDB11:
         return [*END_WITH_PARENT, "env", "--chdir", self.tree, "sh", "-ec", text]
 
     def program(self):
-        return [f"{self.tree}/build/release/ringfort"]
+        return [f"{self.tree}/build/demo/ringfort"]
 
 
 PLATFORMS = {"debian-13": Debian13, "rocksdb-11": RocksDB11}
