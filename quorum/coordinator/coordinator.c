@@ -415,10 +415,10 @@ static void on_forward_result(struct forward *forward, uint16_t from, const stru
     struct request *request = forwarded_request(forward);
     enum outcome outcome = message->result.outcome;
     bool is_copy = request->op.step == OP_STEP_WRITE;
-    /* Another replica may reach more members, be less busy, or have space for a read repair. */
+    /* Another replica may reach more members, be less busy, or have disk space. */
     bool is_refusal = outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_BLOCKED ||
                       outcome == OUTCOME_BUSY || (outcome == OUTCOME_UNCERTAIN && is_copy) ||
-                      (outcome == OUTCOME_DISK_FULL && !op_is_write(request->op.kind));
+                      outcome == OUTCOME_DISK_FULL;
 
     request->may_be_issued |= is_copy && (outcome == OUTCOME_UNCERTAIN || forward->has_lost_target);
     if (!forward_settle(forward, from,
