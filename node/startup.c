@@ -253,6 +253,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         quorum_recover_scrub_sum(quorum, value);
     } else if (is_named(name, "scrub-largest")) {
         quorum_recover_largest(quorum, value);
+    } else if (is_named(name, QUORUM_REBUILD_EPOCH_RECORD)) {
+        quorum_recover_rebuild_epoch(quorum, value);
     } else if (is_named(name, QUORUM_VOTE_EPOCH_RECORD)) {
         suspect_corruption(node, quorum_recover_vote_epoch(quorum, value), "the log of votes");
     } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, HOLD_RECORD_PREFIX)) {

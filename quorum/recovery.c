@@ -101,6 +101,12 @@ enum err quorum_recover_vote_epoch(struct quorum *quorum, struct bytes value)
     return txn_voter_recover_log_epoch(&quorum->txn.voter, value);
 }
 
+void quorum_recover_rebuild_epoch(struct quorum *quorum, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    data_loss_recover(&quorum->transfers, value);
+}
+
 void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes value)
 {
     due_index_recover(&quorum->vnode.due, queue, value);

@@ -66,6 +66,8 @@ MUST_CHECK enum err quorum_recover_votes(struct quorum *quorum, uint64_t number,
                                          struct bytes value);
 /* Restore the store epoch in which that log has begun (meta key QUORUM_VOTE_EPOCH_RECORD). */
 MUST_CHECK enum err quorum_recover_vote_epoch(struct quorum *quorum, struct bytes value);
+/* Restore the meta record QUORUM_REBUILD_EPOCH_RECORD. A malformed one is ignored. */
+void quorum_recover_rebuild_epoch(struct quorum *quorum, struct bytes value);
 /* After all meta records, lock the keys of the undecided transactions again. */
 MUST_CHECK enum err quorum_recover_locks(struct quorum *quorum);
 /* Set the actor that issues dots, and an HLC timestamp at or above all earlier ones. The actor must

@@ -9,3 +9,7 @@
 
 /* The name of the meta record with the store epoch in which the log of votes has begun. */
 #define QUORUM_VOTE_EPOCH_RECORD "vote-epoch"
+
+/* The name of the meta record with the first store epoch in which the store was not complete,
+ * before its last rebuild. */
+#define QUORUM_REBUILD_EPOCH_RECORD "rebuild-epoch"

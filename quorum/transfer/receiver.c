@@ -385,6 +385,20 @@ static bool store_range_tombstones(const struct receiver *receiver,
     return are_stored;
 }
 
+/* Return true if `object` has a version that neither this vnode nor the sender has applied. */
+static bool has_orphan(const struct receiver *receiver, const struct object *object)
+{
+    const struct dotset *own = &receiver->vnodes->partitions[receiver->partition].vector;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        struct dot dot = object->versions[i].dot;
+        if (!dotset_has(own, dot) && !dotset_has(&receiver->merge.chunk->vector->vector, dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Merge `theirs`, the chunk's state of the current key, into `before`, the local record. Store the
  * result, in the cache too if `before` came from there, and advance to the next key. */
 static void merge_key(struct receiver *receiver, struct message_key theirs,
@@ -407,6 +421,9 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
                    theirs.residual, theirs.residual_count, &env->step);
     env->stats.sync_keys++;
     struct sender_role role = receiver->hooks->sender_role(receiver->context);
+    if (role.deletes_orphans && !key_is_range_tombstone(key) && has_orphan(receiver, &object)) {
+        object_init(&object);
+    }
     bool resolved = role.resolves_orphans &&
                     vnode_resolve_orphans(receiver->vnodes, receiver->partition,
                                           &receiver->merge.chunk->vector->vector, key, &object);

@@ -13,6 +13,7 @@
 #include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
 #include "quorum/record/message.h"
+#include "quorum/record/meta.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/missed_writes.h"
 #include "quorum/round/round.h"
@@ -877,12 +878,57 @@ static void begin_unsynced(struct transfers *transfers, uint16_t partition)
     transfer_save(transfers, transfer);
 }
 
+/* A store is stale if its node has had a store epoch without it, as when an old disk returns after
+ * its replacement was rebuilt (model/stale_store_model.py). The other replicas may since have
+ * deleted a key and collected the tombstone, unaware of a write that only this store holds. That
+ * write would bring the key back.
+ *
+ * The rebuild of a stale store therefore has two passes. The first deletes the records with such
+ * writes, but only once its last source answers: if a source is lost, they may be the last copies
+ * of acknowledged writes. With W = 1 they always may. The second pass fetches the versions that the
+ * deleted ones had outranked. Return true during the first pass. */
+static bool is_stale(const struct transfers *transfers, const struct transfer *transfer)
+{
+    const struct env *env = transfers->env;
+
+    return transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->is_second_pass &&
+           !transfer->merges_all && !transfer->is_unsynced && transfers->rebuild_epoch != 0 &&
+           transfers->rebuild_epoch < store_epoch_of(transfers->epochs, env->options.self) &&
+           placement_authoritative_set(env, transfer->partition)->w > 1 &&
+           !MUTANT(stale_store_merged);
+}
+
+/* Record since when the store is not complete. A store without writes cannot be stale. */
+static void save_rebuild_epoch(struct transfers *transfers, uint32_t epoch)
+{
+    const struct env *env = transfers->env;
+    uint8_t value[4];
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        if (transfers->vnodes->partitions[p].vector.count > 0) {
+            epoch = store_epoch_of(transfers->epochs, env->options.self) + 1;
+        }
+    }
+    transfers->rebuild_epoch = epoch;
+    be32_set(value, epoch);
+    group_commit_set_meta(transfers->commit, BYTES_LITERAL(QUORUM_REBUILD_EPOCH_RECORD),
+                          (struct bytes){value, sizeof(value)});
+}
+
+void data_loss_recover(struct transfers *transfers, struct bytes value)
+{
+    transfers->rebuild_epoch = value.size == 4 ? be32_at(value.data) : 0;
+}
+
 void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsynced)
 {
     struct env *env = transfers->env;
     uint16_t self = env->options.self;
 
     ASSERT(epoch > env->members[self].store_epoch);
+    if (!vnodes_lost_data(transfers->vnodes)) {
+        save_rebuild_epoch(transfers, epoch);
+    }
     if (!is_unsynced) {
         txn_voter_on_log_loss(transfers->voter, epoch);
     }
@@ -946,6 +992,11 @@ void data_loss_accept(struct transfers *transfers)
             continue;
         }
         if (placement_has_other_copy(transfers->env, partition)) {
+            /* After a part of the first pass, the dot set would pass deleted records off as
+             * replaced. */
+            if (reason == TRANSFER_DATA_LOSS && is_stale(transfers, transfers->by_partition[p])) {
+                transfer_discard_vnode(transfers, partition);
+            }
             struct transfer *transfer = begin_again(transfers, partition);
             transfer->is_accepted = transfer->merges_all = true;
             transfer_save(transfers, transfer);
@@ -1265,6 +1316,7 @@ static struct sender_role sender_role(void *context)
         .is_last = is_last,
         .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
                             is_last && !transfer_restores_dots(transfer),
+        .deletes_orphans = is_last && is_stale(transfer->all, transfer),
         .may_have_lost_data = transfer->merges_all,
     };
 }
@@ -1506,6 +1558,12 @@ static void finish(struct transfers *transfers, struct transfer *transfer)
     }
     if (receiver_has_unsynced_keys(transfer->receiver)) {
         transfer_schedule_after_sync(&transfers->schedule);
+        return;
+    }
+    if (is_stale(transfers, transfer) && !MUTANT(stale_store_one_pass)) {
+        transfer_discard_vnode(transfers, partition);
+        begin_again(transfers, partition)->is_second_pass = true;
+        transfers->env->stats.transfers_completed++;
         return;
     }
     if (transfer_restores_dots(transfer)) {

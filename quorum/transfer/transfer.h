@@ -72,6 +72,7 @@ struct transfer {
     uint32_t rebuilding;     /* Bit i: replica i has refused, because it has lost data too. */
     uint32_t waiting;        /* Bit i: this vnode has refused replica i for the same reason. */
     uint32_t repeats;        /* Bit i: replica i is corrupt, and must be merged once more. */
+    bool is_second_pass;     /* Of the rebuild of a stale store. A restart repeats both passes. */
     uint64_t first_cost; /* What the first comparison has found to differ. estimate.c sets it. */
 };
 
@@ -97,6 +98,7 @@ struct transfers {
     uint32_t catching_up_count;     /* The vnodes that catch up or are rebuilt. */
     uint32_t moving_count;          /* The vnodes that join, drain or are deleted. */
     bool paused;                    /* No transfer for a change of replicas begins a new chunk. */
+    uint32_t rebuild_epoch;         /* QUORUM_REBUILD_EPOCH_RECORD; 0: unknown. */
     struct transfer_schedule schedule;
     struct transfer_report report;
 
@@ -165,6 +167,8 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition);
  * too, such a vnode waits until all replicas are live, merges what each has left, and then serves.
  * That does not apply to a vnode that was already distrusted for another reason. */
 void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsynced);
+/* Restore the meta record QUORUM_REBUILD_EPOCH_RECORD. A malformed one is ignored. */
+void data_loss_recover(struct transfers *transfers, struct bytes value);
 /* Return true if vnodes are being rebuilt, and all of them lack only unsynced commits. */
 bool data_loss_is_unsynced(const struct transfers *transfers);
 /* Return true if a vnode that has lost synced data has too few sources, because it and other

@@ -227,6 +227,8 @@
     X(corrupt_sender_ignored, 4,                                                                   \
       "a rebuild drops the siblings that a corrupt source has replaced")                           \
     X(corrupt_copy_merged_once, 4, "a corrupt copy is merged again after the other sources")       \
+    X(stale_store_merged, 5, "a disk that returns after its replacement revives no key")           \
+    X(stale_store_one_pass, 6, "the rebuild of that disk fetches what its writes had outranked")   \
     X(transfer_applies_late_write, 5, "a late write that the transfer covered is dropped")         \
     X(transfer_cursor_early, 6, "the transfer cursor is stored only after its keys")               \
     X(transfer_overtakes_read, 6, "a transfer waits for a disk read of the same key")              \

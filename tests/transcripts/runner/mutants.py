@@ -127,6 +127,8 @@ KILLED_BY = {
     "residual_not_pinned": "a_transfer_names_what_its_sender_applies_meanwhile",
     "pins_not_stored": "a_sender_restarts_during_a_transfer_of_siblings",
     "new_sender_resumes": "a_transfer_of_siblings_changes_its_sender",
+    "stale_store_merged": "an_old_disk_returns_after_its_replacement",
+    "stale_store_one_pass": "an_old_disk_returns_after_its_replacement",
     "corrupt_sender_ignored": "a_replaced_sibling_after_two_rebuilds",
     "corrupt_copy_merged_once": "a_replaced_sibling_after_two_rebuilds",
     "transfer_applies_late_write": "a_late_causal_write_is_no_sibling",
