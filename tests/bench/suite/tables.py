@@ -74,11 +74,21 @@ def origin(runs):
     return f"**The figures come from different builds or machines:** {'; '.join(origins)}."
 
 
-def caption(run):
+def conditions(run):
+    return "{rounds} rounds with `--seconds {seconds:g}` on {machine} ({date}, {build})".format(build=build(run), **run.conditions)
+
+
+def common_conditions(runs):
+    """Return a sentence with the conditions of the runs, or nothing if these differ."""
+    found = set(map(conditions, runs))
+    return f"The figures are medians of {found.pop()}." if len(found) == 1 else ""
+
+
+def caption(run, has_conditions=True):
     """State the conditions of a run, and its failed requests if there were any."""
     failed = sum(figures["failed"] for row in run.rows for figures in row["rounds"])
-    return ("Medians of {rounds} rounds with `--seconds {seconds:g}` on {machine} ({date}, {build}).".format(
-        build=build(run), **run.conditions) + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
+    return ((f"Medians of {conditions(run)}." if has_conditions else "")
+            + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
             + (f" **{failed:,} requests failed.**" if failed else ""))
 
 
@@ -246,9 +256,10 @@ def variation(name, run):
     return f"Ringfort's rounds differed from their median by up to {largest:.0%}."
 
 
-def for_manual(name, run):
+def for_manual(name, run, has_conditions):
     """Return the tables of a section and its caption, without the details that only a developer needs."""
-    return f"{TABLES[name](run)}\n\n{caption(run)}" + ("" if name == "latency" else f" {variation(name, run)}")
+    notes = caption(run, has_conditions) + ("" if name == "latency" else f" {variation(name, run)}")
+    return f"{TABLES[name](run)}\n\n{notes.strip()}"
 
 
 def section(name, run):
