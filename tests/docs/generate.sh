@@ -20,8 +20,3 @@ generate commands docs/reference/commands.md
 generate config docs/reference/configuration.md
 generate info docs/reference/info.md '^<!-- The rest of this page is generated'
 generate metrics docs/reference/metrics.md
-if [ -z "$check" ]; then
-    /usr/bin/python3 -B tests/docs/peer_protocol.py --write
-else
-    /usr/bin/python3 -B tests/docs/peer_protocol.py
-fi

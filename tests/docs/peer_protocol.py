@@ -1,19 +1,10 @@
-#!/usr/bin/python3 -B
-"""Reads the tables that declare the peer messages, and writes the values of their enums into the peer protocol page.
-
-    peer_protocol.py [--write]
-
-Without --write, the script fails if the page is not current. The fuzz corpus uses the declarations too.
-"""
+"""Reads the tables that declare the peer messages, for the fuzz corpus and the recordings of releases."""
 
 import collections
-import difflib
 import pathlib
 import re
-import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs/internals/peer-protocol.md"
 # The folders whose headers define the enums of the fields.
 ENUM_FOLDERS = ("quorum/record", "node/env", "redis/host", "ring")
 
@@ -78,18 +69,3 @@ def enum_lines():
             number = int(given) if given else number + 1
             values += [] if value.endswith(("_END", "_COUNT", "_KINDS")) else [f"{number} `{value}`"]
         yield f"| {name} | {', '.join(values)} |"
-
-
-def main():
-    old = PAGE.read_text()
-    head, marker, _ = re.split(r"(<!-- .* generates the rest .* -->\n)", old)
-    new = head + marker + "\n".join(["", *enum_lines(), ""])
-    if "--write" in sys.argv:
-        PAGE.write_text(new)
-    elif new != old:
-        sys.stdout.writelines(difflib.unified_diff(old.splitlines(True), new.splitlines(True)))
-        sys.exit(f"{PAGE.relative_to(ROOT)} is out of date: run ./dev docs")
-
-
-if __name__ == "__main__":
-    main()
