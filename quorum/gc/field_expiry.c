@@ -69,7 +69,9 @@ static void on_result(void *context, uint64_t index, const void *answer)
         timer_set_by(expiry->env->background, &expiry->timer, purge->resume_ns);
         return;
     }
-    if (purged.has_more || purge->is_visited) { /* The hashes that wait for a slot go first. */
+    /* The hash may have more expired fields. It returns to the due index, so that one large hash
+     * does not keep the others waiting. */
+    if (purged.has_more || purge->is_visited) {
         sweep_schedule_fields(expiry->schedule, buf_bytes(&purge->key), 0);
     }
     end(expiry, purge);

@@ -114,7 +114,9 @@ static void on_corrupt(struct flush_sweep *flush, struct bytes key)
     }
     if (deleted_at > 0 && sweep->summary->written[key_slot(key)] <= deleted_at &&
         store_is_unrecoverable(sweep->store, key)) {
-        store_discard(sweep->store, key); /* The record predates the range tombstone. */
+        /* No replica can supply the record, but its slot has had no write since the flush. The
+         * flush has therefore deleted whatever it held. */
+        store_discard(sweep->store, key);
     } else {
         rewrite(flush, key);
     }

@@ -277,7 +277,8 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         delete_expired(sweep, index, key);
     } else if (compacts) {
         delete_with_all(sweep, key, true /* compacts */, self == 0);
-    } else if (is_stranded) { /* The other replicas may not hold it. */
+    } else if (is_stranded) {
+        /* The tombstone of a lost flush may be only here, so this replica must replace it. */
         delete_with_all(sweep, key, false /* compacts */, true /* is_responsible */);
     }
     if (gone) { /* This comes last, because the callback may start commands on this key. */
@@ -342,7 +343,8 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
     clean_key(sweep, key, &object);
 }
 
-/* Visit a record. The entries that the visit adds earn no credit. */
+/* Visit a record. Credit lets the sweep keep up with the entries that writes add. Those that the
+ * visit adds earn none, or the sweep's own retries would raise its rate. */
 static void visit_and_count(struct sweep *sweep, int64_t time, struct bytes key)
 {
     uint64_t added_count = due_index_added_count(sweep->reader.index);
@@ -401,7 +403,8 @@ static uint64_t pause_after_batch_ns(struct sweep *sweep)
         throttle_delays_clients(sweep->env)) {
         return MAX(took_ns * loads / batch->visits, SWEEP_LATE_MS * NS_PER_MS);
     }
-    /* The last batch of a backlog is often tiny, and each partition has one. */
+    /* Each partition has its own backlog, whose last batch is often tiny. A full pause after each
+     * would leave the sweep mostly idle. */
     bool hurries = sweep->reader.more || batch->lane == SWEEP_BACKLOGS ||
                    sweep_schedule_lag_ms(sweep->schedule) >= SWEEP_IDLE_MS;
     return (hurries ? SWEEP_LATE_MS : SWEEP_PERIOD_MS) * NS_PER_MS;

@@ -83,7 +83,7 @@ static bool is_in_partition(const struct snapshot_changes *changes, struct bytes
            key_slot(key) < first_slot(changes, 1);
 }
 
-/* Rule 4. */
+/* A flush does not name the keys that it deletes, so its databases are read whole (rule 4). */
 static void add_flush(struct snapshot_changes *changes, uint8_t database)
 {
     changes->replaced |=
@@ -152,7 +152,9 @@ static void make_prefixes(struct snapshot_changes *changes)
     }
 }
 
-/* Rule 2: choose the log to read next, or end the listing. */
+/* Choose the log to read next, or end the listing. If all logs have ended and a new dot was in none
+ * of them, its key is unknown. The partition is then read whole, or the increment would lack that
+ * write (rule 2). */
 static void proceed(struct snapshot_changes *changes)
 {
     bool is_covered = dotset_covers(&changes->covered, &changes->vector);
@@ -178,8 +180,10 @@ static void proceed(struct snapshot_changes *changes)
     }
 }
 
-/* Rule 3: add the keys of the writes that are in no vector. Give up if a copy may store such a
- * write that neither it lists nor the earlier snapshot has looked for. */
+/* Read repair can store a write whose dot is in no vector, and so in no log. Add the keys of these
+ * orphans, and the databases of new flushes. A copy's list of orphans can be incomplete, so give up
+ * if it has stored a dot that is in no vector, is not listed, and was not already in `explained` at
+ * the earlier snapshot (rule 3). */
 static void add_orphans(struct snapshot_changes *changes, struct dotset *explained)
 {
     dotset_join(explained, &changes->vector);
@@ -206,6 +210,7 @@ static void add_orphans(struct snapshot_changes *changes, struct dotset *explain
     }
 }
 
+/* A committed write that is still locked may have no dot yet, so no log names its key. */
 static void add_locked(struct snapshot_changes *changes, const struct snapshot_commits *commits)
 {
     const struct bytes end = key_at_slot(&changes->keys, first_slot(changes, 1));
@@ -234,7 +239,8 @@ void snapshot_changes_init(struct snapshot_changes *changes, const struct snapsh
     for (unsigned i = 0; i < copies->count; i++) {
         dotset_join(&changes->vector, &state_of(changes, i)->vector);
     }
-    /* Rule 1: the earlier snapshot may have a write that the cluster has lost. */
+    /* If the cursor has a dot that no copy has, the backup may hold a write that the cluster has
+     * lost. No log names its key, so only a whole read removes it from the backup (rule 1). */
     if (cursor_decode(encoded, &cursor) && cursor.is_exact &&
         (dotset_covers(&changes->vector, &cursor.vector) || MUTANT(increment_keeps_lost_write))) {
         dotset_copy(&changes->covered, &cursor.vector);
@@ -295,7 +301,9 @@ void snapshot_changes_wait(struct snapshot_changes *changes)
         in.failed |= dot.counter == 0 || dot.counter > DOT_COUNTER_MAX;
         if (!in.failed && dotset_add(&changes->covered, dot)) {
             has_advanced = true;
-            if (dotset_has(&changes->vector, dot)) { /* The log is newer than the snapshot. */
+            /* The log is read from the running node, so it also has writes that followed the
+             * snapshot. Those are left to the next increment. */
+            if (dotset_has(&changes->vector, dot)) {
                 add_key(changes, key);
             }
         }
@@ -312,6 +320,8 @@ void snapshot_changes_note(struct snapshot_changes *changes, struct bytes key,
 {
     bool is_accounted = !is_partial;
 
+    /* A version whose dot is in no vector can still be aborted or lost, which no log would show.
+     * The cursor lists its key, so that the next snapshot reads it again. */
     for (uint32_t i = 0; i < object->versions_count; i++) {
         is_accounted = is_accounted && dotset_has(&changes->vector, object->versions[i].dot);
     }
@@ -337,11 +347,13 @@ void snapshot_changes_put_cursor(const struct snapshot_changes *changes,
             dotset_join(&vector, &state->vector);
             dotset_join(&stored, &state->stored);
         }
-        /* Such a flush may yet be lost, and the keys that it has deleted would return. */
+        /* A flush whose dot is in no vector may yet be lost. The keys that it has deleted would
+         * return without a log entry, so the next snapshot must read the partition whole. */
         for (uint32_t j = 0; j < state->range_tombstones_count; j++) {
             is_exact = is_exact && dotset_has(&changes->vector, state->range_tombstones[j].dot);
         }
     }
+    /* If only a failed or damaged copy has some dot, it is unknown whether that write was read. */
     is_exact = is_exact && dotset_covers(&vector, &changes->vector);
     buf_put_u8(out, FORMAT);
     buf_put_u8(out, is_exact);

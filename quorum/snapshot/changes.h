@@ -27,16 +27,19 @@ struct snapshot_changes {
 
     const struct snapshot_sources *sources;
     struct snapshot_calls *calls;
-    struct snapshot_copies copies; /* All of them. Those whose log has been read are failed. */
-    struct dotset vector;          /* The union of their vectors. */
-    struct dotset covered;         /* The old vector, and the dots of the log entries so far. */
-    struct buf found;              /* An array of struct bytes, which becomes `prefixes`. */
-    struct map by_hash;            /* The keys in `found`. */
+    /* All usable copies. A copy is marked as failed here once its log has ended, so that another
+     * one is asked next. */
+    struct snapshot_copies copies;
+    struct dotset vector;  /* The union of their vectors. */
+    struct dotset covered; /* The old vector, and the dots of the log entries so far. */
+    struct buf found;      /* An array of struct bytes, which becomes `prefixes`. */
+    struct map by_hash;    /* The keys in `found`. */
     struct arena keys, page;
     struct snapshot_call call;
     int asked;        /* The copy whose log is being read. */
     int64_t position; /* In that log. */
-    bool is_exact;    /* The next cursor can be trusted. */
+    /* False if `again` has overflowed, so that the next snapshot must read the partition whole. */
+    bool is_exact;
     struct buf again; /* The keys of the next cursor. */
 };
 

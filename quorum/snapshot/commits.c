@@ -71,7 +71,10 @@ static bool is_voter(const struct snapshot_description *copy, const struct attem
     return index >= 0 && attempt_group_has(group, (unsigned)index);
 }
 
-/* Rule 13 of model/txn_model.py. A move hands over the commits, but not the aborts. */
+/* Return true if the member has copied one of the attempt's partitions since the attempt began, in
+ * a move or after losing its log. The sources of that copy have waited for their locks and handed
+ * over their commits, but not their aborts. If the member knows of no commit, there will thus be
+ * none, whatever votes other members still hold (rule 13 of model/txn_model.py). */
 static bool is_successor(const struct snapshot_description *copy,
                          const struct attempt_header *header)
 {
@@ -131,6 +134,8 @@ static bool has_committed(const struct snapshot_sources *sources, const struct a
     if (has_aborted) {
         return false;
     }
+    /* Nobody knows the outcome, but the client may have been told of a commit: after a quorum has
+     * accepted it, or after all voters have said yes. The snapshot must then have the writes. */
     if (highest != NULL) {
         return highest->accepted == TXN_COMMIT;
     }
@@ -146,7 +151,8 @@ static bool must_apply(const struct attempt *attempt, unsigned source)
            attempt->entries[source]->segments.size > 0;
 }
 
-/* A member that has left the partition since the attempt may have missed a delete of the key. */
+/* Return false if the member has left or copied the partition since the attempt. It may then have
+ * missed a later delete of the key, which its locked write would undo. */
 static bool still_replicates(const struct snapshot_description *copy,
                              const struct attempt_group *group)
 {
@@ -175,7 +181,8 @@ static void add_write(struct load *load, unsigned source, struct attempt *attemp
 }
 
 /* Read a slot of the log, as txn/entry.h describes it. Return false if it is malformed. A segment
- * may still have parts that the source has applied, whose keys may have been deleted since. */
+ * is shared by many attempts, so it may have parts that the source has already applied. They are
+ * skipped, because they would bring back the keys that were deleted since. */
 static bool read_slot(struct load *load, unsigned source, struct reader in)
 {
     if (reader_u8(&in) != TXN_LOG_PART) {
@@ -270,6 +277,8 @@ void snapshot_commits_load(struct snapshot_commits *commits, struct snapshot_sou
         attempt->has_committed = has_committed(sources, attempt);
     }
     for (unsigned i = 0; i < sources->count; i++) {
+        /* A source whose log cannot be read lacks committed writes. If it counted toward a quorum,
+         * the snapshot could have only a part of a transaction. */
         if (!read_log(&load, i)) {
             snapshot_sources_exclude(sources, i);
         }

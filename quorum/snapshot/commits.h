@@ -1,7 +1,9 @@
 /* quorum/snapshot/commits.h - decides the attempts that have locks in a cluster snapshot, and holds
  * the writes of those that have committed.
  *
- * Rules 3 and 4 of model/snapshot_model.py. Each attempt is decided once, from the descriptions of
+ * A transaction can be acknowledged while its writes are only in the logs of its voters. The
+ * records alone would then lack it, or have a part of it (rules 3 and 4 of
+ * model/snapshot_model.py). Each attempt is decided once, from the descriptions of
  * all sources, so a source that fails later changes no outcome. A write is in memory once, however
  * many sources have it locked. Pure. */
 #pragma once

@@ -25,6 +25,8 @@ static enum snapshot_trust trust_of(const struct vnode_layer *layer, uint16_t pa
     if (list->self < 0 || vnode_is_excluded(&layer->vnodes, partition)) {
         return SNAPSHOT_UNUSABLE;
     }
+    /* A copy that may have lost records counts toward no quorum. The only replica of a partition
+     * counts anyway, or no snapshot could be taken. */
     if (health_is_unverified(&layer->health, partition) && list->count > 1) {
         return SNAPSHOT_UNVERIFIED;
     }
@@ -66,7 +68,8 @@ static void encode_partition(const struct vnode_layer *layer, uint16_t partition
     }
 }
 
-/* The log has the parts that have got a yes, until the outcome is applied. */
+/* Encode an entry, with the log segments from which the reader can fetch its writes. A part is in
+ * the log from its yes until the outcome is applied. */
 static void encode_entry(const struct entry *entry, struct buf *out)
 {
     uint32_t count = 0;
@@ -92,7 +95,9 @@ static void encode_entry(const struct entry *entry, struct buf *out)
     }
 }
 
-/* An entry that is not logged would not survive a power failure, and may have a wrong outcome. */
+/* Encode the logged entries. Any other entry has neither said yes nor accepted anything, so no
+ * quorum relies on it. Its outcome may come from a recovery that ran after the voters had forgotten
+ * the attempt, and could make the reader decide wrongly. */
 static void encode_entries(const struct entries *entries, struct buf *out)
 {
     size_t count = 0;

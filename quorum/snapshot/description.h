@@ -10,8 +10,8 @@
  *     range tombstone   see range_tombstone_put
  *     orphan        dot (u64, varint) | size varint | key
  *     entry         attempt id | has yes u8 | outcome u8 | accepted u8 | its ballot varint
- *                   | count varint | segments, u64 each | unless the count is 0: size varint |
- * header
+ *                   | count varint | segments, u64 each
+ *                   | unless the count is 0: size varint | header
  *
  * A description is made while writes wait, so it has no values, and only the few keys of orphans.
  * An entry only names the segments of the voter's log (txn/log.h) that have its locked parts. They

@@ -65,6 +65,7 @@ static struct reader receive(struct snapshot_fetch *fetch, unsigned index)
     }
     struct reader in = reader_of(call->body);
     struct bytes next = snapshot_batch_field(&in);
+    /* If a faulty source did not advance, the reader would ask for the same batch forever. */
     in.failed |= next.size > 0 && bytes_compare(next, fetch->options.from) <= 0;
     if (!in.failed && next.size > 0 && bytes_compare(next, fetch->end) < 0) {
         fetch->end = next;
@@ -145,7 +146,9 @@ static void match_digests(struct snapshot_fetch *fetch, unsigned index)
     }
 }
 
-/* The records that do not arrive are beyond fetch->end. */
+/* Receive the records that match_digests has asked for. The copy's digests may reach beyond
+ * fetch->end, where this reply stops, so the copy's list is cut at the first record that is
+ * missing. */
 static bool receive_missing(struct snapshot_fetch *fetch, unsigned index)
 {
     struct snapshot_fetched *fetched = &fetch->copies[index];
@@ -206,6 +209,8 @@ bool snapshot_fetch_wait(struct snapshot_fetch *fetch)
     const struct snapshot_fetch_options options = fetch->options;
     bool is_first = fetch->nearest >= 0 && !fetch->copies[fetch->nearest].is_complete;
 
+    /* If the copy that was to send the records has failed, the digests of the others are of no use.
+     * The fetch begins again with another copy in that role. */
     if (is_first && !receive_first(fetch)) {
         snapshot_fetch_cancel(fetch);
         snapshot_fetch_start(fetch, &options);
@@ -280,7 +285,8 @@ bool snapshot_fetch_next(struct snapshot_fetch *fetch, struct bytes *key, struct
             return true;
         }
     }
-    /* Only a quorum proves that the range has no other key. */
+    /* Copies may have failed during the batch. Without a quorum, even a batch that has ended
+     * normally could lack a key that only the failed copies hold. */
     if (!snapshot_sources_have_quorum(options->sources, options->copies)) {
         fetch->failure = SNAPSHOT_FAILURE_QUORUM;
     } else if (key->size > 0) {

@@ -47,7 +47,9 @@ struct snapshot_fetch {
     bool is_partial; /* The merge of the last key has returned SNAPSHOT_MERGED_SOME. */
     int nearest;     /* The copy that sends records; -1 if all have failed. */
     struct snapshot_fetched copies[QUORUM_REPLICAS_MAX];
-    struct snapshot_commits_cursor locked; /* A key that a transaction creates has no record. */
+    /* The keys of committed writes that are still locked. If such a write creates its key, no copy
+     * has a record yet, and the scans alone would miss it. */
+    struct snapshot_commits_cursor locked;
     struct prefix_filter locked_filter;
 };
 

@@ -101,8 +101,9 @@ struct pass {
     const struct bytes *cursors;
     struct snapshot_changes_visitor visitor;
     bool has_pages;
-    uint32_t opened, begun; /* The number of partitions that have come so far. */
-    struct list open;       /* The parts, by partition. */
+    /* How many partitions were opened, and how many of them were passed to visitor.begin. */
+    uint32_t opened, begun;
+    struct list open; /* The parts, by partition. */
     unsigned open_count;
     struct list waiting; /* The parts with requests in flight, in the order of these. */
 };
@@ -166,7 +167,9 @@ static bool part_end(struct pass *pass, struct part *part)
     struct buf cursor;
 
     if (!snapshot_sources_have_quorum(reader->sources, &part->copies)) {
-        reader->failure = SNAPSHOT_FAILURE_QUORUM; /* The others may know of changes. */
+        /* A partition without changes needs no fetch, so nothing has checked its quorum yet. The
+         * missing copies could hold acknowledged writes that the cursor lacks. */
+        reader->failure = SNAPSHOT_FAILURE_QUORUM;
         reader->failed_partition = part->copies.partition;
         return false;
     }
@@ -247,7 +250,9 @@ static bool part_advance(struct pass *pass, struct part *part, bool is_active)
     return true;
 }
 
-/* Finish the prefixes below `bound`. The keys among them have no record, and so are deleted. */
+/* The scan has reached `bound`, so finish the prefixes below it. A changed key that the scan has
+ * passed without a visit has no live record. It is reported as deleted, or the backup would keep
+ * its earlier value. */
 static bool pass_prefixes(struct pass *pass, struct part *part, struct bytes bound)
 {
     for (; part->prefix_index < part->changes.prefixes_count; part->prefix_index++) {
@@ -416,8 +421,9 @@ static void read_ahead_start(struct scan *scan, struct bytes key, const struct o
     scan->size += ahead->size;
 }
 
-/* The order of the pages is not that of the elements, so a range is of use only while all of it is
- * in memory. The pages beyond that limit are read as they are needed. */
+/* Read the pages of a collection into memory, up to COLLECTION_BYTES_MAX. They arrive by page
+ * number, but the visitor asks for them in the order of the elements, so none can be dropped to
+ * make room. Pages beyond the limit are read when the visitor asks for them. */
 static bool read_ahead_finish(struct snapshot_reader *reader, struct read_ahead *ahead)
 {
     struct snapshot_fetch_options options = ahead->fetch.options;
@@ -520,7 +526,7 @@ static int compare_wanted(const void *a, const void *b)
     return bytes_compare(((const struct wanted *)a)->key, ((const struct wanted *)b)->key);
 }
 
-/* Return true and set `*object`, unless it has no record, if `key` has been read ahead. */
+/* Return true if `key` is in the range that was read ahead. Set `*object` if it has a record. */
 static bool find_ahead(const struct read_ahead *ahead, struct bytes key, struct object *object)
 {
     struct collection_id id;

@@ -15,8 +15,10 @@
 
 enum {
     SNAPSHOT_GET_KEYS_MAX = 128,
-    SNAPSHOT_OPEN_MAX = 256,  /* The partitions that have begun and not ended. */
-    SNAPSHOT_ACTIVE_MAX = 32, /* Only so many of the oldest get more than a few small batches. */
+    SNAPSHOT_OPEN_MAX = 256, /* The partitions that have begun and not ended. */
+    /* So many of the oldest open partitions are *active*, and are read in full batches. The others
+     * get only a few small ones, which is enough to finish a small partition. */
+    SNAPSHOT_ACTIVE_MAX = 32,
 };
 
 struct snapshot_reader {
@@ -39,8 +41,9 @@ struct snapshot_visitor {
 /* Receives the changes of each partition. Partitions begin in order, and the calls for different
  * ones interleave. The arguments are valid during a call. False ends the pass. */
 struct snapshot_changes_visitor {
-    /* Bit i of `replaced`: the earlier keys of database i are void, and all present ones follow.
-     * SNAPSHOT_WHOLE: so it is with all keys, including pages and internal databases. */
+    /* If bit i of `replaced` is set, the visitor must drop the keys that it has of database i, and
+     * all present ones follow. SNAPSHOT_WHOLE means the same for all keys, including pages and
+     * internal databases. */
     bool (*begin)(void *context, uint16_t partition, uint32_t replaced);
     /* A stored key or page that may have changed, in order. An empty object means that the key is
      * deleted; that is not reported in a replaced database. */

@@ -112,6 +112,8 @@ struct snapshot_copies snapshot_sources_copies(const struct snapshot_sources *so
             continue;
         }
         const struct snapshot_partition *state = &sources->descriptions[i].partitions[partition];
+        /* A member that has not learned of a move still takes itself for a replica. A quorum of
+         * such copies could lack the writes that only the new replicas have acknowledged. */
         if (state->epoch > latest) {
             latest = state->epoch;
             copies.count = 0;
@@ -185,10 +187,10 @@ struct decoded {
     const struct snapshot_partition *state;
 };
 
-/* Apply a committed write as its source would, and return true if that changes the record. The
- * write cannot be added to the merged record instead: a later tombstone may remain only on the
- * copies that have the lock, and the merge removes it. No dot set has the new dot, because no
- * member has the number 0 and the last generation is never closed. */
+/* Apply a committed write to the copy that still has it locked, and return true if that changes the
+ * record. The key may have been deleted since, and the other copies may have collected that
+ * tombstone. The merge then drops it, so applying the write after the merge would bring the key
+ * back. */
 static bool apply_locked(const struct snapshot_copy *copy, struct object *object,
                          struct arena *arena)
 {
@@ -199,6 +201,9 @@ static bool apply_locked(const struct snapshot_copy *copy, struct object *object
         return false;
     }
     struct version version = it->version;
+    /* The write has no dot yet, and the merge would take it for replaced if a vector covered the
+     * one that it gets. No vector covers this one: no actor has the member number 0, and actor GC
+     * never closes the last generation. */
     version.dot = (struct dot){(uint64_t)ACTOR_GENERATION_MAX << 32, copy->source + 1ULL};
     *object = object_clone(object, arena);
     (void)object_insert(object, &none, &version, arena);
@@ -264,8 +269,10 @@ static struct object merge_copies(const struct decoded *copies, unsigned count, 
     return merged.object;
 }
 
-/* Return true if the merge has kept a version that a copy denies. The holders may drop it when they
- * apply a write that the denier already has, which adds no dot to the union of the vectors. */
+/* Return true if the merge has kept a version that one copy has applied and no longer holds. The
+ * other copies may only have missed the write that replaced it. When they get that write, the key
+ * changes without a new dot in the union of the vectors, so the next increment would miss the
+ * change unless the cursor lists the key. */
 static bool is_disputed(const struct decoded *copies, unsigned count, const struct object *merged)
 {
     for (unsigned i = 0; i < count; i++) {
@@ -308,7 +315,8 @@ enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *source
         return SNAPSHOT_MERGED_TOO_FEW;
     }
     *out = are_equal ? decoded[0].object : merge_copies(decoded, count, sources->wall_ms, arena);
-    out->residual_count = 0; /* No further write will arrive. */
+    /* Residual dots let a replica refuse late writes, and a snapshot receives none. */
+    out->residual_count = 0;
     bool is_settled = are_readable && (are_equal || !is_disputed(decoded, count, out));
     return is_settled ? SNAPSHOT_MERGED_ALL : SNAPSHOT_MERGED_SOME;
 }

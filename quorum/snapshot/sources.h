@@ -1,9 +1,10 @@
 /* quorum/snapshot/sources.h - the members whose snapshots form a cluster snapshot, and the merge of
  * their records.
  *
- * Rules 2 and 5 of model/snapshot_model.py. A source is one member's snapshot; the caller numbers
- * the sources from 0. All usable copies are read, not only a quorum, so that writes with a lower W
- * are found too. Pure. */
+ * A *source* is one member's snapshot; the caller numbers the sources from 0. A *copy* is what one
+ * source has of a partition. A *snapshot quorum* is enough copies to meet every write quorum, so it
+ * has every acknowledged write. All usable copies are read, so that writes with a lower W are found
+ * too (rules 2 and 5 of model/snapshot_model.py). Pure. */
 #pragma once
 
 #include "quorum/record/object.h"
@@ -49,7 +50,9 @@ struct snapshot_copies {
 /* Which of the copies that have not failed the result of a merge reflects. */
 enum snapshot_merge {
     SNAPSHOT_MERGED_ALL,
-    SNAPSHOT_MERGED_SOME,    /* A record was unreadable, or denies a version of the result. */
+    /* A record was unreadable, or a copy has applied a version of the result and no longer holds
+     * it. */
+    SNAPSHOT_MERGED_SOME,
     SNAPSHOT_MERGED_TOO_FEW, /* They include no snapshot quorum, so there is no result. */
 };
 
@@ -64,7 +67,8 @@ const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned sour
 /* Return when the snapshot was taken, in Unix ms: the lower median of the times of the sources in
  * use, which one wrong clock among three does not move. */
 int64_t snapshot_sources_time_ms(const struct snapshot_sources *sources);
-/* Make all copies of a source unusable. Its epochs still count. */
+/* Make all copies of a source unusable. The source may be the only one that knows a partition's
+ * latest epoch, so its epochs still keep the copies of earlier ones from being used. */
 void snapshot_sources_exclude(struct snapshot_sources *sources, unsigned source);
 /* Return the usable copies of a partition: those of its replicas in the latest epoch. */
 struct snapshot_copies snapshot_sources_copies(const struct snapshot_sources *sources,

@@ -28,7 +28,9 @@ static void on_collected(void *context, struct bytes key, const struct version *
     struct txn_absences *absences = context;
     struct rank rank = rank_of(version);
 
-    /* A tombstone of the lowest rank hides nothing, and a flush changes no absent key. */
+    /* Only the deletes that WATCH must notice are remembered. A tombstone of the lowest rank has
+     * deleted nothing. One that a flush implies can be on a key that was already absent, and would
+     * fail an EXEC although that key has not changed. */
     if (key_is_internal(key) || key_is_range_tombstone(key) ||
         (version->flags & VERSION_IMPLIED) != 0 || rank_compare(rank, RANK_BOTTOM) <= 0) {
         return;

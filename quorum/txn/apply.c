@@ -142,7 +142,9 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
     struct attempt_dot dot;
 
     decide(voter, entry, TXN_COMMIT);
-    if (!entry->is_applied) { /* The applied entries are in the order of this time. */
+    /* The list of applied entries is ordered by `news_ns`, so that must not change in one of
+     * them. */
+    if (!entry->is_applied) {
         entry->news_ns = voter->env->now.ns;
     }
     for (struct reader in = reader_of(dots);

@@ -111,7 +111,8 @@ static bool has_quorums_of_yes(const struct transaction *txn)
     return attempt_find_short_group(&txn->header, txn->votes, SAID_YES) == NULL;
 }
 
-/* The speed of a bulk commit depends on all others, so it fails only if it stands still. */
+/* Extend the deadline of a bulk commit. All bulk commits of a node share one window, so a fixed
+ * deadline would fail one only because others run beside it. */
 static void note_progress(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
@@ -416,7 +417,9 @@ static void on_written(void *context, uint64_t index, const void *answer)
     advance(txn);
 }
 
-/* Return false if the writes have to wait. Writes that end at once must not hold up the loop. */
+/* Start further direct writes, and return false if the attempt has to wait. A write can end inside
+ * the call that starts it, so one turn starts at most a window of them, or other events would be
+ * held up. */
 static bool write_directly(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
@@ -523,10 +526,10 @@ static bool has_any(const struct transaction *txn, uint8_t mask)
     return false;
 }
 
-/* Return true if a voter of `group` that is still awaited has probably stopped. One whose disk
- * hangs answers probes, and gets half of the time, so that the requests that wait for this
- * attempt's locks have the other half. A bulk part takes long on any node, so only probes can tell.
- */
+/* Return true if a voter of `group` that is still awaited has probably stopped. Probes detect that,
+ * unless only its disk hangs. The wait therefore also ends halfway to the deadline, which leaves
+ * time for the requests that wait for this attempt's locks. That limit does not apply to a bulk
+ * part, which takes long on any node. */
 static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_group *group)
 {
     enum { BULK_TIMES = 4 };
@@ -713,7 +716,9 @@ static void commit(struct transaction *txn)
     if (txn->decision == NULL || is_unanimous(txn)) {
         conclude(txn, TXN_COMMIT);
     } else if (txn->header.is_two_round && !may_go_on(txn)) {
-        txn->failure = OUTCOME_CONFLICT; /* The caller checks its own deadline. */
+        /* It is too late to commit this attempt. After a conflict, the caller decides by its own
+         * deadline whether to make another. */
+        txn->failure = OUTCOME_CONFLICT;
     } else {
         propose(txn, TXN_COMMIT);
     }

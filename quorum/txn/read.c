@@ -306,7 +306,8 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                     .vnodes = protocol->vnodes,
                     .plan = {.partition = partition_of_key(env, key),
                              .order = FORWARD_SELF_OR_FIRST,
-                             /* A replica that is short of space stores no repair. */
+                             /* A quorum read repairs the replica that makes it, which needs disk
+                              * space. */
                              .fullest = wants_latest ? DISK_SPACE_OK : DISK_SPACE_FULL,
                              .takes_any = true,
                              .repeatable = true,

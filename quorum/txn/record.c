@@ -85,7 +85,8 @@ struct txn_record txn_record_at(struct env *env, struct bytes key, const struct 
     }
     struct txn_record record = txn_record_of(key, object, MIN(wall_ms, wall_clock_ms(env)), arena);
     if (record.live) {
-        record.expiry_ms = 0; /* The coordinator must not apply its own clock. */
+        /* With the expiry time, a coordinator whose clock has jumped would drop the token. */
+        record.expiry_ms = 0;
     }
     return record;
 }

@@ -82,7 +82,8 @@ static void run(struct txn_voter *voter, struct entry *entry)
         return;
     }
     struct attempt_header header = {0};
-    if (entry->unfinished_count > 0) { /* The entry may be gone afterwards. */
+    /* apply_continue may free the entry, and send_dots needs the header after that. */
+    if (entry->unfinished_count > 0) {
         header = attempt_header_copy(
             &entry->decoded, arena_alloc(&voter->env->step, attempt_header_size(&entry->decoded)));
     }
@@ -255,7 +256,9 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
         }
         if (body->outcome != TXN_UNDECIDED) {
             apply_learn(voter, entry, body->outcome, body->issuers, body->issuers_count);
-            entry->ack_member = from; /* An earlier sender asks again. */
+            /* Several nodes may announce the outcome. Only the last is answered, and the others
+             * send it again. */
+            entry->ack_member = from;
             entry->ack_request = message->request;
         }
         ASSERT(known == TXN_UNDECIDED || entry->outcome == known);
