@@ -15,8 +15,9 @@ DIFFER_MODES = 8
 THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction"
 THREADED_TESTS = (THREADED_UNITS.replace(" ", "|") + "|e2e_kill9|e2e_large|e2e_compact|e2e_checkpoints|e2e_partition_transfer|"
                   "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced")
-TOTALS = r"^\d+ passed, .*failed$"
-APPS_TOTALS = r"^\d+ passed, .*skipped$"
+TOTALS = r"^[1-9]\d* passed, .*failed$"
+APPS_TOTALS = r"^[1-9]\d* passed, .*skipped$"
+CASES = {"cases": r"^ok \w+ \("}  # As run_claims prints them.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -27,8 +28,9 @@ class Step:
     minutes: float  # The length of a timed step, or the expected duration of another on two cores.
     is_alone: bool = False  # The step waits until the machine is idle.
     parts: int = 1  # {seconds} is the length of the run divided by this.
-    counts: dict = dataclasses.field(default_factory=dict)  # For each unit of work, a pattern for the numbers to add up.
-    summary: str = ""  # Or a pattern for the line that says how much has run.
+    # For each unit of work, a pattern for the numbers to add up. Without a group, its matches are counted.
+    counts: dict = dataclasses.field(default_factory=dict)
+    summary: str = ""  # Or a pattern for the line that says how much has run. It must not match if that is nothing.
     failure: str = r"^(FAILED|  FAILED)\b.*(\n  .*){0,3}"  # A pattern for the report of one failure.
 
     def is_timed(self):
@@ -52,8 +54,8 @@ def chaos(name, subject, words, minutes):
                 counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")})
 
 
-def long_cases(name, subject, script):
-    return Step(name, subject, f"./dev build && tests/e2e/data/{script} build/release/ringfort --long", 1)
+def long_cases(name, subject, script, counts):
+    return Step(name, subject, f"./dev build && tests/e2e/data/{script} build/release/ringfort --long", 1, counts=counts)
 
 
 STEPS = [
@@ -87,20 +89,21 @@ STEPS = [
          "./dev upgrade", 5, counts={"operations": counted("upgrade_operations")}),
     Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 4, summary=APPS_TOTALS),
     Step("apps/calm", "Unmodified applications", "./dev apps", 3, summary=APPS_TOTALS),
-    long_cases("backup/long", "The long cases of backup and restore", "backup.py"),
-    long_cases("import/long", "The long cases of import", "migrate.py"),
+    long_cases("backup/long", "The long cases of backup and restore", "backup.py", {"restores": counted("backup_restores")}),
+    long_cases("import/long", "The long cases of import", "migrate.py", CASES),
     Step("tsan", "The tests with threads, under ThreadSanitizer",
          f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'", 6,
-         summary=r"\d+ tests failed out of \d+$", failure=r"^\s+\d+ - \w+ \(.*"),
+         summary=r"\d+ tests failed out of [1-9]\d*$", failure=r"^\s+\d+ - \w+ \(.*"),
     Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 7, summary=TOTALS),
     Step("platform/debian-13", "The build, the short suite and the crash tests on Debian 13", "./dev platform debian-13", 10,
          summary=TOTALS),
     Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 7, summary=TOTALS),
-    Step("package", "The Debian package under systemd, and the container files", "./dev package --test", 5),
+    Step("package", "The Debian package under systemd, and the container files", "./dev package --test", 5, counts=CASES),
     Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
     Step("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 5, summary=TOTALS),
-    Step("clients", "The latest clients from npm, through a restart", "./dev clients", 1),
-    Step("console", "The web console in Chromium", "./dev console", 3),
+    Step("clients", "The latest clients from npm, through a restart", "./dev clients", 1,
+         counts={"cases": counted("npm_client_claims")}),
+    Step("console", "The web console in Chromium", "./dev console", 3, counts=CASES),
     Step("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 7,
-         summary=r"^killed \d+ of \d+", failure=r"^\w+ .*SURVIVED.*"),
+         summary=r"^killed \d+ of [1-9]\d*", failure=r"^\w+ .*SURVIVED.*"),
 ]

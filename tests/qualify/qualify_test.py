@@ -105,6 +105,14 @@ class QualifyTest(unittest.TestCase):
             self.assertEqual(self.qualify([Step("alone", "", "true", 1, is_alone=True)]), 0)
         self.assertEqual(busy.call_count, 6)
 
+    def test_a_real_step_fails_if_it_has_tested_nothing(self):
+        totals = "{0} passed, 0 failed\n{0} passed, 0 failed, 3 skipped\n0 tests failed out of {0}\nkilled {0} of {0}\n"
+        for step in STEPS:
+            for output in [] if step.name.startswith("build/") else ["", totals.format(0)]:
+                self.assertTrue(Record("", "", "").add(step, "", 1, "", output).failures, step.name)
+            if step.summary or step.counts == qualify.campaigns.CASES:
+                self.assertFalse(Record("", "", "").add(step, "", 1, "", totals.format(10) + "ok a_case (0.1 s)").failures, step.name)
+
     def test_the_timed_steps_have_half_an_hour(self):
         self.assertGreaterEqual(sum(step.minutes for step in STEPS if step.is_timed()), 30)
 

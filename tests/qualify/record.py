@@ -57,7 +57,7 @@ class Record:
 
     def add(self, step, command, seconds, problem, output):
         """Record a run with this output. `problem` says how the command has failed, or is empty. Return the run."""
-        counts = {unit: sum(map(int, re.findall(pattern, output, re.MULTILINE))) for unit, pattern in step.counts.items()}
+        counts = {unit: total(pattern, output) for unit, pattern in step.counts.items()}
         summaries = [match[0] for match in re.finditer(step.summary, output, re.MULTILINE)] if step.summary else []
         texts = [match[0] for match in re.finditer(step.failure, output, re.MULTILINE)] if problem else []
         if problem and not texts:
@@ -68,6 +68,10 @@ class Record:
         failures = [Failure(first + i, shortened(text)) for i, text in enumerate(dict.fromkeys(texts))]
         self.runs.append(Run(step.name, command, round(seconds, 1), counts, "".join(summaries[-1:]), failures))
         return self.runs[-1]
+
+
+def total(pattern, output):
+    return sum(int(match[1]) if match.groups() else 1 for match in re.finditer(pattern, output, re.MULTILINE))
 
 
 def shortened(text):

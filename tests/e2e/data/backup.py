@@ -17,7 +17,7 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, check, check_equal, encode, exit_of, fields, main, read_text, run, served,
+from cluster import (Cluster, Connection, Error, check, check_equal, count, encode, exit_of, fields, main, read_text, run, served,
                      spawn, start_redis, stop, wait_until)
 
 OPTIONS = {"partitions": 32, "request-timeout-ms": 8000}
@@ -187,8 +187,8 @@ def back_up_under_load(binary, cluster, directory):
         with cluster[0].connect(60) as connection:
             served(connection, "SET", "large", "overwritten")
             served(connection, "SET", "later", 1)
-        count = tellers[0].acknowledged
-        wait_until(lambda: tellers[0].acknowledged >= count + 20, "the cluster serves writes during the backup")
+        before = tellers[0].acknowledged
+        wait_until(lambda: tellers[0].acknowledged >= before + 20, "the cluster serves writes during the backup")
 
     tellers = [Teller(cluster[i % 2].port, i) for i in range(TELLERS)]
     wait_until(lambda: all(teller.acknowledged >= 50 for teller in tellers), "the logs have pages", 120)
@@ -314,6 +314,7 @@ def test(binary, sizes):
 
         for nodes in sizes:
             restore(binary, directory, nodes, check_restored)
+            count("backup_restores", 1)
         if len(sizes) > 1:
             a_stale_node_does_not_make_the_cluster_look_empty(binary, cluster, directory)
 
