@@ -329,6 +329,8 @@ def negative_test(cluster, clients):
     expose(clients, number, -math.inf, math.inf)
     check(lasting.problem(None) is None and counted.problem(counted.acknowledged - 1) is None and LAST_WRITE_MISSED.used == 2,
           "the earlier state of an exposed key is excused")
+    check(lasting.problem(b"never-written") and counted.problem(counted.acknowledged + step),
+          "an exposed key may not show a value that it never had")
     end_exposure(clients)
     refuses(clients, cluster, *lies[0])
     refuses(clients, cluster, *lies[-1])
