@@ -1,6 +1,7 @@
 # Differential tests against redis-server, and negative tests that prove a difference is detected.
 if(TARGET ringfort)
   find_program(DIFFER_PYTHON python3 HINTS /usr/bin REQUIRED)
+  add_test(NAME differ_accepted COMMAND ${DIFFER_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/accepted_test.py)
   set(DIFFER ${DIFFER_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/differ.py $<TARGET_FILE:ringfort>)
   add_test(NAME differ COMMAND ${DIFFER} --commands 2500 --seed 1)
   add_test(NAME differ_negative COMMAND ${DIFFER} --commands 5000 --seed 1 --mode one --negative)

@@ -417,9 +417,10 @@ def compare_with(server, program, given):
         return
     failed = total = 0
     everything = given.mode is None and given.only is None
-    accepted = Accepted(read(), server)
+    lines = read()
     for mode in [given.mode] if given.mode else MODES:
         given.mode = mode
+        accepted = Accepted(lines, server, is_cluster_mode=mode == "cluster")
         commands = min(given.commands // len(TALKS), ALONE_MOST) if everything and mode in TALKS else given.commands
         commands = max(commands // TYPES_PART, 1) if everything and mode in SCENARIOS else commands
         random.seed(given.seed)
@@ -448,7 +449,7 @@ def compare_with(server, program, given):
         check(done > 0 or found, f"the mode {mode} has compared at least one command")
         check(done < ENOUGH or how is not compare or not world.not_done,
               f"each command has worked at least once in Redis, but not {sorted(world.not_done)}")
-    for line in accepted.lines:
+    for line in lines:
         if line.used:
             print(f"  excused {line.used} times: {line.command} | {line.how}")
     if everything:

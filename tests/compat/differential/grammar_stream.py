@@ -17,7 +17,7 @@ GROUPS = ["g", "g", "g", "h", "", b"g\0"]
 CONSUMERS = ["alice", "bob", "al", "", b"al\0", b"al\0\0", b"al\xff", "c" * 200]
 ODD_IDS = ["-", "+", "$", ">", "", "0", "0-0", "0-1", "(0-0", "(-", "(", "5-", "-5", "1-2-3", "05-+1", " 7", "x", "5-*",
            f"{MAX}", f"({MAX}-{MAX}", f"{MAX + 1}", f"3-{MAX}", b"4\0x"]
-HIDDEN = {b"idle", b"inactive", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
+HIDDEN = {b"idle", b"inactive", b"seen-time"}
 # Fields of XINFO that only one side has, or that Redis 7.0 counts wrongly after entries have been removed.
 OMITTED = {REDIS_7: {b"inactive", b"active-time", b"entries-read", b"lag"}, VALKEY_9: set(),
            REDIS_8: {b"idmp-duration", b"idmp-maxsize", b"pids-tracked", b"iids-tracked", b"iids-added", b"iids-duplicates",
@@ -25,7 +25,7 @@ OMITTED = {REDIS_7: {b"inactive", b"active-time", b"entries-read", b"lag"}, VALK
 
 
 def without_times(reply):
-    """Hide times in XINFO, and the fields about Redis's radix tree."""
+    """Hide times in XINFO."""
     kind, value = reply
     if not isinstance(value, list):
         return (kind, "now") if kind == b":" and 10**12 < int(value) < 10**13 else reply
@@ -40,6 +40,15 @@ def without_fields(reply, names):
         return reply
     found = [i for i in range(0, len(value), 2) if value[i][0] == b"$" and value[i][1] in names]
     return kind, [without_fields(item, names) for i, item in enumerate(value) if i - i % 2 not in found]
+
+
+def without_radix_tree(reply):
+    """Hide the numbers that describe Redis's radix tree."""
+    kind, value = reply
+    if not isinstance(value, list):
+        return reply
+    names = [(b"$", b"radix-tree-keys"), (b"$", b"radix-tree-nodes")]
+    return kind, [(item[0], b"0") if i > 0 and value[i - 1] in names else item for i, item in enumerate(value)]
 
 
 def id_of(text):
@@ -217,8 +226,10 @@ def send(pair, words):
     if words[0] == b"XINFO":
         theirs, ours = pair.both(*words)
         if pair.server == VALKEY_9 and len(words) > 2:
-            theirs = with_true_lag(theirs, summary(pair.theirs, words[2]))
-        theirs, ours = (without_times(without_fields(reply, OMITTED[pair.server])) for reply in (theirs, ours))
+            theirs, _ = pair.accepted.adjust(words, theirs, ours, with_true_lag, summary(pair.theirs, words[2]))
+        theirs, ours = pair.accepted.adjust(words, theirs, ours, without_fields, OMITTED[pair.server])
+        theirs, ours = pair.accepted.adjust(words, theirs, ours, without_radix_tree)
+        theirs, ours = pair.accepted.adjust(words, theirs, ours, without_times)
         pair.require(theirs == ours, theirs, ours)
     elif is_comparable(pair, words):
         reply = pair.same(*words, view=without_idle if words[0] == b"XPENDING" else lambda reply: reply)

@@ -80,7 +80,7 @@ class Pair:
     def same(self, *words, view=lambda reply: reply):
         """Send a command, and require replies for which `view` is equal. Return Ringfort's, plain."""
         theirs, ours = self.both(*words)
-        self.require(view(theirs) == view(ours) or self.accepted.is_due_to_version(words, theirs, ours), theirs, ours)
+        self.require(theirs == ours or self.accepted.find_parsed(as_words(words), theirs, ours, view), theirs, ours)
         return plain(ours)
 
     @staticmethod

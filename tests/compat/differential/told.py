@@ -6,7 +6,6 @@ import socket
 
 import silence
 from accepted import as_text
-from reference import VALKEY_9
 from resp import encode, quoted, split
 
 COMMANDS = 60   # Commands per session.
@@ -64,20 +63,13 @@ class Side:
             one.socket.close()
 
 
-def but_by_chance(words, told):
-    """Remove Redis's key miss events for SCAN ... TYPE.
-
-    They concern expired keys that Redis has not yet deleted. Ringfort does not send them."""
+def without_key_misses(told):
     lines, events = told
-    if words[0].upper() == b"SCAN":
-        events = [event for event in events if b"keymiss" not in event[1]]
-    return lines, events
+    return lines, [event for event in events if b"keymiss" not in event[1]]
 
 
-def may_expire_at_once(words):
-    """Return whether a command can give a key a time in the past. Valkey reports that as `expired` instead of `del`."""
-    upper = [word.upper() for word in words]
-    return b"EXPIRE" in upper[0] or not {b"EXAT", b"PXAT", b"ABSTTL"}.isdisjoint(upper)
+def without_events(told):
+    return told[0], []
 
 
 def compare(world, draw):
@@ -92,9 +84,8 @@ def compare(world, draw):
         line = their_reply != our_reply and world.accepted.find(as_text(words[0]).lower(), words, their_reply, our_reply)
         if line and line.instead:  # Only one of the servers has looked at the key.
             continue
-        theirs = but_by_chance(words, theirs)
-        if world.server == VALKEY_9 and may_expire_at_once(words):
-            theirs, ours = theirs[0], ours[0]
+        theirs, _ = world.accepted.adjust(words, theirs, ours, without_key_misses)
+        theirs, ours = world.accepted.adjust(words, theirs, ours, without_events)
         if theirs != ours:
             print(f"--- MONITOR output and events for {' '.join(map(quoted, words))[:400]}\n  redis: {str(theirs)[:400]}\n"
                   f"  ours:  {str(ours)[:400]}", flush=True)

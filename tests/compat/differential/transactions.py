@@ -22,7 +22,7 @@ def draw_command(world, draw):
     while True:
         words = draw()
         name = words[0].decode().lower()
-        if not any(name in line.names or name == "object" for line in world.accepted.lines):
+        if not any(name in line.names or name == "object" for line in world.accepted.lines if line.how != "by without_events"):
             return [words[0]] + [random.choice(KEYS) if i == 0 and name != "bitop" else word for i, word in enumerate(words[1:])]
 
 
@@ -59,12 +59,6 @@ def ask(connection, words):
             pass
 
 
-def are_both_aborts(words, theirs, ours):
-    """Return whether an EXEC had keys of several slots, which Ringfort reports, and another reason to abort, which the
-    server reports: a failed WATCH, or in Valkey a rejected command."""
-    return words == [b"EXEC"] and theirs.startswith((b"*-1\r\n", b"_\r\n", b"-EXECABORT")) and ours.startswith(b"-CROSSSLOT")
-
-
 def compare(world, draw):
     """Run one session on both servers. Return the number of commands, and whether all replies were the same."""
     steps = draw_session(world, draw)
@@ -76,7 +70,7 @@ def compare(world, draw):
             ask(first, [b"HELLO", protocol])
             replies.append([ask((first, second)[client], words) for client, words in steps])
     for number, (theirs, ours) in enumerate(zip(*replies)):
-        if theirs != ours and not are_both_aborts(steps[number][1], theirs, ours):
+        if theirs != ours and not (steps[number][1] == [b"EXEC"] and world.accepted.find("exec", [b"EXEC"], theirs, ours)):
             print(f"--- RESP{protocol.decode()}, transactions:")
             for client, words in steps[max(0, number - 2 * QUEUED_MAX):number + 1]:
                 print(f"  client {client}: " + " ".join(map(quoted, words))[:200])
