@@ -1,7 +1,7 @@
 /* quorum/record/message_table.h - the declaration of every message about data.
  *
- * The structs, the encoding, the validation, the copy, the epoch fence, the dispatch and the tables
- * of docs/internals/peer-protocol.md are derived from these rows. That page has the steps for a new
+ * The structs, the encoding, the validation, the copy, the epoch fence and the dispatch are derived
+ * from these rows. docs/internals/peer-protocol.md has the steps for a new
  * message. base/schema.h explains the fields. A number never changes its meaning.
  *
  * MESSAGE(number, NAME, name, key, epoch, handler, module, check, fields)
