@@ -262,9 +262,7 @@ static unsigned damaged_replicas(const struct sim *sim)
     return count;
 }
 
-/* Return the time that a node needs to copy all records from each other replica, one chunk after
- * another. With chunks of one key, that can exceed the usual time limit. */
-static uint64_t copying_ms(const struct sim *sim)
+uint64_t sim_copying_ms(const struct sim *sim)
 {
     const struct swarm *swarm = &sim->swarm;
     uint64_t chunk_ns = 2 * (swarm->net.high + swarm->disk_read.high + swarm->disk_sync.high);
@@ -285,7 +283,7 @@ static void settle(struct sim *sim)
     /* Only the periodic replica comparison finds a record that was silently lost before a
      * restart. */
     uint64_t max_ms =
-        (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS + copying_ms(sim);
+        (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS + sim_copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     unsigned damaged_min = damaged_replicas(sim);
     bool has_recovered = false;

@@ -214,5 +214,8 @@ void faults_end(struct sim *sim);
 /* Return the virtual time from which no member is paused. A pause outlasts the end of the faults.
  */
 uint64_t sim_awake_ns(const struct sim *sim);
+/* Return the time that a node needs to copy all records from each other replica, one chunk after
+ * another. With chunks of one key, that can exceed the usual time limits. */
+uint64_t sim_copying_ms(const struct sim *sim);
 /* Run events until virtual time `until_ns` or until the run fails. */
 void sim_until(struct sim *sim, uint64_t until_ns);

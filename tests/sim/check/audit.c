@@ -185,7 +185,8 @@ void audit_run(struct sim *sim)
         client_wake(sim, CLIENTS_AUDIT + i, 0);
     }
     /* Corrupt replicas are rebuilt one at a time, which takes longer. */
-    uint64_t max_ms = sim->swarm.faults[FAULT_CORRUPTION] ? 2 * AUDIT_MAX_MS : AUDIT_MAX_MS;
+    uint64_t max_ms =
+        (sim->swarm.faults[FAULT_CORRUPTION] ? 2ULL : 1ULL) * AUDIT_MAX_MS + sim_copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     while (sim->failed == CHECK_NONE && !audit_done(sim) && sim->now_ns < until_ns) {
         sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
