@@ -313,10 +313,22 @@ static bool has_verified_by_transfer(struct sim *sim)
     return sim->invariants.verified_by_transfer;
 }
 
+static bool may_damage_records(const struct sim *sim)
+{
+    const bool *faults = sim->swarm.faults;
+
+    return faults[FAULT_CORRUPTION] || faults[FAULT_SILENT_LOSS] || faults[FAULT_DISK_READ] ||
+           sim->swarm.reverts_records || sim->clone.made;
+}
+
 void invariants_check_transfers(struct sim *sim, unsigned node)
 {
     const struct node *core = sim->nodes[node].core;
     const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
+    if (quorum != NULL && quorum->env.stats.scrub_corrupt_vnodes > 0 && !may_damage_records(sim)) {
+        sim_fail(sim, CHECK_CONVERGENCE, "n%u rebuilds a partition although no record is damaged",
+                 node + 1);
+    }
     if (quorum == NULL || quorum->env.stats.transfers_started == 0) {
         return;
     }
