@@ -24,7 +24,7 @@
 #include <unistd.h>
 
 enum {
-    TRANSFERS_MAX = 6,
+    JOBS_MAX = 6,
     ATTEMPTS_MAX = 3,
     RETRY_MS = 500,         /* For each attempt so far. */
     RETRIES_END_MS = 45000, /* rclone has then made attempts of its own. */
@@ -36,7 +36,7 @@ enum {
 };
 
 /* One run of rclone on a file or on the whole remote. */
-struct transfer {
+struct rclone_job {
     const char *verb; /* For messages. */
     char name[NAME_MAX + 1], path[PATH_MAX], offset[32], size[32];
     struct location_part part; /* What a read asks for. Its name is not set. */
@@ -53,8 +53,8 @@ struct location {
     bool has_failed;
     struct buf mac_keys; /* LOCATION_MAC_SIZE bytes for each identity in the key file. */
     uint64_t stored_size;
-    struct transfer *transfers[TRANSFERS_MAX]; /* Oldest first; either all puts or all gets. */
-    unsigned transfers_count;
+    struct rclone_job *jobs[JOBS_MAX]; /* Oldest first; either all puts or all gets. */
+    unsigned jobs_count;
     void (*on_wait)(void *context);
     void *context;
     const volatile sig_atomic_t *is_interrupted; /* May be NULL. */
@@ -134,53 +134,53 @@ void location_watch(struct location *location, const volatile sig_atomic_t *is_i
 
 /* Start `rclone WORDS... PATH`. `words` ends with NULL. The words "--size" and "--count" get the
  * size of `part`, and "--offset" gets its offset. */
-static struct transfer *transfer_start(const struct location *location, const char *verb,
-                                       const char *const *words, struct location_part part,
-                                       struct bytes input)
+static struct rclone_job *job_start(const struct location *location, const char *verb,
+                                    const char *const *words, struct location_part part,
+                                    struct bytes input)
 {
     const char *name = part.name;
-    struct transfer *transfer = mem_alloc_zero(1, sizeof(*transfer));
+    struct rclone_job *job = mem_alloc_zero(1, sizeof(*job));
     bool has_separator = name[0] == '\0' || strchr(":/", strchr(location->remote, '\0')[-1]);
     size_t count = 0;
 
-    transfer->verb = verb;
-    snprintf(transfer->name, sizeof(transfer->name), "%s", name);
-    snprintf(transfer->path, sizeof(transfer->path), "%s%s%s", location->remote,
-             has_separator ? "" : "/", name);
-    snprintf(transfer->size, sizeof(transfer->size), "%" PRIu64, part.size);
-    snprintf(transfer->offset, sizeof(transfer->offset), "%" PRIu64, part.offset);
-    transfer->part = (struct location_part){NULL, part.offset, part.size};
-    transfer->argv[count++] = "rclone";
+    job->verb = verb;
+    snprintf(job->name, sizeof(job->name), "%s", name);
+    snprintf(job->path, sizeof(job->path), "%s%s%s", location->remote, has_separator ? "" : "/",
+             name);
+    snprintf(job->size, sizeof(job->size), "%" PRIu64, part.size);
+    snprintf(job->offset, sizeof(job->offset), "%" PRIu64, part.offset);
+    job->part = (struct location_part){NULL, part.offset, part.size};
+    job->argv[count++] = "rclone";
     for (; *words != NULL; words++) {
-        transfer->argv[count++] = *words;
+        job->argv[count++] = *words;
         if (strcmp(*words, "--size") == 0 || strcmp(*words, "--count") == 0) {
-            transfer->argv[count++] = transfer->size;
+            job->argv[count++] = job->size;
         } else if (strcmp(*words, "--offset") == 0) {
-            transfer->argv[count++] = transfer->offset;
+            job->argv[count++] = job->offset;
         }
     }
-    transfer->argv[count++] = "--";
-    transfer->argv[count++] = transfer->path;
-    ASSERT(count < ARRAY_COUNT(transfer->argv));
-    child_init(&transfer->child, input);
-    child_start(&transfer->child, transfer->argv);
-    return transfer;
+    job->argv[count++] = "--";
+    job->argv[count++] = job->path;
+    ASSERT(count < ARRAY_COUNT(job->argv));
+    child_init(&job->child, input);
+    child_start(&job->child, job->argv);
+    return job;
 }
 
-static void transfer_free(struct transfer *transfer)
+static void job_free(struct rclone_job *job)
 {
-    child_release(&transfer->child);
-    mem_free(transfer);
+    child_release(&job->child);
+    mem_free(job);
 }
 
-/* Wait for the end of a transfer's process. Return false if it is slow and the user gives up. */
-static bool transfer_wait(const struct location *location, const struct transfer *transfer,
-                          uint64_t began_ms)
+/* Wait for the end of a job's process. Return false if it is slow and the user gives up. */
+static bool job_wait(const struct location *location, const struct rclone_job *job,
+                     uint64_t began_ms)
 {
-    while (child_outlasts_second(&transfer->child)) {
+    while (child_outlasts_second(&job->child)) {
         if (location->is_interrupted != NULL && *location->is_interrupted &&
             progress_now_ms() - began_ms >= SLOW_MS) {
-            return fail(location, transfer->verb, transfer->name, "the store does not answer");
+            return fail(location, job->verb, job->name, "the store does not answer");
         }
         if (location->on_wait != NULL) {
             location->on_wait(location->context);
@@ -189,15 +189,14 @@ static bool transfer_wait(const struct location *location, const struct transfer
     return true;
 }
 
-/* Wait for a transfer, repeat it if necessary, and free it. `out` receives its output and may be
+/* Wait for a job, repeat it if necessary, and free it. `out` receives its output and may be
  * NULL. A remote that does not exist has an empty listing.
  *
  * If the store fails to describe a file, rclone takes it for an empty directory and reports
  * success. A read that is too short is therefore repeated too, and the caller checks the size. */
-static bool transfer_finish(const struct location *location, struct transfer *transfer,
-                            struct buf *out)
+static bool job_finish(const struct location *location, struct rclone_job *job, struct buf *out)
 {
-    bool is_listing = strcmp(transfer->verb, "list") == 0, is_ok = false, is_done = false;
+    bool is_listing = strcmp(job->verb, "list") == 0, is_ok = false, is_done = false;
     uint64_t began_ms = progress_now_ms();
 
     for (unsigned attempts = 1;
@@ -205,38 +204,38 @@ static bool transfer_finish(const struct location *location, struct transfer *tr
          attempts++) {
         if (attempts > 1) {
             process_sleep_ms((attempts - 1) * RETRY_MS);
-            child_start(&transfer->child, transfer->argv);
+            child_start(&job->child, job->argv);
         }
-        if (!transfer_wait(location, transfer, began_ms)) {
-            transfer_free(transfer);
+        if (!job_wait(location, job, began_ms)) {
+            job_free(job);
             return false;
         }
-        int status = child_wait(&transfer->child);
+        int status = child_wait(&job->child);
         is_ok = (status == 0 || (status == RCLONE_NO_DIRECTORY && is_listing)) &&
-                (out == NULL || child_output(&transfer->child, transfer->part.size, out));
-        is_done = is_ok && (out == NULL || out->size >= transfer->size_min);
+                (out == NULL || child_output(&job->child, job->part.size, out));
+        is_done = is_ok && (out == NULL || out->size >= job->size_min);
     }
     char error[REDACT_SIZE];
-    is_ok = is_ok || fail(location, transfer->verb, transfer->name,
-                          rclone_error(location, &transfer->child, error));
-    transfer_free(transfer);
+    is_ok =
+        is_ok || fail(location, job->verb, job->name, rclone_error(location, &job->child, error));
+    job_free(job);
     return is_ok;
 }
 
-static struct transfer *take_transfer(struct location *location, unsigned index)
+static struct rclone_job *take_job(struct location *location, unsigned index)
 {
-    struct transfer *transfer = location->transfers[index];
+    struct rclone_job *job = location->jobs[index];
 
-    location->transfers_count--;
-    memmove(&location->transfers[index], &location->transfers[index + 1],
-            (location->transfers_count - index) * sizeof(transfer));
-    return transfer;
+    location->jobs_count--;
+    memmove(&location->jobs[index], &location->jobs[index + 1],
+            (location->jobs_count - index) * sizeof(job));
+    return job;
 }
 
 void location_cancel(struct location *location)
 {
-    while (location->transfers_count > 0) {
-        transfer_free(take_transfer(location, 0));
+    while (location->jobs_count > 0) {
+        job_free(take_job(location, 0));
     }
     location->has_failed = false;
 }
@@ -578,8 +577,8 @@ static bool put_in_directory(struct location *location, const char *name, struct
 /* Wait until at most `count` files are being stored, or one has failed. */
 static bool wait_for_puts(struct location *location, unsigned count)
 {
-    while (!location->has_failed && location->transfers_count > count) {
-        location->has_failed = !transfer_finish(location, take_transfer(location, 0), NULL);
+    while (!location->has_failed && location->jobs_count > count) {
+        location->has_failed = !job_finish(location, take_job(location, 0), NULL);
     }
     return !location->has_failed;
 }
@@ -588,7 +587,7 @@ static bool put_in_remote(struct location *location, const char *name, struct by
 {
     static const char *const WORDS[] = {"rcat", "--size", NULL};
 
-    location->transfers[location->transfers_count++] = transfer_start(
+    location->jobs[location->jobs_count++] = job_start(
         location, "write", WORDS, (struct location_part){name, .size = contents.size}, contents);
     return true;
 }
@@ -599,7 +598,7 @@ bool location_put(struct location *location, const char *name, struct bytes cont
 
     buf_init(&encrypted, SIZE_MAX);
     location->has_failed =
-        !wait_for_puts(location, TRANSFERS_MAX - 1) ||
+        !wait_for_puts(location, JOBS_MAX - 1) ||
         (is_encrypted(name) &&
          run_age(location, "--encrypt", name, contents, &encrypted) != LOCATION_OK) ||
         !(location->remote != NULL ? put_in_remote : put_in_directory)(
@@ -622,10 +621,10 @@ void location_create_bucket(struct location *location)
     static const char *const WORDS[] = {"mkdir", "--s3-no-check-bucket=false", NULL};
 
     if (location->remote != NULL) {
-        struct transfer *transfer = transfer_start(
-            location, "create", WORDS, (struct location_part){.name = ""}, (struct bytes){0});
-        (void)transfer_wait(location, transfer, progress_now_ms());
-        transfer_free(transfer);
+        struct rclone_job *job = job_start(location, "create", WORDS,
+                                           (struct location_part){.name = ""}, (struct bytes){0});
+        (void)job_wait(location, job, progress_now_ms());
+        job_free(job);
     }
 }
 
@@ -644,11 +643,10 @@ bool location_delete(struct location *location, const char *const *names, size_t
         }
     }
     if (list.size > 0) {
-        is_ok =
-            transfer_finish(location,
-                            transfer_start(location, "delete from", WORDS,
-                                           (struct location_part){.name = ""}, buf_bytes(&list)),
-                            NULL);
+        is_ok = job_finish(location,
+                           job_start(location, "delete from", WORDS,
+                                     (struct location_part){.name = ""}, buf_bytes(&list)),
+                           NULL);
     }
     buf_release(&list);
     return is_ok;
@@ -696,8 +694,7 @@ static bool describe_remote(struct location *location, const char *name, struct 
     static const char *const WORDS[] = {"lsf", "--files-only", "--format=sp", NULL};
     const struct location_part part = {name, .size = LISTING_SIZE_MAX};
 
-    return transfer_finish(location,
-                           transfer_start(location, "list", WORDS, part, (struct bytes){0}), out);
+    return job_finish(location, job_start(location, "list", WORDS, part, (struct bytes){0}), out);
 }
 
 static bool list_remote(struct location *location, struct arena *arena, struct buf *files)
@@ -741,22 +738,22 @@ static struct location_part whole_file(const char *name)
     return (struct location_part){name, .size = LOCATION_WHOLE_SIZE_MAX + 1};
 }
 
-static struct transfer *start_get(struct location *location, struct location_part part)
+static struct rclone_job *start_get(struct location *location, struct location_part part)
 {
     static const char *const WORDS[] = {"cat", "--no-traverse", "--offset", "--count", NULL};
 
-    return transfer_start(location, "read", WORDS, part, (struct bytes){0});
+    return job_start(location, "read", WORDS, part, (struct bytes){0});
 }
 
-/* Return the index of the transfer of a part, or their number. */
-static unsigned find_transfer(const struct location *location, struct location_part part)
+/* Return the index of the job of a part, or their number. */
+static unsigned find_job(const struct location *location, struct location_part part)
 {
     unsigned index = 0;
 
-    for (; index < location->transfers_count; index++) {
-        const struct transfer *transfer = location->transfers[index];
-        if (strcmp(transfer->name, part.name) == 0 && transfer->part.offset == part.offset &&
-            transfer->part.size == part.size) {
+    for (; index < location->jobs_count; index++) {
+        const struct rclone_job *job = location->jobs[index];
+        if (strcmp(job->name, part.name) == 0 && job->part.offset == part.offset &&
+            job->part.size == part.size) {
             break;
         }
     }
@@ -765,13 +762,13 @@ static unsigned find_transfer(const struct location *location, struct location_p
 
 bool location_prefetch_part(struct location *location, struct location_part part)
 {
-    unsigned index = find_transfer(location, part);
+    unsigned index = find_job(location, part);
 
-    if (location->remote == NULL || index == TRANSFERS_MAX || part.size > PREFETCH_SIZE_MAX) {
+    if (location->remote == NULL || index == JOBS_MAX || part.size > PREFETCH_SIZE_MAX) {
         return false;
     }
-    if (index == location->transfers_count) {
-        location->transfers[location->transfers_count++] = start_get(location, part);
+    if (index == location->jobs_count) {
+        location->jobs[location->jobs_count++] = start_get(location, part);
     }
     return true;
 }
@@ -805,11 +802,11 @@ static bool fetch(struct location *location, struct location_part part, uint64_t
     if (location->remote == NULL) {
         return get_from_directory(location, part, out);
     }
-    unsigned index = find_transfer(location, part);
-    struct transfer *transfer = index < location->transfers_count ? take_transfer(location, index)
-                                                                  : start_get(location, part);
-    transfer->size_min = size_min;
-    return transfer_finish(location, transfer, out);
+    unsigned index = find_job(location, part);
+    struct rclone_job *job =
+        index < location->jobs_count ? take_job(location, index) : start_get(location, part);
+    job->size_min = size_min;
+    return job_finish(location, job, out);
 }
 
 static enum location_result decrypt(struct location *location, const char *name,

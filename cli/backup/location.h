@@ -4,8 +4,8 @@
  *     s3://BUCKET/PATH     an S3-compatible store, as the variables AWS_* describe it
  *     rclone:REMOTE:PATH   any remote of rclone
  *
- * A remote is reached through one rclone process for each file, of which several run at once. A
- * transfer that fails soon is repeated twice. A file whose name ends in LOCATION_ENCRYPTED passes
+ * A remote is reached through one *job*, a process of rclone, per file. Several run at once. A
+ * job that fails soon is repeated twice. A file whose name ends in LOCATION_ENCRYPTED passes
  * through age. Both programs read and write files in memory, so they never see a part of their
  * input, even if this process is killed.
  *
@@ -55,7 +55,7 @@ enum location_result {
 /* Return a location, without accessing it. Return NULL if the name is invalid, or if the key or a
  * necessary program cannot be used. */
 struct location *location_new(const struct location_options *options);
-/* End the transfers in progress, and free the location. NULL is allowed. */
+/* End the jobs in progress, and free the location. NULL is allowed. */
 void location_free(struct location *location);
 /* Return the options of location_new. The name is for messages, and lacks any credentials. */
 const struct location_options *location_options(const struct location *location);
@@ -65,7 +65,7 @@ const char *location_path(const struct location *location);
 bool location_is_local(const struct location *location);
 /* Call `on_wait` about once per second while a remote is slow. NULL ends that. */
 void location_on_wait(struct location *location, void (*on_wait)(void *context), void *context);
-/* Let a transfer that has taken ten seconds fail once `*is_interrupted` is set. */
+/* Let a job that has taken ten seconds fail once `*is_interrupted` is set. */
 void location_watch(struct location *location, const volatile sig_atomic_t *is_interrupted);
 /* Print "ringfort SUBCOMMAND: " and a line to standard error. Return false. */
 bool location_report(const struct location *location, const char *format, ...) PRINTF_LIKE(2, 3);
@@ -111,7 +111,7 @@ MUST_CHECK bool location_confirm_missing(struct location *location, const char *
 /* Begin to fetch a file that location_get will be asked for. Return false, without a message, if
  * enough files are being fetched. */
 bool location_prefetch(struct location *location, const char *name);
-/* End the transfers in progress, such as those of files that will not be asked for after all, and
+/* End the jobs in progress, such as those of files that will not be asked for after all, and
  * forget that a file could not be stored. */
 void location_cancel(struct location *location);
 /* Replace `out` by the contents of a file that location_list has found. A file of more than
