@@ -4,7 +4,7 @@
 #include "base/redact.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/loader.h"
-#include "cli/bulk/snapshot.h"
+#include "cli/bulk/rdb_import.h"
 #include "cli/common/target.h"
 #include "cli/follower/follower.h"
 #include "cli/follower/work_list.h"
@@ -184,12 +184,12 @@ static bool follows_ringfort(const struct import *import)
 }
 
 /* Return the server's snapshot. Return NULL after printing an error, or if follows_ringfort. */
-static struct snapshot *receive_snapshot(struct import *import)
+static struct rdb_import *receive_snapshot(struct import *import)
 {
     struct source_link *link =
         source_link_new(&import->source, import->temporary_directory, import->follows);
     const struct source_link_status *status = source_link_status(link);
-    struct snapshot *snapshot = NULL;
+    struct rdb_import *rdb = NULL;
 
     while (status->state == SOURCE_LINK_SNAPSHOT && loader_tick(import->loader)) {
         source_link_poll(link, POLL_MS);
@@ -206,7 +206,7 @@ static struct snapshot *receive_snapshot(struct import *import)
     } else if (status->is_ringfort || loader_require_ringfort(import->loader)) {
         int file = source_link_take_snapshot(link);
         loader_set_source_lead(import->loader, status->clock_lead_ms);
-        if ((snapshot = snapshot_open_descriptor(file)) == NULL) {
+        if ((rdb = rdb_import_open_descriptor(file)) == NULL) {
             loader_stop(import->loader, "cannot read the temporary file: %s", strerror(errno));
         }
         (void)close(file);
@@ -217,7 +217,7 @@ static struct snapshot *receive_snapshot(struct import *import)
     } else {
         source_link_free(link);
     }
-    return snapshot;
+    return rdb;
 }
 
 static void on_expiry(void *context, const struct rdb_record *record)
@@ -243,12 +243,12 @@ static bool has_keys(struct loader *loader)
 /* An import that is started again after the cut-over would replace newer values, and follow the
  * flush of the old server. The primaries of a Redis Cluster share a target, and no flush of theirs
  * is followed, so only their own keys count. */
-static bool may_follow(struct import *import, struct snapshot *snapshot)
+static bool may_follow(struct import *import, struct rdb_import *rdb)
 {
     bool is_standalone = source_link_status(import->link)->is_standalone;
 
     if (is_standalone ? has_keys(import->loader)
-                      : snapshot_has_existing_key(snapshot, import->loader, PROBED_KEYS)) {
+                      : rdb_import_has_existing_key(rdb, import->loader, PROBED_KEYS)) {
         loader_stop(import->loader,
                     "the cluster %s, and following could destroy them; nothing was written. Empty "
                     "the cluster for an exact copy. If the source's keys are to replace those of "
@@ -293,25 +293,25 @@ static bool verify(struct import *import)
     return is_running && loader_tick(import->loader);
 }
 
-static bool load_snapshot(struct import *import, struct snapshot *snapshot)
+static bool load_snapshot(struct import *import, struct rdb_import *rdb)
 {
-    const struct snapshot_options options = {.temporary_directory = import->temporary_directory,
-                                             .on_expiry = import->follows ? on_expiry : NULL,
-                                             .context = &import->expiries,
-                                             .keeps_libraries = import->keeps};
+    const struct rdb_import_options options = {.temporary_directory = import->temporary_directory,
+                                               .on_expiry = import->follows ? on_expiry : NULL,
+                                               .context = &import->expiries,
+                                               .keeps_libraries = import->keeps};
     uint64_t began_ms = progress_now_ms();
-    const char *problem = snapshot_verify(snapshot, import->loader);
-    struct snapshot_counts counts = {0};
+    const char *problem = rdb_import_verify(rdb, import->loader);
+    struct rdb_import_counts counts = {0};
 
     if (problem != NULL) {
         loader_stop(import->loader, "cannot import %s%s: %s; nothing was written",
                     import->is_server ? "the snapshot of " : "", import->name, problem);
         return false;
     }
-    if (import->follows && !import->overwrites && !may_follow(import, snapshot)) {
+    if (import->follows && !import->overwrites && !may_follow(import, rdb)) {
         return false;
     }
-    if (!check_target(import) || !snapshot_load(snapshot, import->loader, &options, &counts) ||
+    if (!check_target(import) || !rdb_import_load(rdb, import->loader, &options, &counts) ||
         (!import->follows && !verify(import))) {
         return false;
     }
@@ -390,9 +390,9 @@ static int follow_ringfort(struct import *import)
 
 static int run(struct import *import)
 {
-    struct snapshot *snapshot = import->is_server ? NULL : snapshot_open(import->path);
+    struct rdb_import *rdb = import->is_server ? NULL : rdb_import_open(import->path);
 
-    if (!import->is_server && snapshot == NULL) {
+    if (!import->is_server && rdb == NULL) {
         fprintf(stderr, "ringfort import: cannot read %s: %s\n", import->name,
                 errno == ESPIPE ? "it is not a regular file" : strerror(errno));
         return EXIT_FAILURE;
@@ -407,14 +407,14 @@ static int run(struct import *import)
                                  .context = import,
                                  .existing = import->keeps ? EXISTING_KEPT : EXISTING_UNUSED});
     if (import->loader != NULL && import->is_server) {
-        snapshot = receive_snapshot(import);
+        rdb = receive_snapshot(import);
     }
     if (follows_ringfort(import)) {
         return follow_ringfort(import);
     }
-    bool is_done = import->loader != NULL && snapshot != NULL && load_snapshot(import, snapshot);
-    uint64_t database = is_done ? snapshot_stream_database(snapshot) : 0;
-    snapshot_free(snapshot);
+    bool is_done = import->loader != NULL && rdb != NULL && load_snapshot(import, rdb);
+    uint64_t database = is_done ? rdb_import_stream_database(rdb) : 0;
+    rdb_import_free(rdb);
     if (!is_done || (import->follows && !follow(import, database))) {
         return EXIT_FAILURE;
     }

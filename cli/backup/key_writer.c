@@ -15,7 +15,7 @@
 #include "base/map.h"
 #include "cli/backup/frame.h"
 #include "cli/bulk/large_value.h"
-#include "cli/bulk/snapshot.h"
+#include "cli/bulk/rdb_import.h"
 #include "config/options.h"
 
 #include <hiredis/hiredis.h>
@@ -28,9 +28,9 @@ enum {
 
 struct key_writer {
     struct loader *loader;
-    struct snapshot *plain; /* Writes all other values. */
-    struct snapshot_options options;
-    struct snapshot_counts counts;
+    struct rdb_import *plain; /* Writes all other values. */
+    struct rdb_import_options options;
+    struct rdb_import_counts counts;
     /* For each key: database | key | count | (expiry time | value)..., as varints and fields. */
     struct buf siblings;
     bool are_absent; /* No key in `siblings` exists. */
@@ -72,12 +72,12 @@ struct key_writer *key_writer_new(struct loader *loader)
     struct key_writer *writer = mem_alloc_zero(1, sizeof(*writer));
 
     writer->loader = loader;
-    writer->plain = snapshot_new();
+    writer->plain = rdb_import_new();
     writer->are_absent = loader_existing(loader) == EXISTING_KEPT;
     buf_init(&writer->siblings, SIZE_MAX);
     map_init(&writer->selected);
     map_init(&writer->uncertain);
-    snapshot_begin(writer->plain, loader, &writer->options, &writer->counts);
+    rdb_import_begin(writer->plain, loader, &writer->options, &writer->counts);
     return writer;
 }
 
@@ -316,9 +316,9 @@ bool key_writer_take(void *context, const struct value *value)
 {
     struct key_writer *writer = context;
 
-    /* snapshot_add reports a database that does not exist. */
+    /* rdb_import_add reports a database that does not exist. */
     if (!value->is_causal || value->records->database >= OPTIONS_DATABASES_COUNT) {
-        return snapshot_add(writer->plain, value->records);
+        return rdb_import_add(writer->plain, value->records);
     }
     add_siblings(writer, value);
     size_t size_max =
@@ -328,7 +328,7 @@ bool key_writer_take(void *context, const struct value *value)
 
 bool key_writer_finish(struct key_writer *writer, struct key_writer_counts *counts)
 {
-    bool is_ok = snapshot_end(writer->plain) && write_siblings(writer);
+    bool is_ok = rdb_import_end(writer->plain) && write_siblings(writer);
     uint64_t kept = loader_kept_count(writer->loader);
 
     *counts =
@@ -336,7 +336,7 @@ bool key_writer_finish(struct key_writer *writer, struct key_writer_counts *coun
                                    .kept = kept,
                                    .expired = writer->counts.expired,
                                    .libraries = writer->counts.libraries};
-    snapshot_free(writer->plain);
+    rdb_import_free(writer->plain);
     buf_release(&writer->siblings);
     map_release(&writer->selected);
     map_release(&writer->uncertain);

@@ -5,7 +5,7 @@
 #include "cli/backup/comparison.h"
 #include "cli/backup/frame.h"
 #include "cli/bulk/capacity.h"
-#include "cli/bulk/snapshot.h"
+#include "cli/bulk/rdb_import.h"
 #include "config/options.h"
 
 #include <hiredis/hiredis.h>
@@ -161,7 +161,7 @@ static bool ask(struct survey *survey, const struct value *value, uint64_t size)
 bool survey_take(struct survey *survey, const struct value *value)
 {
     const struct rdb_record *record = &value->records[value->count - 1];
-    const char *refusal = snapshot_refusal(survey->loader, record);
+    const char *refusal = rdb_import_refusal(survey->loader, record);
     uint64_t size = record->key.size;
 
     if (record->expiry_ms != 0 && record->expiry_ms <= loader_now_ms(survey->loader) &&

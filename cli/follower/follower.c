@@ -2,7 +2,7 @@
 
 #include "base/hash.h"
 #include "base/map.h"
-#include "cli/bulk/snapshot.h"
+#include "cli/bulk/rdb_import.h"
 #include "cli/changes/consumer.h"
 #include "cli/follower/cut_over.h"
 #include "cli/follower/key_file.h"

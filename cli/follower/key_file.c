@@ -1,7 +1,7 @@
 #include "cli/follower/key_file.h"
 
 #include "cli/bulk/loader.h"
-#include "cli/bulk/snapshot.h"
+#include "cli/bulk/rdb_import.h"
 #include "redis/rdb/file.h"
 
 #include <errno.h>
@@ -60,16 +60,16 @@ bool key_file_load(struct key_file *file)
         return loader_flush(file->loader);
     }
     rdb_file_put_end(&file->buffer, 0); /* The loader does not verify the checksum. */
-    struct snapshot *snapshot =
-        write_buffer(file) ? snapshot_open_descriptor(file->spool.file) : NULL;
-    if (snapshot == NULL) {
+    struct rdb_import *import =
+        write_buffer(file) ? rdb_import_open_descriptor(file->spool.file) : NULL;
+    if (import == NULL) {
         fail(file);
     }
     bool is_loaded =
-        snapshot != NULL &&
-        snapshot_load(snapshot, file->loader, &(struct snapshot_options){.is_increment = true},
-                      &(struct snapshot_counts){0});
-    snapshot_free(snapshot);
+        import != NULL &&
+        rdb_import_load(import, file->loader, &(struct rdb_import_options){.is_increment = true},
+                        &(struct rdb_import_counts){0});
+    rdb_import_free(import);
     key_file_clear(file);
     return is_loaded;
 }

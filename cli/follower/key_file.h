@@ -1,7 +1,7 @@
 /* cli/follower/key_file.h - collects keys in a temporary RDB file, and writes them to the target.
  *
- * The keys thereby take the path of any import (cli/bulk/snapshot.h), and their size is limited by
- * the disk instead of the memory. A failure of the file stops the loader. */
+ * The keys thereby take the path of any import (cli/bulk/rdb_import.h), and their size is limited
+ * by the disk instead of the memory. A failure of the file stops the loader. */
 #pragma once
 
 #include "cli/import/spool.h"

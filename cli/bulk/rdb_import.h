@@ -1,4 +1,4 @@
-/* cli/bulk/snapshot.h - verifies an RDB file on disk and loads it into a cluster.
+/* cli/bulk/rdb_import.h - verifies an RDB file on disk and loads it into a cluster.
  *
  * The file is mapped into memory and its pages are dropped behind the reader, so the memory needed
  * does not depend on the size of the file or of a collection. The file must not be truncated while
@@ -15,9 +15,9 @@
 #define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
 
 struct loader;
-struct snapshot;
+struct rdb_import;
 
-struct snapshot_counts {
+struct rdb_import_counts {
     uint64_t keys;      /* The keys that were sent, including those that the cluster refused. */
     uint64_t expired;   /* The keys that were skipped because they had expired. */
     uint64_t libraries; /* Libraries of functions. */
@@ -25,7 +25,7 @@ struct snapshot_counts {
 
 struct rdb_record;
 
-struct snapshot_options {
+struct rdb_import_options {
     /* The directory in which the keys are sorted; NULL if the file is in the order of slots. */
     const char *temporary_directory;
     /* If not NULL: take a key that has a TTL, even if it has expired, or has field TTLs. */
@@ -37,37 +37,37 @@ struct snapshot_options {
     bool keeps_libraries; /* A library that exists is not replaced. */
 };
 
-/* Return a snapshot without a file, for snapshot_add. */
-struct snapshot *snapshot_new(void);
+/* Return an import without a file, for rdb_import_add. */
+struct rdb_import *rdb_import_new(void);
 /* Open the regular file `path`. Return NULL with errno set on failure. */
-struct snapshot *snapshot_open(const char *path);
+struct rdb_import *rdb_import_open(const char *path);
 /* Open the file with the descriptor `file`, which the caller may then close. Return NULL with errno
  * set on failure. */
-struct snapshot *snapshot_open_descriptor(int file);
+struct rdb_import *rdb_import_open_descriptor(int file);
 /* Unmap the file. NULL is allowed. */
-void snapshot_free(struct snapshot *snapshot);
+void rdb_import_free(struct rdb_import *import);
 
 /* Check the structure of every value and the checksum. `loader` shows the progress and may be NULL.
- * Return NULL, or a text such as "it is damaged: ...", which the snapshot owns. */
-const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader);
+ * Return NULL, or a text such as "it is damaged: ...", which the import owns. */
+const char *rdb_import_verify(struct rdb_import *import, struct loader *loader);
 /* Return true if one of the first `count` keys of a verified file exists in the loader's cluster.
  */
-bool snapshot_has_existing_key(struct snapshot *snapshot, struct loader *loader, unsigned count);
+bool rdb_import_has_existing_key(struct rdb_import *import, struct loader *loader, unsigned count);
 /* Return the database in which the source's replication stream continues after a verified file. */
-uint64_t snapshot_stream_database(const struct snapshot *snapshot);
+uint64_t rdb_import_stream_database(const struct rdb_import *import);
 /* Write all keys and libraries, wait for the replies, and add to `counts`. Whatever is unsupported
  * or refused is reported through the loader. Return false if the loader has
  * stopped, which a malformed file also causes. */
-MUST_CHECK bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
-                              const struct snapshot_options *options,
-                              struct snapshot_counts *counts);
+MUST_CHECK bool rdb_import_load(struct rdb_import *import, struct loader *loader,
+                                const struct rdb_import_options *options,
+                                struct rdb_import_counts *counts);
 
 /* Return why the cluster certainly cannot take the key of `record` as it is, or NULL. */
-const char *snapshot_refusal(const struct loader *loader, const struct rdb_record *record);
+const char *rdb_import_refusal(const struct loader *loader, const struct rdb_record *record);
 
-/* The steps of snapshot_load, for records from another source. The arguments of snapshot_begin are
- * borrowed until snapshot_end, which must follow. False means that the loader has stopped. */
-void snapshot_begin(struct snapshot *snapshot, struct loader *loader,
-                    const struct snapshot_options *options, struct snapshot_counts *counts);
-MUST_CHECK bool snapshot_add(struct snapshot *snapshot, const struct rdb_record *record);
-MUST_CHECK bool snapshot_end(struct snapshot *snapshot);
+/* The steps of rdb_import_load, for records from another source. The arguments of rdb_import_begin
+ * are borrowed until rdb_import_end, which must follow. False means that the loader has stopped. */
+void rdb_import_begin(struct rdb_import *import, struct loader *loader,
+                      const struct rdb_import_options *options, struct rdb_import_counts *counts);
+MUST_CHECK bool rdb_import_add(struct rdb_import *import, const struct rdb_record *record);
+MUST_CHECK bool rdb_import_end(struct rdb_import *import);

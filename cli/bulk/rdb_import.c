@@ -1,5 +1,5 @@
-/* cli/bulk/snapshot.c - verifies an RDB file on disk and loads it into a cluster. */
-#include "cli/bulk/snapshot.h"
+/* cli/bulk/rdb_import.c - verifies an RDB file on disk and loads it into a cluster. */
+#include "cli/bulk/rdb_import.h"
 
 #include "cli/bulk/large_value.h"
 #include "cli/bulk/loader.h"
@@ -30,7 +30,7 @@ enum {
     SLOT_SHIFT = 40,            /* A key is sorted by its prefix: slot, database and hash. */
 };
 
-struct snapshot {
+struct rdb_import {
     struct bytes bytes; /* The mapping. */
     uint64_t stream_database;
     char error[512];
@@ -43,8 +43,8 @@ struct snapshot {
      */
     struct buf refused;
     struct buf absent; /* The keys that loader_probe has not found, encoded like `refused`. */
-    const struct snapshot_options *options;
-    struct snapshot_counts *counts;
+    const struct rdb_import_options *options;
+    struct rdb_import_counts *counts;
     struct sorter *sorter;
     struct arena arena;
     /* The progress counts a key, and its part of the file, when the key is sent. */
@@ -55,18 +55,18 @@ struct snapshot {
     bool has_sorted;     /* The first phase, which fills the temporary file, has ended. */
 };
 
-struct snapshot *snapshot_new(void)
+struct rdb_import *rdb_import_new(void)
 {
-    struct snapshot *snapshot = mem_alloc_zero(1, sizeof(*snapshot));
+    struct rdb_import *import = mem_alloc_zero(1, sizeof(*import));
 
-    buf_init(&snapshot->payload, SIZE_MAX);
-    buf_init(&snapshot->refused, SIZE_MAX);
-    buf_init(&snapshot->absent, SIZE_MAX);
-    arena_init(&snapshot->arena, 1024);
-    return snapshot;
+    buf_init(&import->payload, SIZE_MAX);
+    buf_init(&import->refused, SIZE_MAX);
+    buf_init(&import->absent, SIZE_MAX);
+    arena_init(&import->arena, 1024);
+    return import;
 }
 
-struct snapshot *snapshot_open_descriptor(int file)
+struct rdb_import *rdb_import_open_descriptor(int file)
 {
     struct stat status;
     void *data = NULL;
@@ -82,54 +82,54 @@ struct snapshot *snapshot_open_descriptor(int file)
     if (size > 0 && (data = mmap(NULL, size, PROT_READ, MAP_PRIVATE, file, 0)) == MAP_FAILED) {
         return NULL;
     }
-    struct snapshot *snapshot = snapshot_new();
-    snapshot->bytes = (struct bytes){data, size};
-    return snapshot;
+    struct rdb_import *import = rdb_import_new();
+    import->bytes = (struct bytes){data, size};
+    return import;
 }
 
-struct snapshot *snapshot_open(const char *path)
+struct rdb_import *rdb_import_open(const char *path)
 {
     int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 
     if (file < 0) {
         return NULL;
     }
-    struct snapshot *snapshot = snapshot_open_descriptor(file);
+    struct rdb_import *import = rdb_import_open_descriptor(file);
     int error = errno;
     (void)close(file);
     errno = error;
-    return snapshot;
+    return import;
 }
 
-void snapshot_free(struct snapshot *snapshot)
+void rdb_import_free(struct rdb_import *import)
 {
-    if (snapshot == NULL) {
+    if (import == NULL) {
         return;
     }
-    if (snapshot->bytes.size > 0) {
-        (void)munmap((void *)snapshot->bytes.data, snapshot->bytes.size);
+    if (import->bytes.size > 0) {
+        (void)munmap((void *)import->bytes.data, import->bytes.size);
     }
-    buf_release(&snapshot->payload);
-    buf_release(&snapshot->refused);
-    buf_release(&snapshot->absent);
-    arena_release(&snapshot->arena);
-    mem_free(snapshot);
+    buf_release(&import->payload);
+    buf_release(&import->refused);
+    buf_release(&import->absent);
+    arena_release(&import->arena);
+    mem_free(import);
 }
 
-uint64_t snapshot_stream_database(const struct snapshot *snapshot)
+uint64_t rdb_import_stream_database(const struct rdb_import *import)
 {
-    return snapshot->stream_database;
+    return import->stream_database;
 }
 
 /* Drop the mapped pages from this process. The kernel maps a page again when it is used. */
 static void drop_pages(void *context, size_t offset)
 {
-    struct snapshot *snapshot = context;
+    struct rdb_import *import = context;
 
     (void)offset;
-    (void)madvise((void *)snapshot->bytes.data, snapshot->bytes.size, MADV_DONTNEED);
-    if (snapshot->loader != NULL) {
-        (void)loader_tick(snapshot->loader);
+    (void)madvise((void *)import->bytes.data, import->bytes.size, MADV_DONTNEED);
+    if (import->loader != NULL) {
+        (void)loader_tick(import->loader);
     }
 }
 
@@ -137,49 +137,49 @@ static void drop_pages(void *context, size_t offset)
 
 static void on_verified(void *context, size_t offset)
 {
-    struct snapshot *snapshot = context;
-    uint64_t size = snapshot->bytes.size;
+    struct rdb_import *import = context;
+    uint64_t size = import->bytes.size;
 
-    drop_pages(snapshot, offset);
-    if (snapshot->loader != NULL) {
-        progress_update(loader_progress(snapshot->loader), "verifying", 0,
-                        snapshot->passes_done * size + offset, 2 * size);
+    drop_pages(import, offset);
+    if (import->loader != NULL) {
+        progress_update(loader_progress(import->loader), "verifying", 0,
+                        import->passes_done * size + offset, 2 * size);
     }
 }
 
-const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader)
+const char *rdb_import_verify(struct rdb_import *import, struct loader *loader)
 {
     struct rdb_record record;
     struct rdb_file file;
     bool is_running = true;
 
-    snapshot->loader = loader;
-    snapshot->passes_done = 0;
+    import->loader = loader;
+    import->passes_done = 0;
     if (loader != NULL) {
         progress_begin(loader_progress(loader));
     }
-    rdb_file_init(&file, snapshot->bytes);
+    rdb_file_init(&file, import->bytes);
     file.on_progress = on_verified;
-    file.context = snapshot;
+    file.context = import;
     for (uint64_t count = 1; is_running && rdb_file_next(&file, &record); count++) {
         is_running = loader == NULL || count % TICK_RECORDS != 0 || loader_tick(loader);
     }
-    snapshot->passes_done = 1;
+    import->passes_done = 1;
     bool is_valid = is_running && file.error == NULL && rdb_file_check_crc(&file);
-    snprintf(snapshot->error, sizeof(snapshot->error), "%s",
+    snprintf(import->error, sizeof(import->error), "%s",
              file.error != NULL ? file.error : "it was not read to its end");
-    snapshot->stream_database = file.stream_database;
+    import->stream_database = file.stream_database;
     rdb_file_release(&file);
-    return is_valid ? NULL : snapshot->error;
+    return is_valid ? NULL : import->error;
 }
 
-bool snapshot_has_existing_key(struct snapshot *snapshot, struct loader *loader, unsigned count)
+bool rdb_import_has_existing_key(struct rdb_import *import, struct loader *loader, unsigned count)
 {
     struct rdb_record record;
     struct rdb_file file;
     bool exists = false;
 
-    rdb_file_init(&file, snapshot->bytes);
+    rdb_file_init(&file, import->bytes);
     while (!exists && count > 0 && rdb_file_next(&file, &record)) {
         if (record.kind == RDB_RECORD_KEY && record.database < OPTIONS_DATABASES_COUNT &&
             record.key.size <= KEY_USER_MAX) {
@@ -196,53 +196,53 @@ bool snapshot_has_existing_key(struct snapshot *snapshot, struct loader *loader,
 
 /* ---- Loading ---- */
 
-/* The caller of snapshot_add shows its own progress. */
-static bool shows_progress(const struct snapshot *snapshot)
+/* The caller of rdb_import_add shows its own progress. */
+static bool shows_progress(const struct rdb_import *import)
 {
-    return snapshot->bytes.size > 0 && !snapshot->options->is_increment;
+    return import->bytes.size > 0 && !import->options->is_increment;
 }
 
 static void on_value_progress(void *context, size_t offset)
 {
-    struct snapshot *snapshot = context;
+    struct rdb_import *import = context;
 
-    drop_pages(snapshot, offset);
-    if (shows_progress(snapshot)) {
-        progress_update(loader_progress(snapshot->loader), "loading a large key", 0,
-                        snapshot->body_offset + offset, snapshot->bytes.size);
+    drop_pages(import, offset);
+    if (shows_progress(import)) {
+        progress_update(loader_progress(import->loader), "loading a large key", 0,
+                        import->body_offset + offset, import->bytes.size);
     }
 }
 
 /* Return the offset of the record's body in the file, or SIZE_MAX if it is a copy. */
-static size_t body_offset_of(const struct snapshot *snapshot, const struct rdb_record *record)
+static size_t body_offset_of(const struct rdb_import *import, const struct rdb_record *record)
 {
-    size_t offset = (uintptr_t)record->body.data - (uintptr_t)snapshot->bytes.data;
+    size_t offset = (uintptr_t)record->body.data - (uintptr_t)import->bytes.data;
 
-    return offset < snapshot->bytes.size ? offset : SIZE_MAX;
+    return offset < import->bytes.size ? offset : SIZE_MAX;
 }
 
-static void load_in_parts(struct snapshot *snapshot, const struct rdb_record *record)
+static void load_in_parts(struct rdb_import *import, const struct rdb_record *record)
 {
-    snapshot->body_offset = MIN(body_offset_of(snapshot, record), snapshot->offset);
-    large_value_load(snapshot->loader, record, on_value_progress, snapshot);
+    import->body_offset = MIN(body_offset_of(import, record), import->offset);
+    large_value_load(import->loader, record, on_value_progress, import);
 }
 
 /* Pass the records in `pending`, which are notes of put_note, to `load`. */
-static void load_notes(struct snapshot *snapshot, struct buf *pending,
-                       void (*load)(struct snapshot *snapshot, const struct rdb_record *record))
+static void load_notes(struct rdb_import *import, struct buf *pending,
+                       void (*load)(struct rdb_import *import, const struct rdb_record *record))
 {
     while (pending->size > 0) {
         struct buf notes = *pending;
         buf_init(pending, SIZE_MAX);
         for (struct reader in = reader_of(buf_bytes(&notes));
-             reader_left(&in) > 0 && loader_tick(snapshot->loader);) {
+             reader_left(&in) > 0 && loader_tick(import->loader);) {
             struct rdb_record record;
             memcpy(&record, reader_bytes(&in, sizeof(record)).data, sizeof(record));
             record.key = reader_bytes(&in, record.key.size);
-            if (body_offset_of(snapshot, &record) == SIZE_MAX) {
+            if (body_offset_of(import, &record) == SIZE_MAX) {
                 record.body = reader_bytes(&in, record.body.size);
             }
-            load(snapshot, &record);
+            load(import, &record);
         }
         buf_release(&notes);
     }
@@ -250,34 +250,34 @@ static void load_notes(struct snapshot *snapshot, struct buf *pending,
 
 /* Write in parts the values whose RESTORE or SET was refused. The size of a payload does not show
  * whether its transaction stays within the cluster's limits. */
-static void load_refused(struct snapshot *snapshot)
+static void load_refused(struct rdb_import *import)
 {
-    load_notes(snapshot, &snapshot->refused, load_in_parts);
+    load_notes(import, &import->refused, load_in_parts);
 }
 
 /* Return true if the command that writes a key must refuse an existing one. A `quorum` database has
  * no such commands, so its keys are looked up before. */
-static bool is_conditional(const struct snapshot *snapshot, const struct rdb_record *record)
+static bool is_conditional(const struct rdb_import *import, const struct rdb_record *record)
 {
-    return loader_existing(snapshot->loader) == EXISTING_KEPT &&
-           !loader_is_quorum_database(snapshot->loader, record->database);
+    return loader_existing(import->loader) == EXISTING_KEPT &&
+           !loader_is_quorum_database(import->loader, record->database);
 }
 
-/* Replace snapshot->payload by the note from which load_notes can write the record. */
-static struct bytes put_note(struct snapshot *snapshot, const struct rdb_record *record)
+/* Replace import->payload by the note from which load_notes can write the record. */
+static struct bytes put_note(struct rdb_import *import, const struct rdb_record *record)
 {
-    struct buf *out = &snapshot->payload;
+    struct buf *out = &import->payload;
 
     buf_clear(out);
     buf_put(out, record, sizeof(*record));
     buf_put_bytes(out, record->key);
-    if (body_offset_of(snapshot, record) == SIZE_MAX) {
+    if (body_offset_of(import, record) == SIZE_MAX) {
         buf_put_bytes(out, record->body);
     }
     return buf_bytes(out);
 }
 
-static void load_string(struct snapshot *snapshot, const struct rdb_record *record,
+static void load_string(struct rdb_import *import, const struct rdb_record *record,
                         struct bytes expiry)
 {
     struct bytes argv[6] = {BYTES_LITERAL("SET"), record->key, record->body, BYTES_LITERAL("PXAT"),
@@ -285,18 +285,17 @@ static void load_string(struct snapshot *snapshot, const struct rdb_record *reco
     unsigned database = (unsigned)record->database;
     uint32_t argc = record->expiry_ms == 0 ? 3 : 5;
 
-    if (is_conditional(snapshot, record)) {
+    if (is_conditional(import, record)) {
         argv[argc++] = BYTES_LITERAL("NX");
     }
     if (record->form != RDB_STRING_DECODED ||
-        record->body.size >
-            MIN((size_t)VALUE_RECORD_MAX, loader_value_size_max(snapshot->loader))) {
-        load_in_parts(snapshot, record);
+        record->body.size > MIN((size_t)VALUE_RECORD_MAX, loader_value_size_max(import->loader))) {
+        load_in_parts(import, record);
     } else if (record->body.size >= TREE_PAGE_SIZE) { /* The SET may be a transaction. */
-        (void)loader_try(snapshot->loader, database, argv, argc, put_note(snapshot, record),
-                         &snapshot->refused);
+        (void)loader_try(import->loader, database, argv, argc, put_note(import, record),
+                         &import->refused);
     } else {
-        (void)loader_send(snapshot->loader, database, argv, argc);
+        (void)loader_send(import->loader, database, argv, argc);
     }
 }
 
@@ -307,11 +306,11 @@ static bool is_divisible(const struct loader *loader, const struct rdb_record *r
            !(loader_is_redis(loader) && record->type == VALUE_STREAM);
 }
 
-static void try_restore(struct snapshot *snapshot, const struct rdb_record *record,
+static void try_restore(struct rdb_import *import, const struct rdb_record *record,
                         struct bytes expiry)
 {
-    struct buf *out = &snapshot->payload;
-    size_t note_size = put_note(snapshot, record).size;
+    struct buf *out = &import->payload;
+    size_t note_size = put_note(import, record).size;
 
     buf_put_u8(out, record->type_byte);
     buf_put_bytes(out, record->body);
@@ -322,12 +321,12 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
                                  {out->data + note_size, out->size - note_size},
                                  BYTES_LITERAL("ABSTTL"),
                                  BYTES_LITERAL("REPLACE")};
-    uint32_t argc = (uint32_t)ARRAY_COUNT(argv) - is_conditional(snapshot, record);
-    if (!is_divisible(snapshot->loader, record)) { /* A refusal is final. */
-        (void)loader_send(snapshot->loader, (unsigned)record->database, argv, argc);
+    uint32_t argc = (uint32_t)ARRAY_COUNT(argv) - is_conditional(import, record);
+    if (!is_divisible(import->loader, record)) { /* A refusal is final. */
+        (void)loader_send(import->loader, (unsigned)record->database, argv, argc);
     } else {
-        (void)loader_try(snapshot->loader, (unsigned)record->database, argv, argc,
-                         (struct bytes){out->data, note_size}, &snapshot->refused);
+        (void)loader_try(import->loader, (unsigned)record->database, argv, argc,
+                         (struct bytes){out->data, note_size}, &import->refused);
     }
 }
 
@@ -339,7 +338,7 @@ static uint64_t convergent_size(const struct rdb_record *record)
     return record->decoded_size + record->elements_count * overhead;
 }
 
-const char *snapshot_refusal(const struct loader *loader, const struct rdb_record *record)
+const char *rdb_import_refusal(const struct loader *loader, const struct rdb_record *record)
 {
     if (record->database >= OPTIONS_DATABASES_COUNT) {
         return "only databases 0 to 15 exist";
@@ -359,15 +358,15 @@ const char *snapshot_refusal(const struct loader *loader, const struct rdb_recor
 }
 
 /* A collection in a `quorum` database is one record, and cannot be written in parts. */
-static void load_convergent(struct snapshot *snapshot, const struct rdb_record *record,
+static void load_convergent(struct rdb_import *import, const struct rdb_record *record,
                             struct bytes expiry)
 {
-    if (convergent_size(record) > loader_collection_size_max(snapshot->loader)) {
-        loader_warn_key(snapshot->loader, record->database, record->key,
+    if (convergent_size(record) > loader_collection_size_max(import->loader)) {
+        loader_warn_key(import->loader, record->database, record->key,
                         "warning: the collection exceeds quorum-collection-max-bytes, so "
                         "clients can read and shrink it, but not grow it");
     }
-    try_restore(snapshot, record, expiry);
+    try_restore(import, record, expiry);
 }
 
 /* Redis and Valkey give different meanings to the type bytes of hashes with field TTLs. */
@@ -380,57 +379,57 @@ static bool fits_restore(const struct loader *loader, const struct rdb_record *r
 }
 
 /* Write a key with the cheapest ordinary command for its value. */
-static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
+static void load_key(struct rdb_import *import, const struct rdb_record *record)
 {
-    struct loader *loader = snapshot->loader;
+    struct loader *loader = import->loader;
     char digits[RDB_INTEGER_TEXT_SIZE];
     struct bytes expiry =
         record->expiry_ms == 0 ? BYTES_LITERAL("0") : rdb_format_integer(record->expiry_ms, digits);
-    const char *refusal = snapshot_refusal(loader, record);
+    const char *refusal = rdb_import_refusal(loader, record);
 
     if (refusal != NULL) {
         loader_report_key(loader, record->database, record->key, refusal);
     } else if (record->type == VALUE_STRING) {
-        load_string(snapshot, record, expiry);
+        load_string(import, record, expiry);
     } else if (loader_is_quorum_database(loader, record->database)) {
-        load_convergent(snapshot, record, expiry);
+        load_convergent(import, record, expiry);
     } else if (is_divisible(loader, record) && !fits_restore(loader, record)) {
-        load_in_parts(snapshot, record);
+        load_in_parts(import, record);
     } else {
-        try_restore(snapshot, record, expiry);
+        try_restore(import, record, expiry);
     }
 }
 
 /* ---- Batches ---- */
 
-static void show_progress(struct snapshot *snapshot)
+static void show_progress(struct rdb_import *import)
 {
-    struct progress *progress = loader_progress(snapshot->loader);
-    size_t sent = snapshot->offset - MIN((size_t)snapshot->held_size, snapshot->offset);
+    struct progress *progress = loader_progress(import->loader);
+    size_t sent = import->offset - MIN((size_t)import->held_size, import->offset);
 
-    if (!shows_progress(snapshot)) {
+    if (!shows_progress(import)) {
         return;
     }
-    if (!snapshot->has_sorted && sorter_uses_file(snapshot->sorter)) {
-        progress_update(progress, "sorting", snapshot->keys_count, snapshot->offset,
-                        snapshot->bytes.size);
+    if (!import->has_sorted && sorter_uses_file(import->sorter)) {
+        progress_update(progress, "sorting", import->keys_count, import->offset,
+                        import->bytes.size);
     } else {
-        progress_update(progress, "loading", snapshot->keys_count - sorter_count(snapshot->sorter),
-                        sent - MIN(snapshot->phase_offset, sent),
-                        snapshot->bytes.size - snapshot->phase_offset);
+        progress_update(progress, "loading", import->keys_count - sorter_count(import->sorter),
+                        sent - MIN(import->phase_offset, sent),
+                        import->bytes.size - import->phase_offset);
     }
 }
 
 /* Write the keys that a batch or a RESTORE has left out. Return false if there were none. */
-static bool load_declined(struct snapshot *snapshot)
+static bool load_declined(struct rdb_import *import)
 {
-    struct buf declined = loader_take_declined(snapshot->loader);
+    struct buf declined = loader_take_declined(import->loader);
     struct reader in = reader_of(buf_bytes(&declined));
-    bool has_any = declined.size + snapshot->refused.size + snapshot->absent.size > 0;
+    bool has_any = declined.size + import->refused.size + import->absent.size > 0;
 
-    load_notes(snapshot, &snapshot->absent, load_key);
-    load_refused(snapshot);
-    for (struct bulk_entry entry; bulk_entry_get(&in, &entry) && loader_tick(snapshot->loader);) {
+    load_notes(import, &import->absent, load_key);
+    load_refused(import);
+    for (struct bulk_entry entry; bulk_entry_get(&in, &entry) && loader_tick(import->loader);) {
         struct rdb_record record = {.kind = RDB_RECORD_KEY,
                                     .database = entry.database,
                                     .key = entry.name,
@@ -440,39 +439,39 @@ static bool load_declined(struct snapshot *snapshot)
                                     .decoded_size = entry.value.size};
         bool is_known = rdb_object_type(entry.type, &record.type);
         ASSERT(is_known);
-        load_key(snapshot, &record);
-        load_refused(snapshot);
+        load_key(import, &record);
+        load_refused(import);
     }
     buf_release(&declined);
     return has_any;
 }
 
 /* Send all keys of the sorter. */
-static void send_sorted(struct snapshot *snapshot)
+static void send_sorted(struct rdb_import *import)
 {
-    struct loader *loader = snapshot->loader;
-    double size_each = snapshot->held_size / (double)MAX(sorter_count(snapshot->sorter), 1U);
+    struct loader *loader = import->loader;
+    double size_each = import->held_size / (double)MAX(sorter_count(import->sorter), 1U);
     struct bytes entry;
     uint64_t order;
     enum err err;
 
-    if (!snapshot->has_sorted && sorter_uses_file(snapshot->sorter)) {
-        snapshot->has_sorted = true;
-        snapshot->phase_offset = snapshot->offset - (size_t)snapshot->held_size;
-        snapshot->keys_count = sorter_count(snapshot->sorter);
+    if (!import->has_sorted && sorter_uses_file(import->sorter)) {
+        import->has_sorted = true;
+        import->phase_offset = import->offset - (size_t)import->held_size;
+        import->keys_count = sorter_count(import->sorter);
         progress_begin(loader_progress(loader));
     }
     while (loader_tick(loader) &&
-           (err = sorter_take(snapshot->sorter, &order, &entry)) != ERR_NOT_FOUND) {
+           (err = sorter_take(import->sorter, &order, &entry)) != ERR_NOT_FOUND) {
         if (err != OK) {
             loader_stop(loader, "cannot read the temporary file: %s",
                         err == ERR_IO ? strerror(errno) : err_text(err));
             break;
         }
         loader_add_bulk(loader, (uint16_t)(order >> SLOT_SHIFT), entry);
-        (void)load_declined(snapshot);
-        snapshot->held_size = size_each * (double)sorter_count(snapshot->sorter);
-        show_progress(snapshot);
+        (void)load_declined(import);
+        import->held_size = size_each * (double)sorter_count(import->sorter);
+        show_progress(import);
     }
     loader_end_bulk(loader);
 }
@@ -487,18 +486,18 @@ static bool fits_batch(const struct rdb_record *record)
 }
 
 /* Add a key to the sorter. It has taken `size` bytes of the file. */
-static void sort_key(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
+static void sort_key(struct rdb_import *import, const struct rdb_record *record, size_t size)
 {
     const struct bulk_entry entry = {(uint8_t)record->database, record->type_byte,
                                      record->expiry_ms, record->key, record->body};
 
-    arena_reset(&snapshot->arena);
-    struct bytes key = key_encode(&snapshot->arena, entry.database, entry.name);
-    buf_clear(&snapshot->payload);
-    bulk_entry_put(&snapshot->payload, &entry);
-    snapshot->held_size += (double)size;
-    if (!sorter_add(snapshot->sorter, be64_at(key.data) >> 8, buf_bytes(&snapshot->payload))) {
-        send_sorted(snapshot);
+    arena_reset(&import->arena);
+    struct bytes key = key_encode(&import->arena, entry.database, entry.name);
+    buf_clear(&import->payload);
+    bulk_entry_put(&import->payload, &entry);
+    import->held_size += (double)size;
+    if (!sorter_add(import->sorter, be64_at(key.data) >> 8, buf_bytes(&import->payload))) {
+        send_sorted(import);
     }
 }
 
@@ -529,11 +528,11 @@ static bool load_library(struct loader *loader, struct bytes code, bool keeps)
 }
 
 /* Return true for a key that the caller must write, and deal with any other record. */
-static bool check_record(struct snapshot *snapshot, const struct rdb_record *record)
+static bool check_record(struct rdb_import *import, const struct rdb_record *record)
 {
-    const struct snapshot_options *options = snapshot->options;
-    struct snapshot_counts *counts = snapshot->counts;
-    struct loader *loader = snapshot->loader;
+    const struct rdb_import_options *options = import->options;
+    struct rdb_import_counts *counts = import->counts;
+    struct loader *loader = import->loader;
 
     if (record->kind == RDB_RECORD_LIBRARY) {
         counts->libraries += load_library(loader, record->body, options->keeps_libraries);
@@ -567,88 +566,88 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
 }
 
 /* Write a key that has taken `size` bytes of the file, now or later. */
-static void add_key(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
+static void add_key(struct rdb_import *import, const struct rdb_record *record, size_t size)
 {
-    struct loader *loader = snapshot->loader;
+    struct loader *loader = import->loader;
     bool is_quorum = loader_is_quorum_database(loader, record->database);
 
-    snapshot->keys_count++;
-    if (loader_existing(loader) == EXISTING_UNUSED && !snapshot->options->is_increment &&
+    import->keys_count++;
+    if (loader_existing(loader) == EXISTING_UNUSED && !import->options->is_increment &&
         !loader_is_redis(loader) && fits_batch(record) &&
         (record->type == VALUE_STRING || !is_quorum)) {
-        sort_key(snapshot, record, size);
+        sort_key(import, record, size);
     } else if (loader_existing(loader) == EXISTING_KEPT && is_quorum &&
                record->body.size <= VALUE_RECORD_MAX) { /* A larger value is refused anyway. */
         (void)loader_probe(loader, (unsigned)record->database, record->key,
-                           put_note(snapshot, record), &snapshot->absent);
+                           put_note(import, record), &import->absent);
     } else {
-        load_key(snapshot, record);
+        load_key(import, record);
     }
 }
 
-static void add_record(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
+static void add_record(struct rdb_import *import, const struct rdb_record *record, size_t size)
 {
-    if (check_record(snapshot, record)) {
-        add_key(snapshot, record, size);
+    if (check_record(import, record)) {
+        add_key(import, record, size);
     }
-    (void)load_declined(snapshot);
-    show_progress(snapshot);
+    (void)load_declined(import);
+    show_progress(import);
 }
 
-void snapshot_begin(struct snapshot *snapshot, struct loader *loader,
-                    const struct snapshot_options *options, struct snapshot_counts *counts)
+void rdb_import_begin(struct rdb_import *import, struct loader *loader,
+                      const struct rdb_import_options *options, struct rdb_import_counts *counts)
 {
     const char *directory = options->temporary_directory;
 
-    snapshot->loader = loader;
-    snapshot->options = options;
-    snapshot->counts = counts;
-    snapshot->sorter = sorter_new(
+    import->loader = loader;
+    import->options = options;
+    import->counts = counts;
+    import->sorter = sorter_new(
         (struct sorter_options){directory, directory != NULL ? RUN_SIZE : ORDERED_RUN_SIZE});
-    if (shows_progress(snapshot)) {
+    if (shows_progress(import)) {
         progress_begin(loader_progress(loader));
     }
 }
 
-bool snapshot_add(struct snapshot *snapshot, const struct rdb_record *record)
+bool rdb_import_add(struct rdb_import *import, const struct rdb_record *record)
 {
-    add_record(snapshot, record, 0 /* size */);
-    return loader_tick(snapshot->loader);
+    add_record(import, record, 0 /* size */);
+    return loader_tick(import->loader);
 }
 
-bool snapshot_end(struct snapshot *snapshot)
+bool rdb_import_end(struct rdb_import *import)
 {
     bool is_done;
 
-    send_sorted(snapshot);
-    sorter_free(snapshot->sorter);
+    send_sorted(import);
+    sorter_free(import->sorter);
     do {
-        is_done = loader_flush(snapshot->loader);
-    } while (is_done && load_declined(snapshot));
-    if (shows_progress(snapshot)) {
-        progress_clear(loader_progress(snapshot->loader));
+        is_done = loader_flush(import->loader);
+    } while (is_done && load_declined(import));
+    if (shows_progress(import)) {
+        progress_clear(loader_progress(import->loader));
     }
     return is_done;
 }
 
-bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
-                   const struct snapshot_options *options, struct snapshot_counts *counts)
+bool rdb_import_load(struct rdb_import *import, struct loader *loader,
+                     const struct rdb_import_options *options, struct rdb_import_counts *counts)
 {
     struct rdb_record record;
     struct rdb_file file;
 
-    snapshot_begin(snapshot, loader, options, counts);
-    rdb_file_init(&file, snapshot->bytes);
+    rdb_import_begin(import, loader, options, counts);
+    rdb_file_init(&file, import->bytes);
     file.on_progress = drop_pages;
-    file.context = snapshot;
+    file.context = import;
     while (loader_tick(loader) && rdb_file_next(&file, &record)) {
-        size_t size = rdb_file_offset(&file) - snapshot->offset;
-        snapshot->offset += size;
-        add_record(snapshot, &record, size);
+        size_t size = rdb_file_offset(&file) - import->offset;
+        import->offset += size;
+        add_record(import, &record, size);
     }
     if (file.error != NULL) {
         loader_stop(loader, "cannot read the RDB file: %s", file.error);
     }
     rdb_file_release(&file);
-    return snapshot_end(snapshot);
+    return rdb_import_end(import);
 }
