@@ -438,7 +438,7 @@ static bool export_backup(struct request *request, const char *name,
         request_load(request, name)
             ? request_choose(request, (struct accident_scope){.databases = UINT16_MAX})
             : NULL;
-    bool is_ok = point != NULL && inspect_export(&request->layers, point, options, result);
+    bool is_ok = point != NULL && dump_restore_point(options, point, result);
 
     request->has_losses = is_ok && report_losses(point);
     restore_point_free(point);

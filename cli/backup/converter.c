@@ -2,12 +2,9 @@
 #include "cli/backup/converter.h"
 
 #include "cli/backup/scratch.h"
-#include "quorum/record/counter.h"
 #include "quorum/record/elements.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
-#include "redis/script/catalog.h"
-#include "redis/types/generic/type_table.h"
 #include "redis/types/string_value.h"
 
 #include <errno.h>
@@ -123,20 +120,17 @@ static bool append_part(void *context, struct bytes part)
     return true;
 }
 
-/* Begin an RDB file that has only this key. Reading that file checks the value and measures it. */
-static void begin_file(struct converter *converter, const struct key_parts *key,
-                       const struct version *head)
+/* Write an RDB file that has only this key. Reading that file checks the value and measures it. */
+static bool write_file(struct converter *converter, const struct key_parts *key,
+                       const struct version *head, struct export_sink sink)
 {
-    bool has_ttls = page_head_ttls(head->type, head->payload).count > 0;
-    enum rdb_dialect dialect = has_ttls ? converter->options.reader->dialect : RDB_COMMON;
-
     buf_clear(&converter->text);
-    rdb_file_put_header(&converter->text, dialect);
+    rdb_file_put_header(&converter->text, export_has_field_ttls(head)
+                                              ? converter->options.reader->dialect
+                                              : RDB_COMMON);
     rdb_file_put_database(&converter->text, key->database);
-    rdb_file_put_key(&converter->text, key->user, head->expiry_ms,
-                     has_ttls ? rdb_hash_type_byte(dialect)
-                              : (uint8_t)data_type_of(head->type)->rdb_type);
     scratch_append(&converter->value, buf_bytes(&converter->text));
+    return exporter_put_key(converter->exporter, key->user, head, sink);
 }
 
 static bool take_head(struct converter *converter, const struct key_parts *key,
@@ -153,11 +147,8 @@ static bool take_head(struct converter *converter, const struct key_parts *key,
                        record.decoded_size > RDB_FILE_DECODED_MAX;
     converter->has_failed = false;
     scratch_release(&converter->value);
-    if (!has_extents) {
-        begin_file(converter, key, head);
-    }
-    bool is_intact =
-        (has_extents ? exporter_extents : exporter_convert)(converter->exporter, head, sink);
+    bool is_intact = has_extents ? exporter_extents(converter->exporter, head, sink)
+                                 : write_file(converter, key, head, sink);
     if (converter->has_failed) {
         return false;
     }
@@ -250,25 +241,20 @@ static bool take_key(struct converter *converter, struct bytes stored_key,
 bool converter_put(struct converter *converter, struct bytes stored_key,
                    const struct object *object)
 {
-    const struct value_reader *reader = converter->options.reader;
-    struct key_parts key;
-    struct version shown;
+    struct value_reader *reader = converter->options.reader;
+    struct export_item item;
 
     arena_reset(&converter->arena);
-    if (key_decode(stored_key, &key) != OK ||
-        !object_visible_value(object, converter->options.wall_ms, &converter->arena, &shown) ||
-        page_head_has_ended(shown.type, shown.payload, converter->options.wall_ms)) {
+    enum export_kind kind =
+        export_decode(stored_key, object, converter->options.wall_ms, &converter->arena, &item);
+    if (kind == EXPORT_LIBRARY) {
+        const struct rdb_record library = {.kind = RDB_RECORD_LIBRARY, .body = item.value.payload};
+        return value_reader_take(reader, &(struct value){&library, 1, false});
+    }
+    reader->gaps.has_marker |= kind == EXPORT_MARKER;
+    if (kind != EXPORT_KEY || (reader->wants != NULL &&
+                               !reader->wants(reader->context, item.key.database, item.key.user))) {
         return true;
     }
-    if (key.database >= QUORUM_DATABASES) {
-        const struct rdb_record library = {.kind = RDB_RECORD_LIBRARY, .body = shown.payload};
-        return !catalog_is_code_record(key.database, key.user) ||
-               value_reader_take(converter->options.reader, &(struct value){&library, 1, false});
-    }
-    if (key.database == 0 && bytes_equal(key.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
-        converter->options.reader->gaps.has_marker = true;
-        return true;
-    }
-    return (reader->wants != NULL && !reader->wants(reader->context, key.database, key.user)) ||
-           take_key(converter, stored_key, &key, object, &shown);
+    return take_key(converter, stored_key, &item.key, object, &item.value);
 }

@@ -4,7 +4,6 @@
 #pragma once
 
 #include "cli/bulk/progress.h"
-#include "cli/bulk/rdb_import.h"
 #include "redis/rdb/file.h"
 #include "redis/types/generic/export.h"
 

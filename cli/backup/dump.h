@@ -1,11 +1,11 @@
-/* cli/backup/dump.h - writes the keys and function libraries of a running cluster to an RDB file.
+/* cli/backup/dump.h - writes the keys and function libraries of a snapshot to an RDB file.
  *
  * RDB has one value per key, so it cannot express the siblings of causal writes. The file has only
  * the value that GET returns, and the keys that had more are reported. */
 #pragma once
 
 #include "cli/backup/cluster_snapshot.h"
-#include "cli/backup/converter.h"
+#include "cli/backup/restore_point.h"
 
 struct dump_options {
     struct cluster_snapshot_options cluster;
@@ -29,6 +29,10 @@ MUST_CHECK bool dump_cluster(const struct dump_options *options, struct dump_res
 /* Like dump_cluster, for a snapshot that has been taken, and without another attempt. */
 MUST_CHECK bool dump_snapshot(const struct dump_options *options, struct cluster_snapshot *snapshot,
                               struct dump_result *result);
+/* Like dump_snapshot, for a snapshot in a backup. Of options->cluster, only `subcommand` and
+ * `is_interrupted` are used, and result->wall_ms is 0. */
+MUST_CHECK bool dump_restore_point(const struct dump_options *options, struct restore_point *point,
+                                   struct dump_result *result);
 /* Only set `result->gaps.has_marker`, for a snapshot that has been taken. Return false after
  * printing an error. */
 MUST_CHECK bool dump_find_marker(struct cluster_snapshot *snapshot, struct dump_result *result);

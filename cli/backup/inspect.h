@@ -1,10 +1,9 @@
-/* cli/backup/inspect.h - lists, verifies and exports the snapshots of a backup, without a cluster.
+/* cli/backup/inspect.h - lists and verifies the snapshots of a backup, without a cluster.
  *
  * `layers` must be loaded, and `at_ms` selects a snapshot as in restore_point_new. A function that
  * fails prints the reason. */
 #pragma once
 
-#include "cli/backup/dump.h"
 #include "cli/backup/restore_point.h"
 
 struct inspect_findings {
@@ -23,7 +22,3 @@ MUST_CHECK bool inspect_users(const struct layers *layers, int64_t at_ms);
  * have expired meanwhile. */
 MUST_CHECK bool inspect_verify(struct layers *layers, int64_t at_ms,
                                struct inspect_findings *findings);
-/* Write a snapshot to an RDB file, like dump_cluster. Of options->cluster, only `subcommand` and
- * `is_interrupted` are used. */
-MUST_CHECK bool inspect_export(const struct layers *layers, struct restore_point *point,
-                               const struct dump_options *options, struct dump_result *result);

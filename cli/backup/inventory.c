@@ -3,9 +3,7 @@
 
 #include "base/map.h"
 #include "cli/backup/chain.h"
-#include "cli/backup/converter.h"
-#include "quorum/record/counter.h"
-#include "quorum/record/page.h"
+#include "redis/types/generic/export.h"
 #include "ring/slot.h"
 
 enum {
@@ -237,22 +235,13 @@ bool inventory_is_damaged(const struct inventory *inventory, const struct layer 
 
 /* ---- Counting ---- */
 
-bool inventory_is_live(const struct object *object, int64_t wall_ms, struct arena *arena)
-{
-    struct version shown;
-
-    arena_reset(arena);
-    return object_visible_value(object, wall_ms, arena, &shown) &&
-           !page_head_has_ended(shown.type, shown.payload, wall_ms);
-}
-
 /* Count the live keys of the selected partitions in `summary`, or estimate them. */
 static bool count_keys(const struct chain *chain, const bool *partitions,
                        struct layer_summary *summary)
 {
     struct chain_pass *pass = chain_pass_new(chain, MANIFEST_KEYS, partitions);
     uint64_t read_count = 0, slots_count = 0, keys_count = 0;
-    struct key_parts parts;
+    struct export_item item;
     struct object object;
     struct arena arena;
     struct bytes key;
@@ -267,14 +256,12 @@ static bool count_keys(const struct chain *chain, const bool *partitions,
             break;
         }
         slots_count = key_slot(key) + 1U;
-        if (key_decode(key, &parts) != OK || parts.database >= QUORUM_DATABASES ||
-            !inventory_is_live(&object, chain_manifest(chain)->wall_ms, &arena)) {
-            continue;
-        }
-        if (parts.database == 0 && bytes_equal(parts.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
-            summary->is_restoring = true;
-        } else {
-            summary->keys[parts.database]++;
+        arena_reset(&arena);
+        enum export_kind kind =
+            export_decode(key, &object, chain_manifest(chain)->wall_ms, &arena, &item);
+        summary->is_restoring |= kind == EXPORT_MARKER;
+        if (kind == EXPORT_KEY) {
+            summary->keys[item.key.database]++;
             keys_count++;
         }
     }

@@ -8,7 +8,6 @@
 #pragma once
 
 #include "cli/backup/manifest.h"
-#include "quorum/record/object.h"
 
 struct inventory;
 
@@ -51,6 +50,3 @@ const struct layer_summary *inventory_summary(const struct inventory *inventory,
 const struct layer_summary *inventory_count(struct inventory *inventory, const struct layer *layer);
 /* Return true if a layer or one below it is known to be damaged, without reading anything. */
 bool inventory_is_damaged(const struct inventory *inventory, const struct layer *layer);
-
-/* Return true if a record has a value that a client sees at `wall_ms`. `arena` is reset. */
-bool inventory_is_live(const struct object *object, int64_t wall_ms, struct arena *arena);

@@ -10,6 +10,7 @@
 #include "quorum/record/object.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/generic/convergent.h"
+#include "redis/types/generic/export.h"
 #include "redis/types/generic/type_table.h"
 #include "redis/types/tree/tree.h"
 
@@ -29,6 +30,8 @@ enum {
     ORDERED_RUN_SIZE = 1 << 20, /* For a file in the order of slots, which is sent as it is read. */
     SLOT_SHIFT = 40,            /* A key is sorted by its prefix: slot, database and hash. */
 };
+
+#define WAS_RESTORING "a restore into the source had not finished, so keys may be missing"
 
 struct rdb_import {
     struct bytes bytes; /* The mapping. */
@@ -542,9 +545,8 @@ static bool check_record(struct rdb_import *import, const struct rdb_record *rec
         loader_report_key(loader, record->database, record->key, record->reason);
     } else if (record->database >= OPTIONS_DATABASES_COUNT) {
         loader_report_key(loader, record->database, record->key, "only databases 0 to 15 exist");
-    } else if (!options->is_increment && record->database == 0 &&
-               bytes_equal(record->key, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
-        loader_report(loader, "a restore into the source had not finished, so keys may be missing");
+    } else if (!options->is_increment && export_is_marker(record->database, record->key)) {
+        loader_report(loader, WAS_RESTORING); /* SYNC of release 2.0 sends the key, not a note. */
     } else {
         if (record->lacks_siblings) {
             loader_report_key(loader, record->database, record->key,
@@ -647,6 +649,8 @@ bool rdb_import_load(struct rdb_import *import, struct loader *loader,
     }
     if (file.error != NULL) {
         loader_stop(loader, "cannot read the RDB file: %s", file.error);
+    } else if (file.was_restoring) {
+        loader_report(loader, WAS_RESTORING);
     }
     rdb_file_release(&file);
     return rdb_import_end(import);

@@ -11,9 +11,6 @@
 
 #include "base/bytes.h"
 
-/* The key in database 0 that exists while a restore is unfinished. It is left out of copies. */
-#define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
-
 struct loader;
 struct rdb_import;
 

@@ -96,15 +96,14 @@ static uint64_t rdb_writer_size(const struct rdb_writer *writer)
     return writer->written_size + writer->buffer.size;
 }
 
-void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database, struct bytes key,
-                          int64_t expiry_ms, uint8_t type_byte)
+void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database)
 {
     if (database != writer->database) {
         writer->database = database;
         rdb_file_put_database(&writer->buffer, database);
     }
     writer->key_at = rdb_writer_size(writer);
-    rdb_file_put_key(&writer->buffer, key, expiry_ms, type_byte);
+    writer->key_crc = writer->crc; /* If the buffer has earlier bytes, flush corrects this. */
 }
 
 void rdb_writer_cancel_key(struct rdb_writer *writer)

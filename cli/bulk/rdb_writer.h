@@ -15,13 +15,11 @@ struct rdb_writer *rdb_writer_new(const char *path);
 /* Free the writer, and remove the temporary file unless it was finished. NULL is allowed. */
 void rdb_writer_free(struct rdb_writer *writer);
 
-/* Begin a key. `expiry_ms` is in Unix ms, or 0 for none. `type_byte` is the first byte of an object
- * (redis/rdb/object.h), whose body must follow in one or more calls of rdb_writer_append. */
-void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database, struct bytes key,
-                          int64_t expiry_ms, uint8_t type_byte);
-/* Append a part of the current key's body. */
+/* Begin a key. Its item (rdb_file_put_key and a body) must follow through rdb_writer_append. */
+void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database);
+/* Append a part of the current key's item. */
 void rdb_writer_append(struct rdb_writer *writer, struct bytes part);
-/* Remove the current key, with the parts of its body that were appended. */
+/* Remove the current key, with the parts that were appended. */
 void rdb_writer_cancel_key(struct rdb_writer *writer);
 /* Record that the file has an object of `dialect`. Until then it has the header of RDB_COMMON. */
 void rdb_writer_set_dialect(struct rdb_writer *writer, enum rdb_dialect dialect);

@@ -2,7 +2,6 @@
 
 #include "base/hash.h"
 #include "base/map.h"
-#include "cli/bulk/rdb_import.h"
 #include "cli/changes/consumer.h"
 #include "cli/follower/cut_over.h"
 #include "cli/follower/key_file.h"
@@ -10,6 +9,7 @@
 #include "cli/follower/stale_keys.h"
 #include "quorum/record/cursor.h"
 #include "redis/rdb/file.h"
+#include "redis/types/generic/export.h"
 
 #include <hiredis/hiredis.h>
 #include <inttypes.h>

@@ -29,8 +29,6 @@ enum {
     TYPE_TEMPLATE_ID_STRINGS = 32,  /* id | values... */
 };
 
-#define LACKS_SIBLINGS "ringfort-lacks-siblings"
-
 /* An element of an array is a string, or with these tags a number of 8 bytes. */
 enum { ARRAY_INTEGER = 1, ARRAY_DOUBLE = 2 };
 
@@ -301,7 +299,8 @@ static void read_metadata(struct rdb_file *file, struct rdb_record *record)
     struct bytes value = rdb_read_string(&file->input, &(struct rdb_text){0});
     int64_t database;
 
-    record->lacks_siblings |= bytes_equal(name, BYTES_LITERAL(LACKS_SIBLINGS));
+    record->lacks_siblings |= bytes_equal(name, BYTES_LITERAL(RDB_NOTE_LACKS_SIBLINGS));
+    file->was_restoring |= bytes_equal(name, BYTES_LITERAL(RDB_NOTE_RESTORING));
     if (bytes_equal(name, BYTES_LITERAL("repl-stream-db")) && bytes_to_i64(value, &database) &&
         database >= 0) {
         file->stream_database = (uint64_t)database;
@@ -465,10 +464,10 @@ void rdb_file_put_database(struct buf *out, uint64_t database)
     rdb_put_length(out, database);
 }
 
-void rdb_file_put_lacks_siblings(struct buf *out)
+void rdb_file_put_note(struct buf *out, const char *name)
 {
     buf_put_u8(out, OPCODE_METADATA);
-    rdb_put_string(out, BYTES_LITERAL(LACKS_SIBLINGS));
+    rdb_put_string(out, bytes_of(name));
     rdb_put_string(out, BYTES_LITERAL("yes"));
 }
 

@@ -21,6 +21,9 @@ enum {
     RDB_FILE_PROGRESS_BYTES = 4 << 20, /* The distance between two calls of `on_progress`. */
 };
 
+#define RDB_NOTE_LACKS_SIBLINGS "ringfort-lacks-siblings" /* It concerns the next key. */
+#define RDB_NOTE_RESTORING "ringfort-restoring"
+
 enum rdb_record_kind {
     RDB_RECORD_KEY,
     RDB_RECORD_LIBRARY,
@@ -61,6 +64,7 @@ struct rdb_file {
     unsigned version;
     uint64_t database;
     uint64_t stream_database; /* The database in which the replication stream continues. */
+    bool was_restoring;       /* A note has said that a restore into the source was unfinished. */
     const char *error;        /* Why reading has failed, or NULL. */
     /* If not NULL, this function is called as the reader advances, also within a large value. */
     void (*on_progress)(void *context, size_t offset);
@@ -87,8 +91,8 @@ size_t rdb_file_offset(const struct rdb_file *file);
 void rdb_file_put_header(struct buf *out, enum rdb_dialect dialect);
 /* Append the item that selects the database of the following keys. */
 void rdb_file_put_database(struct buf *out, uint64_t database);
-/* Append a field of metadata, which Redis ignores, that sets `lacks_siblings` of the next key. */
-void rdb_file_put_lacks_siblings(struct buf *out);
+/* Append a field of metadata, which Redis ignores. `name` is one of RDB_NOTE_*. */
+void rdb_file_put_note(struct buf *out, const char *name);
 /* Append a key up to its body. `expiry_ms` is in Unix ms, or 0 for none. */
 void rdb_file_put_key(struct buf *out, struct bytes key, int64_t expiry_ms, uint8_t type_byte);
 /* Append the end of the file. `crc` is the checksum of all earlier bytes of the file. */

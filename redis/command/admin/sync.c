@@ -6,7 +6,6 @@
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/file.h"
 #include "redis/rdb/payload.h"
-#include "redis/script/catalog.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
@@ -96,34 +95,35 @@ static bool append_item(struct sync_state *sync)
 static bool visit(void *context, struct bytes stored_key, const struct object *object)
 {
     struct sync_state *sync = context;
-    struct key_parts key;
-    struct version value;
+    struct export_item item;
 
     arena_reset(&sync->arena);
-    if (key_decode(stored_key, &key) != OK ||
-        !export_find_value(object, sync->reader->sources->wall_ms, &sync->arena, &value)) {
-        return true;
-    }
-    if (catalog_is_code_record(key.database, key.user)) {
-        rdb_payload_put_library(&sync->item, value.payload);
+    enum export_kind kind =
+        export_decode(stored_key, object, sync->reader->sources->wall_ms, &sync->arena, &item);
+    if (kind == EXPORT_LIBRARY) {
+        rdb_payload_put_library(&sync->item, item.value.payload);
         return append_item(sync);
     }
-    if (key.database >= QUORUM_DATABASES || sync->options.wants_only_functions) {
+    if (kind == EXPORT_NOTHING || sync->options.wants_only_functions) {
         return true;
     }
+    if (kind == EXPORT_MARKER) {
+        rdb_file_put_note(&sync->item, RDB_NOTE_RESTORING);
+        return append_item(sync);
+    }
     /* The order of the keys can differ between passes, and the size must not depend on it. */
-    if (key.database != sync->database || !sync->options.accepts_mark) {
-        sync->database = key.database;
-        rdb_file_put_database(&sync->item, key.database);
+    if (item.key.database != sync->database || !sync->options.accepts_mark) {
+        sync->database = item.key.database;
+        rdb_file_put_database(&sync->item, item.key.database);
     }
-    if (object_has_siblings(object, &value, sync->reader->sources->wall_ms)) {
-        rdb_file_put_lacks_siblings(&sync->item);
+    if (item.has_siblings) {
+        rdb_file_put_note(&sync->item, RDB_NOTE_LACKS_SIBLINGS);
     }
-    if (export_has_field_ttls(&value)) {
+    if (export_has_field_ttls(&item.value)) {
         sync->dialect = RDB_REDIS;
     }
-    return append_item(sync) &&
-           exporter_put_key(sync->exporter, key.user, &value, (struct export_sink){append, sync});
+    return append_item(sync) && exporter_put_key(sync->exporter, item.key.user, &item.value,
+                                                 (struct export_sink){append, sync});
 }
 
 /* Write or measure the whole file. Return false with sync->error set. */

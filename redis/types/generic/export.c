@@ -6,6 +6,7 @@
 #include "quorum/snapshot/reader.h"
 #include "redis/rdb/file.h"
 #include "redis/rdb/scalar.h"
+#include "redis/script/catalog.h"
 #include "redis/types/generic/type_table.h"
 #include "redis/types/string_value.h"
 
@@ -242,8 +243,8 @@ static bool convert_string(struct exporter *exporter, const struct data_key *key
            convert_bytes(exporter, key, is_sparse, sink);
 }
 
-bool exporter_convert(struct exporter *exporter, const struct version *head,
-                      struct export_sink sink)
+static bool convert_head(struct exporter *exporter, const struct version *head,
+                         struct export_sink sink)
 {
     const struct data_key key = {.found = true,
                                  .value = {.type = head->type, .bytes = head->payload}};
@@ -302,6 +303,27 @@ bool export_find_value(const struct object *object, int64_t wall_ms, struct aren
            !page_head_has_ended(value->type, value->payload, wall_ms);
 }
 
+bool export_is_marker(uint64_t database, struct bytes key)
+{
+    return database == 0 && bytes_equal(key, BYTES_LITERAL(RESTORE_MARKER_KEY));
+}
+
+enum export_kind export_decode(struct bytes stored_key, const struct object *object,
+                               int64_t wall_ms, struct arena *arena, struct export_item *item)
+{
+    struct key_parts *key = &item->key;
+
+    if (key_decode(stored_key, key) != OK ||
+        !export_find_value(object, wall_ms, arena, &item->value)) {
+        return EXPORT_NOTHING;
+    }
+    item->has_siblings = object_has_siblings(object, &item->value, wall_ms);
+    if (key->database >= QUORUM_DATABASES) {
+        return catalog_is_code_record(key->database, key->user) ? EXPORT_LIBRARY : EXPORT_NOTHING;
+    }
+    return export_is_marker(key->database, key->user) ? EXPORT_MARKER : EXPORT_KEY;
+}
+
 bool export_has_field_ttls(const struct version *value)
 {
     return page_head_ttls(value->type, value->payload).count > 0;
@@ -320,6 +342,6 @@ bool exporter_put_key(struct exporter *exporter, struct bytes name, const struct
         rdb_put_length(&exporter->part, value->payload.size);
     }
     return sink.append(sink.context, buf_bytes(&exporter->part)) &&
-           (is_head ? exporter_convert(exporter, value, sink)
+           (is_head ? convert_head(exporter, value, sink)
                     : sink.append(sink.context, value->payload));
 }

@@ -1,15 +1,35 @@
-/* redis/types/generic/export.h - converts the paged values of a cluster snapshot into RDB objects.
+/* redis/types/generic/export.h - converts stored records into the items of an RDB file.
+ *
+ * SYNC, exports, restores and the undo of a flush all pass each record to export_decode, so they
+ * agree on what a copy contains.
  *
  * The data types read their pages from the snapshot (struct data_pages), so the conversion is that
  * of DUMP. It proceeds in parts and keeps only the pages of one part, so the memory needed does not
  * depend on the number of elements. Pure. */
 #pragma once
 
+#include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "redis/rdb/object.h"
 
+/* The key in database 0 that exists while a restore is unfinished. */
+#define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
+
 struct exporter;
 struct snapshot_reader;
+
+enum export_kind {
+    EXPORT_NOTHING, /* The record is deleted, expired or internal. */
+    EXPORT_KEY,
+    EXPORT_LIBRARY, /* The payload of the value is the code of a function library. */
+    EXPORT_MARKER,  /* RESTORE_MARKER_KEY, which a copy reports and leaves out. */
+};
+
+struct export_item {
+    struct key_parts key;
+    struct version value; /* What clients see. */
+    bool has_siblings;    /* The key has older values too, which RDB cannot express. */
+};
 
 /* Receives the body of an object in parts. False ends the conversion. */
 struct export_sink {
@@ -28,6 +48,12 @@ struct export_pages {
  * Return false if the key does not exist then. */
 MUST_CHECK bool export_find_value(const struct object *object, int64_t wall_ms, struct arena *arena,
                                   struct version *value);
+/* Return whether a client's key is RESTORE_MARKER_KEY. */
+bool export_is_marker(uint64_t database, struct bytes key);
+/* Return what a record means for a copy as of `wall_ms` (Unix ms). Unless that is EXPORT_NOTHING,
+ * `*item` is valid, and points into the record and into memory from `arena`. */
+enum export_kind export_decode(struct bytes stored_key, const struct object *object,
+                               int64_t wall_ms, struct arena *arena, struct export_item *item);
 /* Return whether a value is a hash that has no encoding in the dialect RDB_COMMON. */
 bool export_has_field_ttls(const struct version *value);
 
@@ -38,17 +64,13 @@ struct export_pages export_pages_of(struct snapshot_reader *reader);
 struct exporter *exporter_new(struct export_pages pages, enum rdb_dialect dialect);
 /* Free an exporter. */
 void exporter_free(struct exporter *exporter);
-/* Pass the body of the collection or string with this `head`, or of the convergent collection with
- * these elements (quorum/record/elements.h), to `sink`. Return false if the sink
- * did, if the pages cannot be read, or if a page is missing or malformed. */
-MUST_CHECK bool exporter_convert(struct exporter *exporter, const struct version *head,
-                                 struct export_sink sink);
 /* Pass the item of an RDB file for the key `name`, with its expiry time and its `value` of any
- * type, to `sink`. The result is that of exporter_convert. */
+ * type, to `sink`. Return false if the sink did, if the pages cannot be read, or if a page is
+ * missing or malformed. */
 MUST_CHECK bool exporter_put_key(struct exporter *exporter, struct bytes name,
                                  const struct version *value, struct export_sink sink);
 /* Pass the stored bytes of the VALUE_PAGED_STRING with this `head` to `sink`, in the form
  * RDB_STRING_EXTENTS (redis/rdb/file.h). Holes cost nothing. The result is that of
- * exporter_convert. */
+ * exporter_put_key. */
 MUST_CHECK bool exporter_extents(struct exporter *exporter, const struct version *head,
                                  struct export_sink sink);

@@ -72,6 +72,27 @@ def both_forms_have_every_key_and_library(cluster):
             check_equal(redis.call("FCALL", "one", 0), 7, "the function")
 
 
+def the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export(cluster):
+    marker, path = "ringfort:restore-in-progress", os.path.join(cluster.root, "export.rdb")
+    expected = contents(cluster[0].port)
+    redis, target = start_redis(os.path.join(cluster.root, "unfinished"))
+    try:
+        with cluster[0].connect() as client:
+            served(client, "SET", marker, 1)
+            for command in (["export", "-p", str(cluster[0].port), path],
+                            ["import", "-p", str(target), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"]):
+                status, output = exit_of([cluster.binary, *command])
+                check(status == 3 and "had not finished" in output, f"{command[0]} exits with {status}: {output}")
+            with open(path, "rb") as file:
+                files = [file.read(), fetch(cluster[1]), fetch_with_size(cluster[2])]
+            served(client, "DEL", marker)
+    finally:
+        stop(redis)
+    for data in files:
+        with Loaded(cluster, data) as port:
+            check(contents(port) == expected, "the file has all keys but the marker")
+
+
 def the_libraries_can_be_fetched_alone(cluster):
     with Loaded(cluster, fetch(cluster[0], mode="--functions-rdb")) as port, Connection(port) as redis:
         check_equal((redis.call("DBSIZE"), redis.call("FCALL", "one", 0)), (0, 7), "the keys and the function")
@@ -197,6 +218,7 @@ def an_import_copies_a_cluster_once(cluster):
 def body():
     with Cluster(arguments().ringfort) as cluster:
         run_claims([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
+                    the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export,
                     a_replica_is_refused, transfers_balance_in_the_file, a_client_that_leaves_frees_the_snapshots,
                     a_slow_client_holds_the_transfer_back_and_a_member_may_fail, a_transfer_without_a_quorum_is_cut_off,
                     a_stalled_client_does_not_keep_a_node_from_stopping, an_import_copies_a_cluster_once], cluster)
