@@ -2,8 +2,8 @@
 
 #include "base/hash.h"
 #include "base/map.h"
-#include "cli/backup/comparison.h"
 #include "cli/backup/key_writer.h"
+#include "cli/backup/survey.h"
 #include "cli/common/member_list.h"
 #include "config/address.h"
 #include "node/io/process.h"
@@ -55,7 +55,7 @@ struct undo {
 
     struct loader *loader;
     struct key_writer *writer;
-    struct comparison *comparison; /* NULL unless existing keys are being compared. */
+    struct survey *survey; /* NULL unless existing keys are being compared. */
     struct value_reader values;
     struct converter *converter;
     struct arena arena;     /* Of one value. */
@@ -372,9 +372,9 @@ static bool visit(void *context, struct bytes key, const struct object *object)
     struct undo *undo = context;
 
     progress_update(loader_progress(undo->loader),
-                    undo->writer != NULL       ? "restoring"
-                    : undo->comparison != NULL ? "comparing the keys that exist"
-                                               : "looking for the databases",
+                    undo->writer != NULL   ? "restoring"
+                    : undo->survey != NULL ? "comparing the keys that exist"
+                                           : "looking for the databases",
                     undo->sent_count, undo->sent_count,
                     MAX(undo->flush->keys_count, undo->sent_count));
     keep_alive(undo);
@@ -424,17 +424,18 @@ static bool take(void *context, const struct value *value)
     struct undo *undo = context;
     unsigned database = destination_of(undo, value->records->database);
 
-    if (undo->comparison != NULL) {
-        return comparison_add(undo->comparison, database, value);
-    }
     arena_reset(&undo->arena);
     struct rdb_record *records =
         arena_copy(&undo->arena, value->records, value->count * sizeof(*records));
     for (uint32_t i = 0; i < value->count; i++) {
         records[i].database = database;
     }
+    const struct value moved = {records, value->count, value->is_causal};
+    if (undo->survey != NULL) {
+        return survey_take(undo->survey, &moved);
+    }
     undo->sent_count++;
-    return key_writer_take(undo->writer, &(struct value){records, value->count, value->is_causal});
+    return key_writer_take(undo->writer, &moved);
 }
 
 static unsigned lowest_of(unsigned databases)
@@ -495,16 +496,17 @@ static bool compare_existing(struct undo *undo)
 {
     bool is_ok = true;
 
-    undo->comparison =
-        comparison_new(&(struct comparison_options){undo->loader, on_different, undo});
+    undo->survey =
+        survey_new(undo->loader, SURVEY_EXACT, &(struct survey_listener){on_different, undo});
     for (uint32_t i = 0; i < undo->flush->parts_count && is_ok; i++) {
         if (undo->states[i] == PART_WRITTEN && undo->has_existing[partition_of_part(undo, i)]) {
             is_ok = read_part(undo, i);
         }
         undo->states[i] = undo->states[i] == PART_WRITTEN ? PART_COMPARED : undo->states[i];
     }
-    is_ok = comparison_finish(undo->comparison) && is_ok;
-    undo->comparison = NULL;
+    is_ok &= loader_flush(undo->loader);
+    survey_free(undo->survey);
+    undo->survey = NULL;
     map_release(&undo->existing);
     map_init(&undo->existing);
     memset(undo->has_existing, 0, sizeof(undo->has_existing));

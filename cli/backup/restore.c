@@ -307,7 +307,7 @@ static bool survey_keys(struct restore *restore)
     bool is_unused = restore->options->existing == EXISTING_UNUSED;
     bool is_empty = is_unused && !restore->is_repeated && !restore->is_refused;
 
-    restore->survey = survey_new(restore->loader, is_empty ? SURVEY_COUNTS : SURVEY_VALUES);
+    restore->survey = survey_new(restore->loader, is_empty ? SURVEY_COUNTS : SURVEY_VALUES, NULL);
     bool is_done = read_values(restore, "comparing");
     is_done = loader_flush(restore->loader) && is_done;
     progress_clear(loader_progress(restore->loader));
@@ -338,7 +338,7 @@ static bool restore_keys(struct restore *restore)
     /* A key is absent, or has the snapshot's value, unless it is kept. The survey's reads therefore
      * need not precede the writes. */
     if (restore->options->existing == EXISTING_KEPT) {
-        restore->survey = survey_new(restore->loader, SURVEY_KEPT);
+        restore->survey = survey_new(restore->loader, SURVEY_KEPT, NULL);
     }
     bool is_done = read_values(restore, "loading");
     is_done = key_writer_finish(restore->writer, counts) && is_done;

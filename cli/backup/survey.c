@@ -2,7 +2,7 @@
 #include "cli/backup/survey.h"
 
 #include "base/hash.h"
-#include "cli/backup/comparison.h"
+#include "cli/backup/digest.h"
 #include "cli/backup/frame.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/rdb_import.h"
@@ -36,6 +36,7 @@ struct survey_database {
 struct survey {
     struct loader *loader;
     enum survey_depth depth;
+    struct survey_listener listener; /* Only with SURVEY_EXACT. */
     struct loader_answer answer;
     struct survey_database databases[OPTIONS_DATABASES_COUNT];
     uint64_t changed_count;
@@ -62,7 +63,7 @@ static bool is_same(enum probe probe, const redisReply *reply, struct reader *nu
     }
     uint64_t expected = reader_be64(numbers);
     if (probe == PROBE_PAYLOAD) {
-        return comparison_digest_of_dump(reply) == expected;
+        return expected != 0 && digest_of_dump(reply) == expected;
     }
     return (uint64_t)reply->integer == expected ||
            (probe == PROBE_LENGTH_MAX && (uint64_t)reply->integer < expected);
@@ -77,6 +78,12 @@ static void on_reply(void *context, struct bytes note, const redisReply *reply)
     uint64_t size = reader_varint(&in);
     const struct bytes key = frame_field(&in);
 
+    if (survey->depth == SURVEY_EXACT) {
+        if (!is_same(probe, reply, &in)) {
+            survey->listener.on_different(survey->listener.context, database, key);
+        }
+        return;
+    }
     if (reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOPERM", strlen("NOPERM")) == 0) {
         if (survey->depth != SURVEY_KEPT) {
             loader_report_key(survey->loader, database, key, reply->str);
@@ -129,7 +136,7 @@ static const char *command_of(enum probe probe, enum value_type type)
 static bool ask(struct survey *survey, const struct value *value, uint64_t size)
 {
     const struct rdb_record *record = &value->records[value->count - 1];
-    enum probe probe = probe_of(value);
+    enum probe probe = survey->depth == SURVEY_EXACT ? PROBE_PAYLOAD : probe_of(value);
     const struct bytes argv[] = {bytes_of(command_of(probe, record->type)), record->key};
     struct buf *note = &survey->note;
 
@@ -141,7 +148,7 @@ static bool ask(struct survey *survey, const struct value *value, uint64_t size)
     for (uint32_t i = 0; i < value->count; i++) {
         const struct bytes body = value->records[i].body;
         buf_put_be64(note, probe == PROBE_STRING          ? hash_xxh3(body)
-                           : probe == PROBE_PAYLOAD       ? comparison_digest(record)
+                           : probe == PROBE_PAYLOAD       ? digest_of_record(record)
                            : record->type == VALUE_STRING ? record->decoded_size
                                                           : record->elements_count);
     }
@@ -164,6 +171,9 @@ bool survey_take(struct survey *survey, const struct value *value)
     const char *refusal = rdb_import_refusal(survey->loader, record);
     uint64_t size = record->key.size;
 
+    if (survey->depth == SURVEY_EXACT) {
+        return ask(survey, value, 0 /* size */);
+    }
     if (record->expiry_ms != 0 && record->expiry_ms <= loader_now_ms(survey->loader) &&
         record->database < OPTIONS_DATABASES_COUNT) {
         survey->databases[record->database].expired++;
@@ -238,12 +248,15 @@ void survey_print(const struct survey *survey, const struct options *limits)
                 limits->maxmemory);
 }
 
-struct survey *survey_new(struct loader *loader, enum survey_depth depth)
+struct survey *survey_new(struct loader *loader, enum survey_depth depth,
+                          const struct survey_listener *listener)
 {
     struct survey *survey = mem_alloc_zero(1, sizeof(*survey));
 
     survey->loader = loader;
+    ASSERT((listener != NULL) == (depth == SURVEY_EXACT));
     survey->depth = depth;
+    survey->listener = listener != NULL ? *listener : (struct survey_listener){0};
     survey->answer = (struct loader_answer){on_reply, survey};
     buf_init(&survey->note, SIZE_MAX);
     return survey;

@@ -14,10 +14,21 @@ enum survey_depth {
     SURVEY_COUNTS, /* The cluster has none of the keys. */
     SURVEY_VALUES, /* The first keys that have another value in the cluster are printed. */
     SURVEY_KEPT,   /* Like SURVEY_VALUES, beside a key writer, which reports the refused keys. */
+    /* The newest sibling is compared by its contents at any size. Nothing is counted or printed. */
+    SURVEY_EXACT,
 };
 
-/* Return a survey that uses `loader`, which is borrowed. */
-struct survey *survey_new(struct loader *loader, enum survey_depth depth);
+/* Receives each key that has another value or none, or that cannot be read. It may call the loader
+ * only to print. */
+struct survey_listener {
+    void (*on_different)(void *context, unsigned database, struct bytes key);
+    void *context;
+};
+
+/* Return a survey that uses `loader`, which is borrowed. SURVEY_EXACT needs a `listener`, which is
+ * copied. For the other depths it is NULL. */
+struct survey *survey_new(struct loader *loader, enum survey_depth depth,
+                          const struct survey_listener *listener);
 /* Free a survey, whose loader has no command in flight or has stopped. */
 void survey_free(struct survey *survey);
 /* Begin to examine a key. One that the cluster would refuse is reported through the loader. The

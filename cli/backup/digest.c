@@ -1,21 +1,9 @@
-#include "cli/backup/comparison.h"
+#include "cli/backup/digest.h"
 
 #include "base/hash.h"
-#include "cli/bulk/loader.h"
 #include "redis/rdb/payload.h"
 
 #include <hiredis/hiredis.h>
-
-enum { WINDOW_SIZE = 16 << 20 };
-
-struct comparison {
-    size_t size; /* Of the values since the last wait for the loader. */
-    struct comparison_options options;
-    struct loader_answer answer;
-    struct buf note; /* database u8 | digest u64 | key */
-};
-
-/* ---- Digests ---- */
 
 struct digest {
     enum value_type type;
@@ -84,7 +72,7 @@ static bool on_group(void *context, const struct rdb_stream_group *group)
     return true;
 }
 
-uint64_t comparison_digest(const struct rdb_record *record)
+uint64_t digest_of_record(const struct rdb_record *record)
 {
     static const struct rdb_sink SINK = {on_element, {on_entry, on_summary, .group = on_group}};
     struct digest digest = {.type = record->type};
@@ -111,7 +99,7 @@ uint64_t comparison_digest(const struct rdb_record *record)
     return is_valid ? hash_number(digest.sum, hash_number(digest.size, digest.type)) | 1 : 0;
 }
 
-uint64_t comparison_digest_of_dump(const redisReply *reply)
+uint64_t digest_of_dump(const redisReply *reply)
 {
     struct rdb_record record = {.form = RDB_STRING_ENCODED};
     struct reader in;
@@ -122,60 +110,5 @@ uint64_t comparison_digest_of_dump(const redisReply *reply)
     }
     record.type_byte = reader_u8(&in);
     record.body = reader_bytes(&in, reader_left(&in));
-    return rdb_object_type(record.type_byte, &record.type) ? comparison_digest(&record) : 0;
-}
-
-/* ---- Keys ---- */
-
-static void on_dump(void *context, struct bytes note, const redisReply *reply)
-{
-    const struct comparison_options *options = context;
-    struct reader in = reader_of(note);
-    unsigned database = reader_u8(&in);
-    uint64_t digest = reader_be64(&in);
-
-    if (digest == 0 || comparison_digest_of_dump(reply) != digest) {
-        options->on_different(options->context, database, reader_bytes(&in, reader_left(&in)));
-    }
-}
-
-struct comparison *comparison_new(const struct comparison_options *options)
-{
-    struct comparison *comparison = mem_alloc_zero(1, sizeof(*comparison));
-
-    comparison->options = *options;
-    comparison->answer = (struct loader_answer){on_dump, &comparison->options};
-    buf_init(&comparison->note, SIZE_MAX);
-    return comparison;
-}
-
-bool comparison_add(struct comparison *comparison, unsigned database, const struct value *value)
-{
-    const struct rdb_record *newest = &value->records[value->count - 1];
-    const struct bytes argv[] = {BYTES_LITERAL("DUMP"), newest->key};
-    struct loader *loader = comparison->options.loader;
-
-    buf_clear(&comparison->note);
-    buf_put_u8(&comparison->note, (uint8_t)database);
-    buf_put_be64(&comparison->note, comparison_digest(newest));
-    buf_put_bytes(&comparison->note, newest->key);
-    if (!loader_ask(loader, database, argv, 2, buf_bytes(&comparison->note), &comparison->answer)) {
-        return false;
-    }
-    /* The loader limits the size of its requests, but not of their replies. */
-    comparison->size += MAX(newest->body.size, (size_t)newest->decoded_size);
-    if (comparison->size < WINDOW_SIZE) {
-        return true;
-    }
-    comparison->size = 0;
-    return loader_flush(loader);
-}
-
-bool comparison_finish(struct comparison *comparison)
-{
-    bool is_ok = loader_flush(comparison->options.loader);
-
-    buf_release(&comparison->note);
-    mem_free(comparison);
-    return is_ok;
+    return rdb_object_type(record.type_byte, &record.type) ? digest_of_record(&record) : 0;
 }
