@@ -102,10 +102,10 @@ static bool connect_all(struct bench *bench)
         /* A reply shows that the server has admitted the connection. A user may lack PING. */
         redisReply *reply = redis_client_command(bench->connections[i], "PING");
         bool is_admitted = reply != NULL && (reply->type != REDIS_REPLY_ERROR ||
-                                             strncmp(reply->str, "NOPERM", 6) == 0);
+                                             redis_reply_has_code(reply, "NOPERM"));
         if (!is_admitted) {
             fprintf(stderr, "ringfort bench: %s:%d: %s\n", target->host, target->port,
-                    reply != NULL ? reply->str : redis_client_error(bench->connections[i]));
+                    redis_reply_problem(reply, bench->connections[i]));
         }
         freeReplyObject(reply);
         if (!is_admitted) {

@@ -51,9 +51,7 @@ static int recover_members(const struct recover *recover)
     bool none_lost = is_ok && strncmp(reply->str, "lost: none\n", 11) == 0;
     if (!is_ok) {
         fprintf(stderr, "ringfort recover: %s:%d: %s\n", recover->target.host, recover->target.port,
-                reply == NULL        ? redis_client_error(redis)
-                : reply->str != NULL ? reply->str
-                                     : "an unexpected reply");
+                redis_reply_problem(reply, redis));
     } else if (none_lost) { /* For example, after a restore from a backup. */
         printf("%s", reply->str);
         if (recover->is_accepted) {

@@ -43,9 +43,8 @@ static bool print_reply(const struct status *status, struct redis_client *redis,
     }
     if (reply->type == REDIS_REPLY_ERROR || reply->str == NULL) {
         fprintf(stderr, "ringfort %s: %s:%d answered: %s%s\n", status->target.subcommand,
-                status->target.host, status->target.port,
-                reply->str == NULL ? "an unexpected reply" : reply->str,
-                reply->str != NULL && strncmp(reply->str, "NOAUTH", 6) == 0
+                status->target.host, status->target.port, redis_reply_problem(reply, redis),
+                redis_reply_has_code(reply, "NOAUTH")
                     ? " Use --password-file or REDISCLI_AUTH and, for an ACL user, --user or "
                       "RINGFORT_USER."
                     : "");

@@ -169,7 +169,7 @@ static bool io_receive(void *context, unsigned source, struct arena *arena, stru
     }
     redisReply *reply = redis_client_read_reply(member->client);
     if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
-        *body = arena_copy_bytes(arena, (struct bytes){(const uint8_t *)reply->str, reply->len});
+        *body = arena_copy_bytes(arena, redis_reply_bytes(reply));
     } else if (undo->leaving != NULL) {
         disconnect(member);
     } else {

@@ -379,9 +379,8 @@ static bool source_read(struct cluster_snapshot *snapshot, struct member *member
         return false;
     }
     if (arena != NULL) {
-        *body = is_log ? log_page_of(reply, arena)
-                       : arena_copy_bytes(arena,
-                                          (struct bytes){(const uint8_t *)reply->str, reply->len});
+        *body =
+            is_log ? log_page_of(reply, arena) : arena_copy_bytes(arena, redis_reply_bytes(reply));
     }
     freeReplyObject(reply);
     return true;
@@ -497,12 +496,11 @@ static bool attempt(struct cluster_snapshot *snapshot)
         if (descriptions[i] == NULL) {
             continue;
         }
-        const struct bytes description = {(const uint8_t *)descriptions[i]->str,
-                                          descriptions[i]->len};
+        const struct bytes description = redis_reply_bytes(descriptions[i]);
         redisReply *resumed = member_read(snapshot, member, REDIS_REPLY_STRING);
         const char *problem =
             resumed == NULL ? NULL : snapshot_sources_add(&snapshot->sources, i, description);
-        if (resumed == NULL && strncmp(member->problem, "TRYAGAIN", 8) == 0) {
+        if (resumed == NULL && redis_error_has_code(member->problem, "TRYAGAIN")) {
             problem = "the members took longer than a quarter of request-timeout-ms to respond";
             is_in_time = false;
         }
@@ -587,8 +585,7 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
         }
         member_drain(&snapshot->members[i]);
         redisReply *reply = redis_client_command(snapshot->members[i].client, "RF.USERS");
-        if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
-            strncmp(reply->str, "NOPERM ", strlen("NOPERM ")) == 0) {
+        if (redis_reply_has_code(reply, "NOPERM")) {
             fprintf(
                 stderr,
                 "ringfort %s: without permission for RF.USERS, the limits of users are left out\n",

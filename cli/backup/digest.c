@@ -1,6 +1,7 @@
 #include "cli/backup/digest.h"
 
 #include "base/hash.h"
+#include "node/io/redis_client.h"
 #include "redis/rdb/payload.h"
 
 #include <hiredis/hiredis.h>
@@ -104,8 +105,7 @@ uint64_t digest_of_dump(const redisReply *reply)
     struct rdb_record record = {.form = RDB_STRING_ENCODED};
     struct reader in;
 
-    if (reply->type != REDIS_REPLY_STRING ||
-        !rdb_payload_open((struct bytes){(const uint8_t *)reply->str, reply->len}, &in)) {
+    if (reply->type != REDIS_REPLY_STRING || !rdb_payload_open(redis_reply_bytes(reply), &in)) {
         return 0;
     }
     record.type_byte = reader_u8(&in);

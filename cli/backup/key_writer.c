@@ -176,8 +176,7 @@ static void collect_if_unfinished(void *context, struct bytes note, const redisR
     }
     for (uint64_t i = 0; i < entry.count; i++) {
         (void)reader_varint(&entry.values);
-        is_newest = bytes_equal(frame_field(&entry.values),
-                                (struct bytes){(const uint8_t *)reply->str, reply->len});
+        is_newest = bytes_equal(frame_field(&entry.values), redis_reply_bytes(reply));
         is_sibling |= is_newest;
     }
     if (is_sibling && !is_newest) {

@@ -194,7 +194,7 @@ static struct bytes present_code(const redisReply *libraries, struct bytes name)
         const redisReply *fields = libraries->element[i];
         const redisReply *last =
             fields->elements > 0 ? fields->element[fields->elements - 1] : fields;
-        const struct bytes code = {(const uint8_t *)last->str, last->len};
+        const struct bytes code = redis_reply_bytes(last);
         if (code.size > 0 && bytes_equal(library_name(code), name)) {
             return code;
         }

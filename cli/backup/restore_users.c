@@ -113,7 +113,7 @@ static void list_present(struct users *users)
     for (size_t i = 0; users->is_listed && i < reply->elements; i++) {
         const redisReply *line = reply->element[i];
         if (line->type == REDIS_REPLY_STRING) {
-            add_line(&users->present, (struct bytes){(const uint8_t *)line->str, line->len});
+            add_line(&users->present, redis_reply_bytes(line));
         }
     }
     freeReplyObject(reply);

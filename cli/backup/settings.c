@@ -14,11 +14,6 @@ enum { PAIRS_MAX = 64 /* Of one CONFIG SET. */, ERROR_SIZE = 4096 };
 
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._,-"
 
-static struct bytes bytes_of_reply(const redisReply *reply)
-{
-    return (struct bytes){(const uint8_t *)reply->str, reply->str != NULL ? reply->len : 0};
-}
-
 /* Return the option with this name if it is a setting of the cluster, and otherwise NULL. */
 static const char *key_of(struct bytes name)
 {
@@ -33,8 +28,8 @@ static const char *key_of(struct bytes name)
 void settings_put(const redisReply *reply, struct buf *out)
 {
     for (size_t i = 0; i + 1 < reply->elements; i += 2) {
-        const struct bytes name = bytes_of_reply(reply->element[i]);
-        const struct bytes value = bytes_of_reply(reply->element[i + 1]);
+        const struct bytes name = redis_reply_bytes(reply->element[i]);
+        const struct bytes value = redis_reply_bytes(reply->element[i + 1]);
         if (key_of(name) != NULL) {
             cluster_settings_set(out, name, &value);
         }
@@ -72,10 +67,10 @@ bool settings_read(struct loader *loader, struct options *target)
     }
     arena_init(&arena, 4096);
     for (size_t i = 0; is_read && i + 1 < reply->elements; i += 2) {
-        const char *key = key_of(bytes_of_reply(reply->element[i]));
+        const char *key = key_of(redis_reply_bytes(reply->element[i]));
         arena_reset(&arena);
         if (key != NULL) {
-            (void)set_option(target, key, bytes_of_reply(reply->element[i + 1]), &arena);
+            (void)set_option(target, key, redis_reply_bytes(reply->element[i + 1]), &arena);
         }
     }
     arena_release(&arena);

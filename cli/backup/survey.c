@@ -47,7 +47,7 @@ struct survey {
 /* Return true if a reply about a key that exists agrees with the `numbers` of its note. */
 static bool is_same(enum probe probe, const redisReply *reply, struct reader *numbers)
 {
-    const struct bytes text = {(const uint8_t *)reply->str, reply->len};
+    const struct bytes text = redis_reply_bytes(reply);
 
     if (reply->type == REDIS_REPLY_ERROR) {
         return false;
@@ -84,7 +84,7 @@ static void on_reply(void *context, struct bytes note, const redisReply *reply)
         }
         return;
     }
-    if (reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOPERM", strlen("NOPERM")) == 0) {
+    if (redis_reply_has_code(reply, "NOPERM")) {
         if (survey->depth != SURVEY_KEPT) {
             loader_report_key(survey->loader, database, key, reply->str);
         }

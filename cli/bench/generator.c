@@ -219,19 +219,10 @@ static const char *error_of(const redisReply *reply)
 
 static bool should_repeat(const struct generator *generator, const char *error)
 {
-    static const char *const TEMPORARY[] = {"TRYAGAIN ", "UNCERTAIN ", "BUSY ", "LOADING "};
     const struct generator_plan *plan = generator->plan;
 
-    if (!plan->is_sequential || *plan->interrupted ||
-        generator->now_ns - generator->success_ns > plan->timeout_ns) {
-        return false;
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(TEMPORARY); i++) {
-        if (strncmp(error, TEMPORARY[i], strlen(TEMPORARY[i])) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return plan->is_sequential && !*plan->interrupted && redis_error_is_temporary(error) &&
+           generator->now_ns - generator->success_ns <= plan->timeout_ns;
 }
 
 static void on_reply(struct generator *generator, struct connection *connection,

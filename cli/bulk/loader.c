@@ -439,22 +439,11 @@ static void abandon_link(struct loader *loader, struct link *link)
 
 /* ---- Replies ---- */
 
-/* Return whether an error's code is in the space-separated `codes`. EXEC quotes such errors. */
-static bool has_code(const char *error, const char *codes)
-{
-    static const char ABORTED[] = "EXECABORT Transaction discarded because of: ";
-
-    if (strncmp(error, ABORTED, sizeof(ABORTED) - 1) == 0) {
-        error += sizeof(ABORTED) - 1;
-    }
-    return command_has_word(codes, (struct bytes){(const uint8_t *)error, strcspn(error, " ")});
-}
-
 /* Return whether a request seems too large to commit in time, and certainly has had no effect. */
 static bool is_too_slow(const struct request *request, const char *error)
 {
     return request->is_divisible && request->attempts > 0 && !request->was_uncertain &&
-           has_code(error, "TRYAGAIN") && strstr(error, "txn-max-time-ms") != NULL;
+           redis_error_has_code(error, "TRYAGAIN") && strstr(error, "txn-max-time-ms") != NULL;
 }
 
 static struct bytes request_batch(const struct request *request)
@@ -482,28 +471,28 @@ static void on_batch_written(struct request *request, const redisReply *reply)
 static bool keeps_failing(const struct request *request, const char *error)
 {
     return request->batch_size > 0 && request->attempts + 1 >= BULK_ATTEMPTS_MAX &&
-           has_code(error, "UNCERTAIN TRYAGAIN");
+           redis_error_has_code(error, "UNCERTAIN TRYAGAIN");
 }
 
 static void on_error(struct loader *loader, struct link *link, struct request *request,
                      const char *error)
 {
-    if (has_code(error, "LOADING")) {
+    if (redis_error_has_code(error, "LOADING")) {
         request->must_repeat = true;
         nodes_fail(&loader->nodes, link->node, error);
-    } else if (has_code(error, "TRYAGAIN UNCERTAIN BUSY") && !is_too_slow(request, error) &&
+    } else if (redis_error_is_temporary(error) && !is_too_slow(request, error) &&
                !keeps_failing(request, error)) {
         request->must_repeat = true;
         snprintf(loader->nodes.error, sizeof(loader->nodes.error), "%s", error);
-        if (has_code(error, "UNCERTAIN")) {
+        if (redis_error_has_code(error, "UNCERTAIN")) {
             report_uncertain(loader, request);
         }
-    } else if (has_code(error, "MOVED CROSSSLOT CLUSTERDOWN")) {
+    } else if (redis_error_has_code(error, "MOVED CROSSSLOT CLUSTERDOWN")) {
         loader_stop(loader, "the port is in cluster mode; use the node's client-listen port");
-    } else if ((has_code(error, "MISCONF NOAUTH") && request->batch_size == 0) ||
-               (loader->nodes.is_redis && has_code(error, "OOM READONLY NOREPLICAS"))) {
+    } else if ((redis_error_has_code(error, "MISCONF NOAUTH") && request->batch_size == 0) ||
+               (loader->nodes.is_redis && redis_error_has_code(error, "OOM READONLY NOREPLICAS"))) {
         loader_stop(loader, "%s", error); /* A batch leaves that to the ordinary commands. */
-    } else if (request->must_repeat && has_code(error, "EXECABORT")) {
+    } else if (request->must_repeat && redis_error_has_code(error, "EXECABORT")) {
         return; /* A queued command has failed for a reason that may pass. */
     } else if (request->answer != NULL) {
         return;
@@ -523,7 +512,7 @@ static bool has_kept_key(const struct loader *loader, const struct request *requ
 {
     return loader->options.existing == EXISTING_KEPT && !request->keeps_reply &&
            request->answer == NULL &&
-           (reply->type == REDIS_REPLY_ERROR ? has_code(reply->str, "BUSYKEY")
+           (reply->type == REDIS_REPLY_ERROR ? redis_error_has_code(reply->str, "BUSYKEY")
             : request->is_probe              ? reply->integer != 0
                                              : reply->type == REDIS_REPLY_NIL);
 }

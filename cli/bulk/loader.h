@@ -14,14 +14,12 @@
  * limited in number and size, and a call waits while they are at the limit. */
 #pragma once
 
-#include "base/bytes.h"
 #include "cli/bulk/progress.h"
+#include "node/io/redis_client.h"
 
 struct capacity;
 struct loader;
-struct redisReply;
 struct redis_client;
-struct redis_client_options;
 struct rdb_record;
 
 /* How the writers of keys treat a key that exists. */

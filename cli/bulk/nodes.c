@@ -151,7 +151,7 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     } else if (reply->type != REDIS_REPLY_ERROR || strstr(reply->str, "unknown command") != NULL) {
         nodes->is_redis = true;
         read_run_id(client, nodes->data_id);
-    } else if (strncmp(reply->str, "NOPERM", 6) != 0 && !redis_client_is_retryable(reply)) {
+    } else if (!redis_reply_has_code(reply, "NOPERM") && !redis_client_is_retryable(reply)) {
         nodes_fail(nodes, 0, reply->str);
     }
     nodes->value_size_max = read_option(client, "max-value-bytes", VALUE_SIZE_MAX);

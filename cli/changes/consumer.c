@@ -58,18 +58,6 @@ static bool refuse(struct consumer *consumer, const char *what, const char *why)
     return false;
 }
 
-static struct bytes bytes_of_reply(const redisReply *reply)
-{
-    return (struct bytes){(const uint8_t *)reply->str, reply->len};
-}
-
-static bool has_code(const redisReply *reply, const char *codes)
-{
-    return reply->type == REDIS_REPLY_ERROR &&
-           command_has_word(codes,
-                            (struct bytes){(const uint8_t *)reply->str, strcspn(reply->str, " ")});
-}
-
 /* Return true if the reply of `what` has `type`. Otherwise print an error. */
 static bool expect(struct consumer *consumer, const char *what, const redisReply *reply, int type)
 {
@@ -180,7 +168,8 @@ static void fail_connection(struct consumer *consumer, const redisReply *reply)
 
 static bool is_temporary(const redisReply *reply)
 {
-    return reply == NULL || has_code(reply, "TRYAGAIN UNCERTAIN BUSY LOADING");
+    return reply == NULL ||
+           (reply->type == REDIS_REPLY_ERROR && redis_error_is_temporary(reply->str));
 }
 
 /* A cluster can only go back in time while no connection is open. A node of release 2.0 lacks the
@@ -197,7 +186,7 @@ static enum attempt verify(struct consumer *consumer)
     }
     redis_client_append(consumer->client, ARRAY_COUNT(argv), argv);
     redisReply *reply = redis_client_read_reply(consumer->client);
-    if (is_temporary(reply) || has_code(reply, "ROLLBACK")) {
+    if (is_temporary(reply) || redis_reply_has_code(reply, "ROLLBACK")) {
         consumer->is_rolled_back = !is_temporary(reply);
         result = consumer->is_rolled_back ? ATTEMPT_DENIED : ATTEMPT_FAILED;
         fail_connection(consumer, reply);
@@ -375,7 +364,7 @@ bool consumer_exists(struct consumer *consumer, bool *exists)
     const struct bytes count[] = {BYTES_LITERAL("COUNT"), BYTES_LITERAL("1")};
     redisReply *reply = call_changes(consumer, "READ", count, ARRAY_COUNT(count));
 
-    *exists = reply != NULL && !has_code(reply, "NOCONSUMER NOPERM");
+    *exists = reply != NULL && !redis_reply_has_code(reply, "NOCONSUMER NOPERM");
     bool is_done = reply != NULL &&
                    (!*exists || expect(consumer, "RF.CHANGES READ", reply, REDIS_REPLY_ARRAY));
     freeReplyObject(reply);
@@ -387,7 +376,7 @@ bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new)
     const struct bytes now = BYTES_LITERAL("NOW");
     redisReply *reply = call_changes(consumer, "CREATE", &now, starts_now);
 
-    *is_new = reply != NULL && !has_code(reply, "BUSYCONSUMER");
+    *is_new = reply != NULL && !redis_reply_has_code(reply, "BUSYCONSUMER");
     bool is_done = reply != NULL &&
                    (!*is_new || expect(consumer, "RF.CHANGES CREATE", reply, REDIS_REPLY_STATUS));
     if (is_done && !*is_new && consumer->options.saves_position && !consumer->has_position) {
@@ -548,13 +537,13 @@ static bool parse_entry(const redisReply *reply, struct arena *arena, struct ent
     if (is_set || has_shape(reply, "del", "is")) {
         *change = (struct change){.kind = is_set ? CHANGE_SET : CHANGE_DELETE,
                                   .database = (int)fields[1]->integer,
-                                  .key = bytes_of_reply(fields[2])};
+                                  .key = redis_reply_bytes(fields[2])};
         if (is_set) {
             change->type = fields[3]->str;
             change->expiry_ms = MAX(fields[4]->integer, 0);
             change->has_siblings = has_shape(reply, "set", "issivi") && fields[6]->integer != 0;
             entry->needs_value = fields[5]->str == NULL;
-            change->value = encode_string(bytes_of_reply(fields[5]), arena);
+            change->value = encode_string(redis_reply_bytes(fields[5]), arena);
         }
         return change->database >= 0 && change->database < QUORUM_DATABASES;
     }
@@ -612,11 +601,12 @@ static bool take_value(struct consumer *consumer, const redisReply *reply, struc
 
     if (reply->type == REDIS_REPLY_NIL) {
         change->kind = CHANGE_DELETE;
-    } else if (has_code(reply, "ERR")) {
+    } else if (redis_reply_has_code(reply, "ERR")) {
         change->error = reply->str;
     } else if (!expect(consumer, "DUMP", reply, REDIS_REPLY_STRING)) {
         return false;
-    } else if (!rdb_payload_open(bytes_of_reply(reply), &contents) || reader_left(&contents) == 0) {
+    } else if (!rdb_payload_open(redis_reply_bytes(reply), &contents) ||
+               reader_left(&contents) == 0) {
         return refuse(consumer, "DUMP", "the payload is damaged");
     } else {
         change->value = reader_bytes(&contents, reader_left(&contents));
@@ -755,7 +745,7 @@ static redisReply *request_batch(struct consumer *consumer, unsigned block_ms)
 
     if (!consumer->omits_siblings) {
         redisReply *reply = call_changes(consumer, "READ", options, count);
-        if (reply == NULL || !has_code(reply, "ERR")) {
+        if (!redis_reply_has_code(reply, "ERR")) {
             return reply;
         }
         freeReplyObject(reply);
@@ -787,7 +777,7 @@ bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_v
     }
     is_done = is_done && visit_entries(consumer, reply->element[2], visitor);
     if (is_done) {
-        buf_put_bytes(&consumer->token, bytes_of_reply(reply->element[0]));
+        buf_put_bytes(&consumer->token, redis_reply_bytes(reply->element[0]));
         *batch = (struct consumer_batch){reply->element[2]->elements,
                                          (uint64_t)reply->element[1]->integer};
     }

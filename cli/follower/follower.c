@@ -216,9 +216,7 @@ static bool copy_functions(struct follower *follower)
         return false;
     }
     const struct bytes argv[] = {
-        BYTES_LITERAL("FUNCTION"),
-        BYTES_LITERAL("RESTORE"),
-        {(const uint8_t *)dump->str, dump->len},
+        BYTES_LITERAL("FUNCTION"), BYTES_LITERAL("RESTORE"), redis_reply_bytes(dump),
         bytes_of(follower->batch.is_new && !follower->is_exact ? "REPLACE" : "FLUSH")};
     if (!bytes_equal(argv[2], buf_bytes(&follower->functions))) {
         const char *error = loader_check_arguments(follower->loader, argv, ARRAY_COUNT(argv));

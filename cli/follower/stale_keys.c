@@ -77,7 +77,7 @@ static bool examine(struct stale_keys *stale, unsigned database, const redisRepl
     size_t count = 0;
 
     for (size_t i = 0; i < page->elements; i++) {
-        keys[count] = (struct bytes){(const uint8_t *)page->element[i]->str, page->element[i]->len};
+        keys[count] = redis_reply_bytes(page->element[i]);
         count += has_slot(&stale->databases[database], slot_of(keys[count])) &&
                  keys[count].size <= KEY_USER_MAX && !work_list_owns(stale->work_list, keys[count]);
     }

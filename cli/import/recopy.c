@@ -157,8 +157,7 @@ static bool is_empty_hash(const redisReply *dump)
     struct reader in;
     enum value_type type;
 
-    return dump->len <= RDB_OVERHEAD_MAX &&
-           rdb_payload_open((struct bytes){(const uint8_t *)dump->str, dump->len}, &in) &&
+    return dump->len <= RDB_OVERHEAD_MAX && rdb_payload_open(redis_reply_bytes(dump), &in) &&
            rdb_object_type(reader_u8(&in), &type) && type == VALUE_HASH && reader_u8(&in) == 0 &&
            reader_done(&in);
 }
@@ -209,7 +208,7 @@ static bool receive(struct recopy *recopy, const char *id)
             snprintf(error, sizeof(error), "%s", reply->str);
         }
     }
-    bool is_done = strncmp(error, "BUSY", 4) != 0 && strncmp(error, "LOADING", 7) != 0;
+    bool is_done = !redis_error_is_temporary(error);
     if (error[0] == '\0') {
         is_done = store(recopy, entry, reply, id);
     } else if (is_done) {

@@ -164,16 +164,17 @@ static void on_ringfort(struct source_link *link)
 
 static void on_refused(struct source_link *link, const char *error)
 {
-    bool is_temporary = strncmp(error, "LOADING", 7) == 0 || strncmp(error, "BUSY", 4) == 0 ||
-                        strncmp(error, "NOMASTERLINK", 12) == 0;
+    bool is_temporary =
+        redis_error_is_temporary(error) || redis_error_has_code(error, "NOMASTERLINK");
     if (link->status.is_ringfort) {
         disconnect(link, SOURCE_LINK_FAILED, "the server refused SYNC (%s)", error);
         return;
     }
-    const char *advice = strncmp(error, "NOAUTH", 6) == 0
+    const char *advice = redis_error_has_code(error, "NOAUTH")
                              ? "give the password in the URL or with --source-password-file"
-                         : strncmp(error, "NOPERM", 6) == 0 ? "the user needs +psync and +replconf"
-                         : is_temporary                     ? "try again later"
+                         : redis_error_has_code(error, "NOPERM")
+                             ? "the user needs +psync and +replconf"
+                         : is_temporary ? "try again later"
                                         : "if it allows no replicas, import an RDB file";
 
     disconnect(link, is_temporary ? SOURCE_LINK_DOWN : SOURCE_LINK_FAILED,

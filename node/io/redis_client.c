@@ -2,6 +2,7 @@
 
 #include "config/options.h"
 #include "node/tls/session.h"
+#include "redis/resp/spec.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -494,9 +495,42 @@ redisReply *redis_client_command_argv(struct redis_client *client, int count,
     return redis_client_read_reply(client);
 }
 
+struct bytes redis_reply_bytes(const redisReply *reply)
+{
+    return reply == NULL ? (struct bytes){0}
+                         : (struct bytes){(const uint8_t *)reply->str, reply->len};
+}
+
+const char *redis_reply_problem(const redisReply *reply, const struct redis_client *client)
+{
+    return reply == NULL                      ? client->error
+           : reply->type == REDIS_REPLY_ERROR ? reply->str
+                                              : "an unexpected reply";
+}
+
+bool redis_reply_has_code(const redisReply *reply, const char *codes)
+{
+    return reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+           redis_error_has_code(reply->str, codes);
+}
+
+bool redis_error_has_code(const char *error, const char *codes)
+{
+    static const char ABORTED[] = "EXECABORT Transaction discarded because of: ";
+
+    if (strncmp(error, ABORTED, sizeof(ABORTED) - 1) == 0) {
+        error += sizeof(ABORTED) - 1;
+    }
+    return command_has_word(codes, (struct bytes){(const uint8_t *)error, strcspn(error, " ")});
+}
+
+bool redis_error_is_temporary(const char *error)
+{
+    return redis_error_has_code(error, "TRYAGAIN UNCERTAIN BUSY LOADING");
+}
+
 bool redis_client_is_retryable(const redisReply *reply)
 {
     return reply == NULL || reply->type == REDIS_REPLY_NIL ||
-           (reply->type == REDIS_REPLY_ERROR &&
-            (strncmp(reply->str, "LOADING", 7) == 0 || strncmp(reply->str, "TRYAGAIN", 8) == 0));
+           redis_reply_has_code(reply, "LOADING TRYAGAIN");
 }

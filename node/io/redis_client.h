@@ -84,6 +84,18 @@ struct redisReply *redis_client_take_reply(struct redis_client *client);
  * until the next call. Makes no system call. */
 struct bytes redis_client_take_raw(struct redis_client *client, size_t size_max);
 
+/* Return the text of a reply, which is borrowed. It is empty if the reply is NULL or has none. */
+struct bytes redis_reply_bytes(const struct redisReply *reply);
+/* Return why `reply` of `client` is not the expected one, for a message: its error, or the failure
+ * of the connection if it is NULL. The result is borrowed from either. */
+const char *redis_reply_problem(const struct redisReply *reply, const struct redis_client *client);
+/* Return whether `reply`, which may be NULL, is an error that passes redis_error_has_code. */
+bool redis_reply_has_code(const struct redisReply *reply, const char *codes);
+/* Return whether the code of an error, or of the error that EXEC quotes, is among the
+ * space-separated `codes`. */
+bool redis_error_has_code(const char *error, const char *codes);
+/* Return whether the same command may succeed later. After -UNCERTAIN it may have had an effect. */
+bool redis_error_is_temporary(const char *error);
 /* Return whether a membership command should be repeated after this reply: NULL, nil (the members
  * have not agreed yet), -LOADING or -TRYAGAIN. */
 bool redis_client_is_retryable(const struct redisReply *reply);
