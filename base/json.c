@@ -176,3 +176,66 @@ void json_put_bool(struct buf *out, const char *name, bool value)
 {
     json_put_raw(out, name, bytes_of(value ? "true" : "false"));
 }
+
+bool json_next(struct bytes *rest, struct bytes *value)
+{
+    bool is_in_string = false;
+
+    /* The first byte is the bracket or the separator before the value. */
+    for (size_t at = 1, depth = 0; at < rest->size; at++) {
+        uint8_t byte = rest->data[at];
+        if (is_in_string || byte == '"') {
+            is_in_string ^= byte == '"';
+            at += byte == '\\';
+        } else if (byte == '{' || byte == '[') {
+            depth++;
+        } else if (depth > 0) {
+            depth -= byte == '}' || byte == ']';
+        } else if (byte == ',' || byte == ':' || byte == '}' || byte == ']') {
+            *value = (struct bytes){rest->data + 1, at - 1};
+            *rest = (struct bytes){rest->data + at, rest->size - at};
+            return value->size > 0;
+        }
+    }
+    return false;
+}
+
+struct bytes json_get(struct bytes object, const char *name)
+{
+    for (struct bytes quoted, value; json_next(&object, &quoted) && json_next(&object, &value);) {
+        if (quoted.size == strlen(name) + 2 && memcmp(quoted.data + 1, name, strlen(name)) == 0) {
+            return value;
+        }
+    }
+    return (struct bytes){0};
+}
+
+bool json_get_bool(struct bytes object, const char *name)
+{
+    return bytes_equal(json_get(object, name), BYTES_LITERAL("true"));
+}
+
+int64_t json_get_i64(struct bytes object, const char *name, int64_t otherwise)
+{
+    int64_t number;
+
+    return bytes_to_i64(json_get(object, name), &number) ? number : otherwise;
+}
+
+const char *json_get_text(struct bytes object, const char *name, char *out, size_t size)
+{
+    const struct bytes value = json_get(object, name);
+    size_t count = 0;
+
+    for (size_t at = 1; at + 1 < value.size && value.data[0] == '"' && count + 1 < size; at++) {
+        uint8_t byte = value.data[at];
+        if (byte == '\\') {
+            byte = value.data[++at];
+            at += byte == 'u' ? 4 : 0;
+            byte = byte == 'u' ? '?' : byte == 'n' ? '\n' : byte;
+        }
+        out[count++] = (char)byte;
+    }
+    out[count] = '\0';
+    return out;
+}

@@ -1,19 +1,20 @@
 #include "cli/members.h"
 
+#include "base/json.h"
 #include "cli/common/member_list.h"
 #include "cli/common/target.h"
 #include "cli/undo_flush.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
+#include "redis/resp/spec.h"
 #include "ring/host.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10 };
+enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10, TEXT_SIZE = 4096 };
 
 static const char PARTITIONS[] = "partitions left to hand off";
 static const char COPIES[] = "partition copies left to make";
@@ -79,41 +80,34 @@ static bool parse(struct request *request, int count, char **arguments)
 
 struct progress {
     struct redis_client *redis;
+    redisReply *status; /* The last one of read_status, or NULL. */
     long long left;
     time_t printed_at;
     bool paused, waits;
 };
 
-/* Print the lines of RF.STATUS that start with either prefix. Return whether there were any. */
-static bool print_status_lines(struct redis_client *redis, const char *prefix, const char *other)
+/* Return the node's reply to RF.STATUS JSON, which is valid until the next call. After a failure it
+ * has no fields. */
+static struct bytes read_status(struct progress *progress)
 {
-    redisReply *reply = redis_client_command(redis, "RF.STATUS");
+    freeReplyObject(progress->status);
+    progress->status = redis_client_command(progress->redis, "RF.STATUS JSON");
+    return redis_reply_bytes(progress->status);
+}
+
+/* Print the alerts of the space-separated `kinds`. Return whether there were any. */
+static bool print_alerts(struct bytes status, const char *kinds)
+{
+    char text[TEXT_SIZE];
     bool found = false;
 
-    for (char *line = reply == NULL ? NULL : reply->str, *end; line != NULL; line = end) {
-        end = strchr(line, '\n');
-        end = end == NULL ? NULL : end + 1;
-        if (strncmp(line, prefix, strlen(prefix)) == 0 ||
-            strncmp(line, other, strlen(other)) == 0) {
-            const char *text = strchr(line, ':') + 1;
-            printf("%.*s\n", (int)strcspn(text, "\n"), text);
+    for (struct bytes rest = json_get(status, "alerts"), alert; json_next(&rest, &alert);) {
+        if (command_has_word(kinds, bytes_of(json_get_text(alert, "kind", text, sizeof(text))))) {
+            puts(json_get_text(alert, "text", text, sizeof(text)));
             found = true;
         }
     }
-    freeReplyObject(reply);
     return found;
-}
-
-/* Return the cluster's estimate of the remaining seconds, or -1 if it has none. */
-static long remaining_s(struct redis_client *redis)
-{
-    static const char ABOUT[] = "copies left, about ";
-    redisReply *reply = redis_client_command(redis, "RF.STATUS");
-    const char *about = reply == NULL || reply->str == NULL ? NULL : strstr(reply->str, ABOUT);
-    long seconds = about == NULL ? -1 : strtol(about + strlen(ABOUT), NULL, 10);
-
-    freeReplyObject(reply);
-    return seconds;
 }
 
 static void print_progress(const struct request *request, struct progress *progress, long long left)
@@ -128,21 +122,27 @@ static void print_progress(const struct request *request, struct progress *progr
     progress->left = left;
     progress->paused = false;
     /* A large partition takes long, so an unchanged count alone does not mean a stall. */
-    long seconds = remaining_s(progress->redis);
+    const struct bytes status = read_status(progress);
+    long long seconds = json_get_i64(status, "copies_eta_s", -1);
+    bool is_moving = json_get_i64(status, "copies_left", 0) > 0 ||
+                     json_get_i64(status, "partitions_moving", 0) > 0;
     printf("%lld %s", left, request->subcommand->left);
-    if (seconds >= 0) {
-        printf(", about %ld s\n", seconds);
+    if (is_moving && seconds >= 0) {
+        printf(", about %lld s\n", MAX(seconds, 1LL));
     } else if (is_same) {
+        char text[TEXT_SIZE];
         printf("; no progress for %d s\n", STALL_S);
-        const char *prefix = request->subcommand->left == MEMBERS ? "upgrade:" : "blocked:";
-        if (!print_status_lines(progress->redis, prefix, "stuck:")) {
+        bool has_alerts = print_alerts(status, "handoff_blocked handoff_stuck");
+        if (request->subcommand->left == MEMBERS && json_get(status, "upgrade").size > 0) {
+            puts(json_get_text(status, "upgrade", text, sizeof(text)));
+        } else if (!has_alerts) {
             printf("`ringfort status` may show why\n");
         }
     } else {
         printf("\n");
     }
     if (is_first) {
-        (void)print_status_lines(progress->redis, "blocked:", "space:");
+        (void)print_alerts(status, "handoff_blocked handoff_lacks_space");
     }
     fflush(stdout);
 }
@@ -159,7 +159,7 @@ static void print_waiting(const redisReply *reply, struct progress *progress)
         progress->printed_at = now;
         printf("%s\n", waits ? strchr(reply->str, ' ') + 1
                              : "the members have not agreed yet; a majority of them must be up");
-        (void)print_status_lines(progress->redis, "changes:", "changes:");
+        (void)print_alerts(read_status(progress), "changes_blocked");
         fflush(stdout);
     }
     progress->waits = waits;
@@ -193,19 +193,18 @@ static int on_reply(const struct request *request, const redisReply *reply,
     if (reply->type == REDIS_REPLY_STATUS) {
         const char *about = request->subcommand->operands_max == 1 ? request->args[1] : "";
         if (request->subcommand->done == BALANCED &&
-            print_status_lines(progress->redis, "shares:", "shares:")) {
+            print_alerts(read_status(progress), "too_few_partitions")) {
             printf("no partitions are left to move\n");
             return 0;
         }
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
         if (request->subcommand->left == MEMBERS) { /* Perhaps no node has been restarted. */
-            printf("the cluster has feature level ");
-            if (!print_status_lines(progress->redis, "feature_level:", "feature_level:")) {
-                printf("unknown\n");
-            }
+            struct bytes level = json_get(read_status(progress), "feature_level");
+            level = level.size > 0 ? level : BYTES_LITERAL("unknown");
+            printf("the cluster has feature level %.*s\n", (int)level.size, level.data);
         }
         if (request->subcommand->left == COPIES || request->force) {
-            (void)print_status_lines(progress->redis, "replicas:", "copies:");
+            (void)print_alerts(read_status(progress), "too_few_members too_few_copies");
         }
         return 0;
     }
@@ -237,6 +236,8 @@ static int poll_change(struct request *request, struct redis_client *redis, bool
         int status = on_reply(request, reply, &progress);
         bool agreed = status < 0 && !redis_client_is_retryable(reply);
         freeReplyObject(reply);
+        freeReplyObject(progress.status);
+        progress.status = NULL;
         /* From now on only observe the change. Repeating the request could undo a concurrent
          * change, such as a cancel. */
         if (agreed && !request->follows) {
@@ -295,9 +296,8 @@ static int check_remaining(const struct request *request, struct redis_client *r
         *(leaves ? &leaving : &remaining) += host_is_first(members.names[m]);
     }
     member_list_release(&members);
-    redisReply *reply = redis_client_command(redis, "RF.STATUS");
-    const char *line = reply == NULL || reply->str == NULL ? NULL : strstr(reply->str, "\nn:");
-    unsigned long n = line == NULL ? 0 : strtoul(line + strlen("\nn:"), NULL, 10);
+    redisReply *reply = redis_client_command(redis, "RF.STATUS JSON");
+    unsigned long n = (unsigned long)json_get_i64(redis_reply_bytes(reply), "n", 0);
     freeReplyObject(reply);
     if (leaving == 0 || remaining >= n) {
         return 0;

@@ -1,5 +1,6 @@
 #include "cli/status.h"
 
+#include "base/json.h"
 #include "cli/common/target.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
@@ -10,19 +11,11 @@
 
 enum { POLL_MS = 100, EXIT_NOT_READY = 3 };
 
-/* A condition that the node evaluates, and how the text and the JSON say that it holds. A rolling
- * upgrade runs this subcommand against other releases, so these strings and those of is_healthy
- * must not change. */
-struct check {
-    const char *name, *text, *json;
-    const char *lasting; /* Part of a reason for "no" that waiting cannot remove, or NULL. */
-};
-
-static const struct check CHECKS[] = {
-    {"traffic", "\naccepts_traffic:yes\n", "\"accepts_traffic\":true", NULL},
-    {"restart", "\nsafe_to_restart:yes\n", "\"safe_to_restart\":true",
-     "without this host: plan an outage"},
-};
+/* A rolling upgrade runs this subcommand against other releases, so the fields of RF.STATUS JSON
+ * that this file reads must not change. Nor must the lines of the text that release 2.0 reads. */
+static const struct check {
+    const char *name, *field;
+} CHECKS[] = {{"traffic", "accepts_traffic"}, {"restart", "safe_to_restart"}};
 
 struct status {
     const char *command;
@@ -57,18 +50,24 @@ static bool print_reply(const struct status *status, struct redis_client *redis,
     return true;
 }
 
-/* Whether a reply to RF.STATUS passes --check. Without that option, the node must be ready and
+/* Whether a reply to RF.STATUS JSON passes --check. Without that option, the node must be ready and
  * every partition must have a quorum. */
-static bool is_healthy(const struct status *status, const char *text)
+static bool is_healthy(const struct status *status, struct bytes json)
 {
     if (status->check != NULL) {
-        return strstr(text, status->format == NULL ? status->check->text : status->check->json) !=
-               NULL;
+        return json_get_bool(json, status->check->field);
     }
-    return status->format == NULL
-               ? strstr(text, "\nready:yes\n") != NULL && strstr(text, "\nquorum:every") != NULL
-               : strstr(text, "\"ready\":true") != NULL &&
-                     strstr(text, "\"partitions_without_quorum\":0,") != NULL;
+    return json_get_bool(json, "ready") && json_get_i64(json, "partitions_without_quorum", -1) == 0;
+}
+
+/* Whether waiting cannot make --check restart pass. Only the words of the reason tell that. */
+static bool needs_outage(const struct status *status, struct bytes json)
+{
+    char reason[256];
+
+    (void)json_get_text(json, "not_safe_to_restart", reason, sizeof(reason));
+    return status->check != NULL && strcmp(status->check->name, "restart") == 0 &&
+           strstr(reason, "without this host: plan an outage") != NULL;
 }
 
 /* Query the node once and return the exit status. With `may_retry`, print nothing and return -1 if
@@ -82,12 +81,21 @@ static int query_once(const struct status *status, bool may_retry)
     if (redis == NULL) {
         return 1;
     }
-    const char *command[] = {status->command, status->format};
-    redisReply *reply = redis_client_command_argv(redis, status->format == NULL ? 1 : 2, command);
+    const struct bytes command[] = {bytes_of(status->command),
+                                    bytes_of(status->format != NULL ? status->format : "JSON")};
+    /* The text is printed, but the JSON is judged. One write sends both, so that they agree. */
+    bool needs_both = status->checks_health && status->format == NULL;
+    redis_client_append(redis, status->format == NULL ? 1 : 2, command);
+    if (needs_both) {
+        redis_client_append(redis, 2, command);
+    }
+    redisReply *reply = redis_client_read_reply(redis);
+    redisReply *second = needs_both ? redis_client_read_reply(redis) : NULL;
+    const struct bytes json = redis_reply_bytes(needs_both ? second : reply);
     bool not_ready = status->checks_health && reply != NULL && reply->type == REDIS_REPLY_STRING &&
-                     !is_healthy(status, reply->str);
-    bool is_lasting = not_ready && status->check != NULL && status->check->lasting != NULL &&
-                      strstr(reply->str, status->check->lasting) != NULL;
+                     !is_healthy(status, json);
+    bool is_lasting = not_ready && needs_outage(status, json);
+    freeReplyObject(second);
     int exit_status = -1;
     if (!may_retry || is_lasting || (reply != NULL && !not_ready)) {
         exit_status = !print_reply(status, redis, reply) ? 1 : not_ready ? EXIT_NOT_READY : 0;

@@ -2,6 +2,7 @@
 #include "cli/bulk/capacity.h"
 
 #include "base/hash.h"
+#include "base/json.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -56,13 +57,14 @@ struct capacity capacity_of_info(const char *info)
 
 void capacity_add_activity(struct capacity *capacity, const char *json)
 {
-    const char *at = value_of(json, "\"databases\":[");
+    struct bytes rest = json_get(bytes_of(json), "databases"), database;
+    unsigned count = 0;
 
-    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
-        at = value_of(at, "\"evicted\":");
-        capacity->databases[i].evicted_count = strtoull(at, NULL, 10);
+    while (count < OPTIONS_DATABASES_COUNT && json_next(&rest, &database)) {
+        int64_t evicted = json_get_i64(database, "evicted", -1);
+        capacity->databases[count++].evicted_count = (uint64_t)MAX(evicted, 0);
+        capacity->has_database_counts = count == OPTIONS_DATABASES_COUNT && evicted >= 0;
     }
-    capacity->has_database_counts = at[0] != '\0';
 }
 
 bool capacity_is_continuous(const struct capacity *before, const struct capacity *after)

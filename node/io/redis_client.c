@@ -1,5 +1,6 @@
 #include "node/io/redis_client.h"
 
+#include "base/json.h"
 #include "config/options.h"
 #include "node/tls/session.h"
 #include "redis/resp/spec.h"
@@ -288,29 +289,19 @@ static void log_in(struct redis_client *client, const char *user, const char *pa
 
 static void check_cluster(struct redis_client *client, const char *expected)
 {
-    static const char LABEL[] = "\ncluster:";
-    redisReply *reply = redis_client_command(client, "RF.STATUS");
-    char text[256] = "";
+    redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
+    char name[OPTIONS_TEXT_MAX], text[256];
 
-    if (reply == NULL) {
-        return;
+    (void)json_get_text(redis_reply_bytes(reply), "cluster", name, sizeof(name));
+    if (name[0] == '\0') {
+        snprintf(text, sizeof(text), "%.150s", redis_reply_problem(reply, client));
+        (void)fail(client, "--cluster needs a reply to RF.STATUS, but got: ", text);
+    } else if (strcmp(name, expected) != 0) {
+        snprintf(text, sizeof(text), "'%.63s', not in '%.63s'", name, expected);
+        (void)fail(client, "the node is in the cluster ", text);
     }
-    const char *name = reply->type == REDIS_REPLY_STRING ? strstr(reply->str, LABEL) : NULL;
-    if (name != NULL) {
-        name += strlen(LABEL);
-        struct bytes actual = {(const uint8_t *)name, strcspn(name, "\n")};
-        if (!bytes_equal(actual, bytes_of(expected))) {
-            snprintf(text, sizeof(text), "the node is in the cluster '%.*s', not in '%.63s'",
-                     (int)MIN(actual.size, (size_t)63), name, expected);
-        }
-    } else {
-        snprintf(text, sizeof(text), "--cluster needs a reply to RF.STATUS, but got: %.150s",
-                 reply->type == REDIS_REPLY_ERROR ? reply->str : "an unexpected reply");
-    }
-    if (text[0] != '\0') {
-        client->was_refused = client->is_in_other_cluster = !redis_client_is_retryable(reply);
-        (void)fail(client, "", text);
-    }
+    client->is_in_other_cluster = client->error[0] != '\0' && !redis_client_is_retryable(reply);
+    client->was_refused |= client->is_in_other_cluster;
     freeReplyObject(reply);
 }
 

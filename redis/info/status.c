@@ -604,6 +604,11 @@ void status_put_json(struct clients *clients, struct buf *out)
     json_put_u64(out, "store_epoch", view->identity.store_epoch);
     json_put_u64(out, "configuration", view->configuration);
     json_put_u64(out, "feature_level", view->agreed->feature_level);
+    if (status_highest_feature_level(view) > view->agreed->feature_level) {
+        struct buf text = arena_buf(&clients->arena, 4096); /* It names at most 16 members. */
+        (void)status_put_upgrade(view, &text);
+        json_put_bytes(out, "upgrade", buf_bytes(&text));
+    }
     json_put_u64(out, "n", view->n);
     json_put_u64(out, "r", view->r);
     json_put_u64(out, "w", view->w);
