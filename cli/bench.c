@@ -4,7 +4,6 @@
 #include "cli/bench/generator.h"
 #include "cli/bench/options.h"
 #include "cli/common/target.h"
-#include "config/address.h"
 #include "node/io/process.h"
 
 #include <errno.h>
@@ -19,8 +18,8 @@ enum { LOG_BUFFER_SIZE = 1 << 20 };
 
 struct bench {
     struct bench_options options;
-    struct target *targets;
-    unsigned targets_count;
+    struct target target;
+    struct cluster_client cluster;
     struct redis_client **connections; /* NULL where closed. */
     struct workload workload;
     struct results *results;
@@ -50,39 +49,22 @@ static void print_progress(const struct generator_progress *progress)
             left, isatty(STDERR_FILENO) ? "\033[K\r" : "\n");
 }
 
-/* Make one target for each entry of --nodes, or use `given` alone. Return false after printing an
- * error. */
-static bool list_targets(struct bench *bench, struct target *given, struct arena *arena)
+/* List the entries of --nodes, or else the target alone. Return false after printing an error. */
+static bool list_nodes(struct bench *bench)
 {
-    const char *list = bench->options.nodes;
-
-    if (list == NULL) {
-        bench->targets = given;
-        bench->targets_count = 1;
-        return true;
+    if (bench->options.nodes == NULL) {
+        (void)cluster_client_add(&bench->cluster, "", bench->target.host, bench->target.port);
+    } else if (!cluster_client_add_nodes(&bench->cluster, bench->options.nodes, "bench")) {
+        return false;
     }
-    bench->targets = ARENA_ARRAY(arena, struct target, strlen(list) + 1);
-    do {
-        char address[OPTIONS_TEXT_MAX], host[128];
-        uint16_t port;
-        if (!address_list_next(&list, address) || !address_parse(address, host, &port)) {
-            fprintf(stderr, "ringfort bench: --nodes must be HOST:PORT[,HOST:PORT...], not '%s'\n",
-                    bench->options.nodes);
-            return false;
-        }
-        struct target *target = &bench->targets[bench->targets_count++];
-        *target = *given;
-        target->host = arena_printf(arena, "%s", host);
-        target->port = port;
-    } while (*list != '\0');
-    if (bench->targets_count > bench->options.connections) {
+    if (bench->cluster.count > bench->options.connections) {
         fprintf(stderr, "ringfort bench: --connections must be at least the number of --nodes\n");
         return false;
     }
     return true;
 }
 
-/* Open the connections, round-robin over the targets. Return false after printing an error. */
+/* Open the connections, round-robin over the nodes. Return false after printing an error. */
 static bool connect_all(struct bench *bench)
 {
     struct rlimit files;
@@ -92,10 +74,11 @@ static bool connect_all(struct bench *bench)
         (void)setrlimit(RLIMIT_NOFILE, &files); /* A connect reports a limit that is too low. */
     }
     for (unsigned i = 0; i < bench->options.connections; i++) {
-        struct target *target = &bench->targets[i % bench->targets_count];
+        struct target *target = &bench->target;
         target->options.loopback_source = NULL; /* Leave the reserved connections to operators. */
         target->options.timeout_ms = (int)(bench->options.timeout_s * 1000);
-        bench->connections[i] = target_connect(target);
+        bench->connections[i] =
+            target_connect_member(target, &bench->cluster.members[i % bench->cluster.count]);
         if (bench->connections[i] == NULL) {
             return false;
         }
@@ -163,7 +146,7 @@ static void print_json(const struct bench *bench)
 
     buf_init(&out, SIZE_MAX);
     json_begin_object(&out, NULL);
-    json_put_u64(&out, "nodes", bench->targets_count);
+    json_put_u64(&out, "nodes", bench->cluster.count);
     json_put_u64(&out, "connections", options->connections);
     json_put_u64(&out, "pipeline", options->pipeline);
     json_put_u64(&out, "rate", options->rate);
@@ -246,13 +229,12 @@ static bool run_with_log(struct bench *bench, struct arena *arena)
 int bench_main(int count, char **arguments)
 {
     struct bench bench = {0};
-    struct target target;
     struct arena arena;
     int status = 2;
 
     arena_init(&arena, 4096);
-    if (bench_options_parse(&bench.options, &target, count, arguments, &arena) &&
-        list_targets(&bench, &target, &arena)) {
+    if (bench_options_parse(&bench.options, &bench.target, count, arguments, &arena) &&
+        list_nodes(&bench)) {
         bench.connections =
             arena_alloc_zero(&arena, bench.options.connections * sizeof(*bench.connections));
         bench.results = arena_alloc_zero(&arena, sizeof(*bench.results));
@@ -265,6 +247,7 @@ int bench_main(int count, char **arguments)
         workload_release(&bench.workload);
         results_release(bench.results);
     }
+    cluster_client_release(&bench.cluster);
     arena_release(&arena);
     return status;
 }

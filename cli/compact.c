@@ -1,7 +1,7 @@
 #include "cli/compact.h"
 
 #include "cli/bulk/progress.h"
-#include "cli/common/member_list.h"
+#include "cli/common/target.h"
 #include "node/io/process.h"
 
 #include <hiredis/hiredis.h>
@@ -118,10 +118,9 @@ static bool discard_flushed(struct redis_client *redis, const char *label)
 }
 
 /* Compact one member. Return false after printing an error. */
-static bool compact_member(const struct member_list *members, size_t index)
+static bool compact_member(struct target target, const struct cluster_member *member)
 {
-    const struct target *target = &members->targets[index];
-    struct redis_client *redis = member_list_connect(members, index);
+    struct redis_client *redis = target_connect_member(&target, member);
     uint64_t began_ms = process_now_ms();
     char label[LABEL_SIZE];
     struct report report;
@@ -129,7 +128,7 @@ static bool compact_member(const struct member_list *members, size_t index)
     if (redis == NULL) {
         return false;
     }
-    snprintf(label, sizeof(label), "%s:%d", target->host, target->port);
+    snprintf(label, sizeof(label), "%s:%d", member->host, member->port);
     bool has_discarded = discard_flushed(redis, label);
     bool has_ended = follow(redis, label, &report);
     redis_client_free(redis);
@@ -150,17 +149,17 @@ static bool compact_member(const struct member_list *members, size_t index)
 /* Compact the members of `target`, or all, even if some fail. Return whether all were compacted. */
 static bool compact_members(const struct target *target, bool is_all)
 {
-    struct member_list members;
+    struct cluster_client cluster;
     size_t compacted = 0;
 
-    if (!member_list_fetch(&members, target, is_all)) {
+    if (!target_list_members(target, is_all, &cluster)) {
         return false;
     }
-    size_t count = members.count;
+    size_t count = cluster.count;
     for (size_t i = 0; i < count && !is_interrupted; i++) {
-        compacted += compact_member(&members, i);
+        compacted += compact_member(*target, &cluster.members[i]);
     }
-    member_list_release(&members);
+    cluster_client_release(&cluster);
     if (is_all || count > 1) {
         printf("%zu of %zu nodes compacted\n", compacted, count);
     }

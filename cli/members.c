@@ -1,7 +1,6 @@
 #include "cli/members.h"
 
 #include "base/json.h"
-#include "cli/common/member_list.h"
 #include "cli/common/target.h"
 #include "cli/undo_flush.h"
 #include "node/io/process.h"
@@ -282,20 +281,20 @@ static struct names split_names(const char *list, struct names omitted, struct a
 static int check_remaining(const struct request *request, struct redis_client *redis,
                            struct names names)
 {
-    struct member_list members;
+    struct cluster_client cluster;
     unsigned long leaving = 0, remaining = 0;
 
-    if (!member_list_fetch(&members, &request->target, true /* is_cluster */)) {
+    if (!target_list_members(&request->target, true /* is_cluster */, &cluster)) {
         return 1;
     }
-    for (size_t m = 0; m < members.count; m++) {
+    for (size_t m = 0; m < cluster.count; m++) {
         bool leaves = false;
         for (size_t i = 0; i < names.count; i++) {
-            leaves = leaves || strcmp(names.items[i], members.names[m]) == 0;
+            leaves = leaves || strcmp(names.items[i], cluster.members[m].name) == 0;
         }
-        *(leaves ? &leaving : &remaining) += host_is_first(members.names[m]);
+        *(leaves ? &leaving : &remaining) += host_is_first(cluster.members[m].name);
     }
-    member_list_release(&members);
+    cluster_client_release(&cluster);
     redisReply *reply = redis_client_command(redis, "RF.STATUS JSON");
     unsigned long n = (unsigned long)json_get_i64(redis_reply_bytes(reply), "n", 0);
     freeReplyObject(reply);

@@ -1,6 +1,6 @@
 #include "cli/repair.h"
 
-#include "cli/common/member_list.h"
+#include "cli/common/target.h"
 #include "config/parse.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
@@ -166,15 +166,14 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
 }
 
 /* Repair the members one after another, even if some fail. Return the exit status or NO_REPLICA. */
-static int repair_members(struct repair repair, const struct member_list *members)
+static int repair_members(struct repair repair, const struct cluster_client *cluster)
 {
     int worst = NO_REPLICA;
 
-    for (size_t i = 0; i < members->count; i++) {
-        struct redis_client *redis = member_list_connect(members, i);
+    for (size_t i = 0; i < cluster->count; i++) {
+        struct redis_client *redis = target_connect_member(&repair.target, &cluster->members[i]);
         int status = 1;
         if (redis != NULL) {
-            repair.target = members->targets[i];
             status = repair_run(&repair, redis);
             redis_client_free(redis);
         }
@@ -186,16 +185,16 @@ static int repair_members(struct repair repair, const struct member_list *member
 int repair_main(int count, char **arguments)
 {
     struct repair repair = {.last = SLOTS_COUNT - 1};
-    struct member_list members;
+    struct cluster_client cluster;
 
     if (!repair_parse(&repair, count, arguments)) {
         return 2;
     }
-    if (!member_list_fetch(&members, &repair.target, false /* is_cluster */)) {
+    if (!target_list_members(&repair.target, false /* is_cluster */, &cluster)) {
         return 1;
     }
-    int status = repair_members(repair, &members);
-    member_list_release(&members);
+    int status = repair_members(repair, &cluster);
+    cluster_client_release(&cluster);
     if (status == NO_REPLICA) {
         fprintf(stderr,
                 "ringfort repair: %s:%d has no replica of these slots that it could repair; run "

@@ -4,8 +4,7 @@
 #include "base/map.h"
 #include "cli/backup/key_writer.h"
 #include "cli/backup/survey.h"
-#include "cli/common/member_list.h"
-#include "config/address.h"
+#include "cli/common/target.h"
 #include "node/io/process.h"
 #include "quorum/record/key.h"
 #include "quorum/undo/flush_reader.h"
@@ -32,13 +31,6 @@ enum {
 
 enum part_state { PART_WAITING, PART_WRITTEN, PART_COMPARED, PART_RELEASED };
 
-struct member {
-    char host[128];
-    int port;
-    bool leaves;                 /* It is among the `leaving` members. */
-    struct redis_client *client; /* NULL after a failure. */
-};
-
 struct undo {
     struct target target;
     uint64_t database, into; /* Or ANY_DATABASE. */
@@ -47,8 +39,7 @@ struct undo {
     const char *const *leaving;
     size_t leaving_count;
 
-    struct member *members;
-    unsigned members_count;
+    struct cluster_client cluster;
     bool has_failed_member;
     struct flush_reader reader;
     const struct listed_flush *flush;
@@ -73,59 +64,25 @@ struct undo {
 
 /* -- The members. */
 
-static void add_member(struct undo *undo, const char *name, const char *host, int port)
-{
-    struct redis_client_options options = undo->target.options;
-
-    undo->members = mem_resize(undo->members, (undo->members_count + 1) * sizeof(struct member));
-    struct member *member = &undo->members[undo->members_count++];
-    snprintf(member->host, sizeof(member->host), "%s", host);
-    member->port = port;
-    member->leaves = false;
-    for (size_t i = 0; i < undo->leaving_count; i++) {
-        member->leaves = member->leaves || host_is_same(undo->leaving[i], name);
-    }
-    options.timeout_ms = undo->leaving != NULL ? WARNING_TIMEOUT_MS : TIMEOUT_MS;
-    member->client = redis_client_connect(host, port, &options);
-}
-
 /* Connect to the members in `nodes`, or to all if it is NULL. Return false after printing an error.
  */
 static bool connect_members(struct undo *undo, const char *nodes)
 {
-    struct member_list list;
+    bool is_listed =
+        nodes != NULL ? cluster_client_add_nodes(&undo->cluster, nodes, "undo-flush")
+                      : target_list_members(&undo->target, true /* is_cluster */, &undo->cluster);
 
-    for (const char *rest = nodes; rest != NULL && (rest == nodes || *rest != '\0');) {
-        char address[OPTIONS_TEXT_MAX], host[128];
-        uint16_t port;
-        if (!address_list_next(&rest, address) || !address_parse(address, host, &port)) {
-            return flags_refuse("undo-flush", "--nodes needs HOST:PORT,HOST:PORT..., not '%s'",
-                                nodes);
-        }
-        add_member(undo, "", host, port);
+    if (is_listed) {
+        undo->cluster.options = undo->target.options;
+        undo->cluster.options.timeout_ms = undo->leaving != NULL ? WARNING_TIMEOUT_MS : TIMEOUT_MS;
+        cluster_client_connect(&undo->cluster);
     }
-    if (nodes != NULL || !member_list_fetch(&list, &undo->target, true /* is_cluster */)) {
-        return nodes != NULL;
-    }
-    for (size_t i = 0; i < list.count; i++) {
-        add_member(undo, list.names[i], list.targets[i].host, list.targets[i].port);
-    }
-    member_list_release(&list);
-    return true;
-}
-
-static void disconnect(struct member *member)
-{
-    redis_client_free(member->client);
-    member->client = NULL;
+    return is_listed;
 }
 
 static void undo_free(struct undo *undo)
 {
-    for (unsigned i = 0; i < undo->members_count; i++) {
-        disconnect(&undo->members[i]);
-    }
-    mem_free(undo->members);
+    cluster_client_release(&undo->cluster);
     mem_free(undo);
 }
 
@@ -138,7 +95,7 @@ static void io_send(void *context, unsigned source, const struct kept_request *r
                     [KEPT_SCAN] = {"SCAN", 6},
                     [KEPT_DISCARD] = {"DISCARD", 2},
                     [KEPT_RELEASE] = {"RELEASE", 4}};
-    struct redis_client *client = ((struct undo *)context)->members[source].client;
+    struct redis_client *client = ((struct undo *)context)->cluster.members[source].client;
     char partition[TEXT_SIZE], number[TEXT_SIZE];
 
     snprintf(partition, sizeof(partition), "%" PRIu32, request->partition);
@@ -157,31 +114,25 @@ static void io_send(void *context, unsigned source, const struct kept_request *r
 static bool io_receive(void *context, unsigned source, struct arena *arena, struct bytes *body)
 {
     struct undo *undo = context;
-    struct member *member = &undo->members[source];
+    struct cluster_member *member = &undo->cluster.members[source];
 
     if (member->client == NULL) {
         return false;
     }
-    for (unsigned i = 0; i < undo->members_count; i++) { /* The members work in parallel. */
-        bool is_sent =
-            undo->members[i].client == NULL || redis_client_flush(undo->members[i].client);
-        MAYBE(is_sent); /* The next read reports a failure. */
-    }
+    cluster_client_flush(&undo->cluster);
     redisReply *reply = redis_client_read_reply(member->client);
-    if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+    reply = cluster_client_check(&undo->cluster, member, reply, REDIS_REPLY_STRING);
+    if (reply != NULL) {
         *body = arena_copy_bytes(arena, redis_reply_bytes(reply));
     } else if (undo->leaving != NULL) {
-        disconnect(member);
+        cluster_member_disconnect(member);
     } else {
         if (undo->loader != NULL) {
             progress_clear(loader_progress(undo->loader));
         }
         (void)flags_refuse("undo-flush", "warning: continuing without %s:%d: %s", member->host,
-                           member->port,
-                           reply == NULL                      ? redis_client_error(member->client)
-                           : reply->type == REDIS_REPLY_ERROR ? reply->str
-                                                              : "unexpected reply");
-        disconnect(member);
+                           member->port, member->problem);
+        cluster_member_disconnect(member);
         undo->has_failed_member = true;
     }
     freeReplyObject(reply);
@@ -277,13 +228,13 @@ static int discard(struct undo *undo)
     unsigned count = 0;
 
     arena_init(&arena, 1024);
-    for (unsigned i = 0; i < undo->members_count; i++) {
+    for (unsigned i = 0; i < undo->cluster.count; i++) {
         io_send(undo, i, &(struct kept_request){.action = KEPT_DISCARD});
         count += io_receive(undo, i, &arena, &body);
     }
     arena_release(&arena);
-    printf("%u of %u nodes have given up their flushed keys.\n", count, undo->members_count);
-    return count == undo->members_count ? 0 : 1;
+    printf("%u of %u nodes have given up their flushed keys.\n", count, undo->cluster.count);
+    return count == undo->cluster.count ? 0 : 1;
 }
 
 /* Return the flush with this id, or if that is NULL, the latest one that may have deleted a key.
@@ -760,7 +711,7 @@ static int run(struct undo *undo, bool lists, const char *id)
 {
     int status = 1;
 
-    flush_reader_init(&undo->reader, undo->members_count,
+    flush_reader_init(&undo->reader, undo->cluster.count,
                       (struct flush_io){undo, io_send, io_receive});
     if (undo->reader.partitions_count == 0) {
         (void)flags_refuse("undo-flush", "no node could be read");
@@ -807,12 +758,22 @@ int undo_flush_main(int count, char **arguments)
 
 /* -- Members that go. */
 
+static bool is_leaving(const struct undo *undo, unsigned index)
+{
+    for (size_t i = 0; i < undo->leaving_count; i++) {
+        if (host_is_same(undo->leaving[i], undo->cluster.members[index].name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return true if a member that goes has a copy of the flush, or cannot be asked. */
 static bool may_lose_copies(const struct undo *undo, const struct listed_flush *flush)
 {
-    for (unsigned i = 0; i < undo->members_count; i++) {
-        if (undo->members[i].leaves &&
-            (undo->members[i].client == NULL || flush_reader_is_kept_by(&undo->reader, flush, i))) {
+    for (unsigned i = 0; i < undo->cluster.count; i++) {
+        if (is_leaving(undo, i) && (undo->cluster.members[i].client == NULL ||
+                                    flush_reader_is_kept_by(&undo->reader, flush, i))) {
             return true;
         }
     }
@@ -850,18 +811,18 @@ void undo_flush_warn_of_departure(const struct target *target, const char *const
         undo_free(undo);
         return;
     }
-    flush_reader_init(&undo->reader, undo->members_count, io);
+    flush_reader_init(&undo->reader, undo->cluster.count, io);
     bool *is_affected = mem_alloc_zero(undo->reader.flushes_count + 1, sizeof(*is_affected));
     for (uint32_t i = 0; i < undo->reader.flushes_count; i++) {
         const struct listed_flush *flush = &undo->reader.flushes[i];
         is_affected[i] = flush->keys_count > 0 && may_lose_copies(undo, flush);
     }
-    for (unsigned i = 0; i < undo->members_count; i++) {
-        if (undo->members[i].leaves) {
-            disconnect(&undo->members[i]);
+    for (unsigned i = 0; i < undo->cluster.count; i++) {
+        if (is_leaving(undo, i)) {
+            cluster_member_disconnect(&undo->cluster.members[i]);
         }
     }
-    flush_reader_init(&remaining, undo->members_count, io);
+    flush_reader_init(&remaining, undo->cluster.count, io);
     for (uint32_t i = 0; i < undo->reader.flushes_count; i++) {
         if (is_affected[i]) {
             warn_of_flush(&undo->reader.flushes[i], &remaining);

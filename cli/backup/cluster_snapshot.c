@@ -1,16 +1,14 @@
 #include "cli/backup/cluster_snapshot.h"
 
 #include "cli/backup/settings.h"
-#include "config/address.h"
+#include "node/io/cluster_client.h"
 #include "node/io/process.h"
 #include "ring/slot.h"
 
 #include <hiredis/hiredis.h>
 #include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <uv.h>
 
 enum {
     TAKE_TIMEOUT_MS = 3000,  /* A member that is silent for this long is left out. */
@@ -20,93 +18,40 @@ enum {
     RETRY_MS = 250,
     KEEPALIVE_MS = 5000,
     STRICT_ATTEMPTS = 3, /* In these first attempts, every member must keep its barrier. */
-    PROBES_MAX = 64,     /* At once. */
     HOLDS_MAX = 1024,    /* The partitions of one command. */
     HOLD_ATTEMPTS = 5,
-};
-
-struct member {
-    char name[64], host[256];
-    int port;
-    struct redis_client *client; /* NULL while there is no connection. */
-    bool is_source;              /* The member's snapshot is in use. */
-    struct buf unanswered;       /* An enum snapshot_action for each request, oldest first. */
-    uint64_t round_trip_us;
-    char problem[256]; /* Why the member is no source. */
 };
 
 struct cluster_snapshot {
     struct cluster_snapshot_options options;
     struct progress *progress;
-    struct member *members; /* The index of a member is its number as a source. */
-    unsigned members_count;
+    /* The usable members are the sources, and are numbered by their indexes. Their `unanswered` has
+     * an enum snapshot_action for each request. */
+    struct cluster_client cluster;
     struct snapshot_sources sources;
     struct snapshot_reader reader; /* Zeroed until a snapshot is taken. */
     uint64_t keepalive_ms;
-    bool is_refused; /* A member has refused the user, so another attempt is pointless. */
 };
 
 /* -- Connections. */
 
-static struct member *member_add(struct cluster_snapshot *snapshot, const char *name)
-{
-    snapshot->members =
-        mem_resize(snapshot->members, (snapshot->members_count + 1) * sizeof(struct member));
-    struct member *member = &snapshot->members[snapshot->members_count++];
-    *member = (struct member){.problem = "its client address is unknown"};
-    snprintf(member->name, sizeof(member->name), "%s", name);
-    buf_init(&member->unanswered, SIZE_MAX);
-    return member;
-}
-
-static void member_exclude(struct member *member, const char *problem)
-{
-    snprintf(member->problem, sizeof(member->problem), "%s", problem);
-    member->is_source = false;
-}
-
-static void member_disconnect(struct member *member)
-{
-    redis_client_free(member->client);
-    member->client = NULL;
-    member->is_source = false;
-    buf_release(&member->unanswered);
-}
-
-/* Return `reply` if it has `type`. Otherwise free it, and exclude the member. */
-static redisReply *member_check(struct cluster_snapshot *snapshot, struct member *member,
-                                redisReply *reply, int type)
-{
-    if (reply == NULL) {
-        snapshot->is_refused |= redis_client_was_refused(member->client);
-        member_exclude(member, redis_client_error(member->client));
-        member_disconnect(member);
-    } else if (reply->type != type) {
-        member_exclude(member, reply->type == REDIS_REPLY_ERROR ? reply->str : "unexpected reply");
-        snapshot->is_refused |= strncmp(member->problem, "NOPERM", 6) == 0 ||
-                                strncmp(member->problem, "NOAUTH", 6) == 0 ||
-                                strncmp(member->problem, "ERR unknown", 11) == 0;
-        freeReplyObject(reply);
-        reply = NULL;
-    }
-    return reply;
-}
-
 /* Return the next reply if it has `type`; the caller frees it. Otherwise exclude the member. */
-static redisReply *member_read(struct cluster_snapshot *snapshot, struct member *member, int type)
+static redisReply *member_read(struct cluster_snapshot *snapshot, struct cluster_member *member,
+                               int type)
 {
-    return member_check(snapshot, member, redis_client_read_reply(member->client), type);
+    return cluster_client_check(&snapshot->cluster, member, redis_client_read_reply(member->client),
+                                type);
 }
 
 /* Discard the outstanding replies. The next read reports a failure. */
-static void member_drain(struct member *member)
+static void member_drain(struct cluster_member *member)
 {
     for (; member->unanswered.size > 0; member->unanswered.size--) {
         freeReplyObject(redis_client_read_reply(member->client));
     }
 }
 
-static void member_send(struct member *member, const struct snapshot_request *request)
+static void member_send(struct cluster_member *member, const struct snapshot_request *request)
 {
     static const struct {
         const char *name;
@@ -123,174 +68,31 @@ static void member_send(struct member *member, const struct snapshot_request *re
     redis_client_append(member->client, COMMANDS[request->action].arguments_count, arguments);
 }
 
-/* Send the queued requests of all sources, so that they work in parallel. */
-static void flush_all(struct cluster_snapshot *snapshot)
-{
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        bool is_sent =
-            !snapshot->members[i].is_source || redis_client_flush(snapshot->members[i].client);
-        MAYBE(is_sent); /* The next read reports a failure. */
-    }
-}
-
 /* -- Finding the members. */
-
-/* Add or update the members in a reply to RF.SNAPSHOT MEMBERS from the member at `asked`. */
-static void learn_members(struct cluster_snapshot *snapshot, unsigned asked, const redisReply *list)
-{
-    for (size_t i = 0; i < list->elements; i++) {
-        redisReply *const *fields = list->element[i]->element;
-        if (list->element[i]->elements < 4 || fields[0]->str == NULL || fields[1]->str == NULL) {
-            continue;
-        }
-        struct member *member = fields[3]->integer != 0 ? &snapshot->members[asked] : NULL;
-        for (unsigned j = 0; j < snapshot->members_count && member == NULL; j++) {
-            member = strcmp(snapshot->members[j].name, fields[0]->str) == 0 ? &snapshot->members[j]
-                                                                            : NULL;
-        }
-        member = member != NULL ? member : member_add(snapshot, fields[0]->str);
-        snprintf(member->name, sizeof(member->name), "%s", fields[0]->str);
-        if (member->client == NULL && fields[2]->integer != 0) {
-            snprintf(member->host, sizeof(member->host), "%s", fields[1]->str);
-            member->port = (int)fields[2]->integer;
-        }
-    }
-}
-
-/* Return whether a reply to RF.SNAPSHOT MEMBERS comes from a known member other than `asked`, as it
- * can after a new connection to a port that members share. That member must not count twice. */
-static bool is_from_another(const struct cluster_snapshot *snapshot, unsigned asked,
-                            const redisReply *list)
-{
-    for (size_t i = 0; i < list->elements; i++) {
-        redisReply *const *fields = list->element[i]->element;
-        if (list->element[i]->elements < 4 || fields[0]->str == NULL || fields[3]->integer == 0) {
-            continue;
-        }
-        for (unsigned j = 0; j < snapshot->members_count; j++) {
-            if (j != asked && strcmp(snapshot->members[j].name, fields[0]->str) == 0) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* The work of one thread. */
-struct probe {
-    struct member *member;
-    const struct redis_client_options *options;
-    int timeout_ms;
-    redisReply *list;
-    pthread_t thread;
-    bool has_thread;
-};
-
-static void *probe_run(void *context)
-{
-    struct probe *probe = context;
-    struct member *member = probe->member;
-
-    if (member->client == NULL) {
-        member->client = redis_client_connect(member->host, member->port, probe->options);
-    }
-    redis_client_set_timeout(member->client, probe->timeout_ms);
-    uint64_t began_ns = uv_hrtime();
-    probe->list = redis_client_command(member->client, "RF.SNAPSHOT MEMBERS");
-    member->round_trip_us = (uv_hrtime() - began_ns) / 1000;
-    return NULL;
-}
-
-static void probe_end(struct cluster_snapshot *snapshot, unsigned index, redisReply *reply)
-{
-    struct member *member = &snapshot->members[index];
-    redisReply *list = member_check(snapshot, member, reply, REDIS_REPLY_ARRAY);
-    bool learns = snapshot->options.nodes == NULL;
-
-    member->is_source = list != NULL;
-    if (list != NULL && learns && is_from_another(snapshot, index, list)) {
-        member_exclude(member, "another member answers at this address");
-        member_disconnect(member);
-    } else if (list != NULL && learns) {
-        learn_members(snapshot, index, list);
-    }
-    freeReplyObject(list);
-}
-
-/* Connect to up to PROBES_MAX members, and make those that respond sources. Connecting blocks, so
- * each has a thread. */
-static void probe_range(struct cluster_snapshot *snapshot, unsigned first, unsigned count,
-                        int timeout_ms)
-{
-    struct probe probes[PROBES_MAX];
-
-    for (unsigned i = 0; i < count; i++) {
-        struct member *member = &snapshot->members[first + i];
-        if (member->unanswered.size > 0) {
-            member_disconnect(member);
-        }
-        probes[i] = (struct probe){member->port != 0 ? member : NULL, &snapshot->options.client,
-                                   .timeout_ms = timeout_ms};
-        if (probes[i].member != NULL) {
-            probes[i].has_thread =
-                pthread_create(&probes[i].thread, NULL, probe_run, &probes[i]) == 0;
-        }
-    }
-    for (unsigned i = 0; i < count; i++) {
-        if (probes[i].has_thread) {
-            (void)pthread_join(probes[i].thread, NULL);
-        } else if (probes[i].member != NULL) {
-            (void)probe_run(&probes[i]);
-        }
-    }
-    for (unsigned i = 0; i < count; i++) {
-        if (probes[i].member != NULL) {
-            probe_end(snapshot, first + i, probes[i].list);
-        }
-    }
-}
 
 /* A member that hangs must be found before the snapshot, because waiting for it later would let the
  * others' barriers expire. */
 static void probe_all(struct cluster_snapshot *snapshot)
 {
-    for (unsigned first = 0, count; first < snapshot->members_count; first += count) {
-        count = MIN(snapshot->members_count - first, (unsigned)PROBES_MAX);
-        probe_range(snapshot, first, count, TAKE_TIMEOUT_MS);
+    for (unsigned first = 0; first < snapshot->cluster.count;) {
+        first = cluster_client_probe(&snapshot->cluster, first, TAKE_TIMEOUT_MS);
     }
 }
 
-static bool add_listed_nodes(struct cluster_snapshot *snapshot)
+static bool find_members(struct cluster_client *cluster,
+                         const struct cluster_snapshot_options *options)
 {
-    const char *list = snapshot->options.nodes;
-    char address[OPTIONS_TEXT_MAX];
-    uint16_t port;
-
-    do {
-        struct member *member = member_add(snapshot, "node");
-        if (!address_list_next(&list, address) || !address_parse(address, member->host, &port)) {
-            fprintf(stderr, "ringfort %s: --nodes needs HOST:PORT,HOST:PORT..., not '%s'\n",
-                    snapshot->options.subcommand, snapshot->options.nodes);
-            return false;
-        }
-        member->port = port;
-    } while (*list != '\0');
-    return true;
-}
-
-static bool add_first_node(struct cluster_snapshot *snapshot)
-{
-    const struct cluster_snapshot_options *options = &snapshot->options;
-    struct member *first = member_add(snapshot, "node");
-
-    snprintf(first->host, sizeof(first->host), "%s", options->host);
-    first->port = options->port;
-    probe_range(snapshot, 0, 1, READ_TIMEOUT_MS);
-    if (!snapshot->members[0].is_source) {
+    cluster->options = options->client;
+    if (options->nodes != NULL) {
+        return cluster_client_add_nodes(cluster, options->nodes, options->subcommand);
+    }
+    (void)cluster_client_add(cluster, "node", options->host, options->port);
+    (void)cluster_client_probe(cluster, 0, READ_TIMEOUT_MS);
+    if (!cluster->members[0].is_usable) {
         fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host,
-                options->port, snapshot->members[0].problem);
+                options->port, cluster->members[0].problem);
     }
-    return snapshot->members[0].is_source;
+    return cluster->members[0].is_usable;
 }
 
 struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_options *options,
@@ -300,7 +102,7 @@ struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_opti
 
     snapshot->options = *options;
     snapshot->progress = progress;
-    if (!(options->nodes != NULL ? add_listed_nodes(snapshot) : add_first_node(snapshot))) {
+    if (!find_members(&snapshot->cluster, options)) {
         cluster_snapshot_free(snapshot);
         return NULL;
     }
@@ -318,11 +120,11 @@ static void forget_snapshot(struct cluster_snapshot *snapshot)
 
 void cluster_snapshot_disconnect(struct cluster_snapshot *snapshot)
 {
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        member_exclude(&snapshot->members[i], "it has not been contacted");
-        member_disconnect(&snapshot->members[i]);
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        cluster_member_exclude(&snapshot->cluster.members[i], "it has not been contacted");
+        cluster_member_disconnect(&snapshot->cluster.members[i]);
     }
-    snapshot->is_refused = false;
+    snapshot->cluster.is_refused = false;
 }
 
 void cluster_snapshot_free(struct cluster_snapshot *snapshot)
@@ -330,9 +132,8 @@ void cluster_snapshot_free(struct cluster_snapshot *snapshot)
     if (snapshot == NULL) {
         return;
     }
-    cluster_snapshot_disconnect(snapshot);
     forget_snapshot(snapshot);
-    mem_free(snapshot->members);
+    cluster_client_release(&snapshot->cluster);
     mem_free(snapshot);
 }
 
@@ -340,9 +141,9 @@ void cluster_snapshot_free(struct cluster_snapshot *snapshot)
 
 static void io_send(void *context, unsigned source, const struct snapshot_request *request)
 {
-    struct member *member = &((struct cluster_snapshot *)context)->members[source];
+    struct cluster_member *member = &((struct cluster_snapshot *)context)->cluster.members[source];
 
-    if (member->is_source) {
+    if (member->is_usable) {
         member_send(member, request);
         buf_put_u8(&member->unanswered, (uint8_t)request->action);
     }
@@ -362,17 +163,18 @@ static struct bytes log_page_of(const redisReply *reply, struct arena *arena)
 
 /* Receive a source's oldest reply. `arena` is NULL for that of RESUME. Return false after warning
  * that the source has failed. */
-static bool source_read(struct cluster_snapshot *snapshot, struct member *member,
+static bool source_read(struct cluster_snapshot *snapshot, struct cluster_member *member,
                         struct arena *arena, struct bytes *body)
 {
     redisReply *reply = redis_client_read_reply(member->client);
     bool is_log = member->unanswered.data[0] == SNAPSHOT_LOG;
 
     buf_consume(&member->unanswered, 1);
-    reply =
-        is_log && reply != NULL ? reply : member_check(snapshot, member, reply, REDIS_REPLY_STRING);
+    if (!is_log || reply == NULL) {
+        reply = cluster_client_check(&snapshot->cluster, member, reply, REDIS_REPLY_STRING);
+    }
     if (reply == NULL) {
-        member_disconnect(member); /* Further replies may be in flight. */
+        cluster_member_disconnect(member); /* Further replies may be in flight. */
         progress_clear(snapshot->progress);
         fprintf(stderr, "ringfort %s: warning: lost %s (%s:%d): %s\n", snapshot->options.subcommand,
                 member->name, member->host, member->port, member->problem);
@@ -387,13 +189,13 @@ static bool source_read(struct cluster_snapshot *snapshot, struct member *member
 }
 
 /* Return true if the member is still a source after the replies to its oldest keep-alives. */
-static bool skip_keepalives(struct cluster_snapshot *snapshot, struct member *member)
+static bool skip_keepalives(struct cluster_snapshot *snapshot, struct cluster_member *member)
 {
-    while (member->is_source && member->unanswered.size > 0 &&
+    while (member->is_usable && member->unanswered.size > 0 &&
            member->unanswered.data[0] == SNAPSHOT_RESUME) {
         (void)source_read(snapshot, member, NULL, NULL);
     }
-    return member->is_source;
+    return member->is_usable;
 }
 
 void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot)
@@ -401,8 +203,8 @@ void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot)
     if (snapshot->reader.sources == NULL || progress_now_ms() < snapshot->keepalive_ms) {
         return;
     }
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        struct member *member = &snapshot->members[i];
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        struct cluster_member *member = &snapshot->cluster.members[i];
         if (!skip_keepalives(snapshot, member)) {
             continue;
         }
@@ -419,10 +221,10 @@ void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot)
 static bool io_receive(void *context, unsigned source, struct arena *arena, struct bytes *body)
 {
     struct cluster_snapshot *snapshot = context;
-    struct member *member = &snapshot->members[source];
+    struct cluster_member *member = &snapshot->cluster.members[source];
 
     cluster_snapshot_keep_alive(snapshot);
-    flush_all(snapshot);
+    cluster_client_flush(&snapshot->cluster);
     return skip_keepalives(snapshot, member) && source_read(snapshot, member, arena, body);
 }
 
@@ -467,12 +269,13 @@ struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapsho
 
 static void send_to_sources(struct cluster_snapshot *snapshot, enum snapshot_action action)
 {
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        if (snapshot->members[i].is_source) {
-            member_send(&snapshot->members[i], &(struct snapshot_request){.action = action});
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        if (snapshot->cluster.members[i].is_usable) {
+            member_send(&snapshot->cluster.members[i],
+                        &(struct snapshot_request){.action = action});
         }
     }
-    flush_all(snapshot);
+    cluster_client_flush(&snapshot->cluster);
 }
 
 /* Make one attempt. Return false if the barrier of some member has expired too early. */
@@ -481,18 +284,19 @@ static bool attempt(struct cluster_snapshot *snapshot)
     bool is_in_time = true;
 
     probe_all(snapshot);
-    redisReply **descriptions = mem_alloc_zero(snapshot->members_count, sizeof(*descriptions));
+    redisReply **descriptions = mem_alloc_zero(snapshot->cluster.count, sizeof(*descriptions));
     forget_snapshot(snapshot);
-    snapshot_sources_init(&snapshot->sources, snapshot->members_count);
+    snapshot_sources_init(&snapshot->sources, snapshot->cluster.count);
     send_to_sources(snapshot, SNAPSHOT_CREATE);
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        if (snapshot->members[i].is_source) {
-            descriptions[i] = member_read(snapshot, &snapshot->members[i], REDIS_REPLY_STRING);
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        if (snapshot->cluster.members[i].is_usable) {
+            descriptions[i] =
+                member_read(snapshot, &snapshot->cluster.members[i], REDIS_REPLY_STRING);
         }
     }
     send_to_sources(snapshot, SNAPSHOT_RESUME);
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        struct member *member = &snapshot->members[i];
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        struct cluster_member *member = &snapshot->cluster.members[i];
         if (descriptions[i] == NULL) {
             continue;
         }
@@ -505,7 +309,7 @@ static bool attempt(struct cluster_snapshot *snapshot)
             is_in_time = false;
         }
         if (problem != NULL) {
-            member_exclude(member, problem);
+            cluster_member_exclude(member, problem);
         }
         freeReplyObject(resumed);
         freeReplyObject(descriptions[i]);
@@ -517,9 +321,9 @@ static bool attempt(struct cluster_snapshot *snapshot)
 static void print_excluded(struct cluster_snapshot *snapshot, const char *prefix)
 {
     progress_clear(snapshot->progress);
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        const struct member *member = &snapshot->members[i];
-        if (!member->is_source) {
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        const struct cluster_member *member = &snapshot->cluster.members[i];
+        if (!member->is_usable) {
             fprintf(stderr, "ringfort %s: %s %s (%s:%d): %s\n", snapshot->options.subcommand,
                     prefix, member->name, member->host, member->port, member->problem);
         }
@@ -529,12 +333,12 @@ static void print_excluded(struct cluster_snapshot *snapshot, const char *prefix
 static void begin_reading(struct cluster_snapshot *snapshot)
 {
     print_excluded(snapshot, "warning: continuing without");
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        if (snapshot->members[i].is_source) {
-            redis_client_set_timeout(snapshot->members[i].client, READ_TIMEOUT_MS);
-            snapshot->sources.round_trips_us[i] = snapshot->members[i].round_trip_us;
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        if (snapshot->cluster.members[i].is_usable) {
+            redis_client_set_timeout(snapshot->cluster.members[i].client, READ_TIMEOUT_MS);
+            snapshot->sources.round_trips_us[i] = snapshot->cluster.members[i].round_trip_us;
         } else {
-            member_disconnect(&snapshot->members[i]);
+            cluster_member_disconnect(&snapshot->cluster.members[i]);
         }
     }
     snapshot->keepalive_ms = progress_now_ms() + KEEPALIVE_MS;
@@ -553,7 +357,7 @@ bool cluster_snapshot_take(struct cluster_snapshot *snapshot)
             begin_reading(snapshot);
             return true;
         }
-        if ((snapshot->is_refused && is_in_time) ||
+        if ((snapshot->cluster.is_refused && is_in_time) ||
             (attempts >= STRICT_ATTEMPTS &&
              progress_now_ms() - began_ms >= (is_in_time ? QUORUM_WAIT_MS : LEASE_WAIT_MS))) {
             break;
@@ -579,19 +383,19 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
     const char *problem = "no member is available";
     char error[256];
 
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        if (!snapshot->members[i].is_source) {
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        if (!snapshot->cluster.members[i].is_usable) {
             continue;
         }
-        member_drain(&snapshot->members[i]);
-        redisReply *reply = redis_client_command(snapshot->members[i].client, "RF.USERS");
+        member_drain(&snapshot->cluster.members[i]);
+        redisReply *reply = redis_client_command(snapshot->cluster.members[i].client, "RF.USERS");
         if (redis_reply_has_code(reply, "NOPERM")) {
             fprintf(
                 stderr,
                 "ringfort %s: without permission for RF.USERS, the limits of users are left out\n",
                 snapshot->options.subcommand);
             freeReplyObject(reply);
-            reply = redis_client_command(snapshot->members[i].client, "ACL LIST");
+            reply = redis_client_command(snapshot->cluster.members[i].client, "ACL LIST");
         }
         bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
         for (size_t j = 0; is_list && j < reply->elements; j++) {
@@ -614,12 +418,13 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
 
 void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct buf *out)
 {
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        if (!snapshot->members[i].is_source) {
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        if (!snapshot->cluster.members[i].is_usable) {
             continue;
         }
-        member_drain(&snapshot->members[i]);
-        redisReply *reply = redis_client_command(snapshot->members[i].client, "RF.CONFIG LIST");
+        member_drain(&snapshot->cluster.members[i]);
+        redisReply *reply =
+            redis_client_command(snapshot->cluster.members[i].client, "RF.CONFIG LIST");
         bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
         if (is_list) {
             settings_put(reply, out);
@@ -637,18 +442,26 @@ void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct bu
 
 /* -- Holds. */
 
-static struct member *nearest_source(struct cluster_snapshot *snapshot)
+static struct cluster_member *nearest_source(struct cluster_snapshot *snapshot)
 {
-    struct member *nearest = NULL;
+    struct cluster_member *nearest = NULL;
 
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        struct member *member = &snapshot->members[i];
-        if (member->is_source &&
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        struct cluster_member *member = &snapshot->cluster.members[i];
+        if (member->is_usable &&
             (nearest == NULL || member->round_trip_us < nearest->round_trip_us)) {
             nearest = member;
         }
     }
     return nearest;
+}
+
+static struct cluster_member *reach_source(struct cluster_snapshot *snapshot)
+{
+    if (nearest_source(snapshot) == NULL) {
+        probe_all(snapshot);
+    }
+    return nearest_source(snapshot);
 }
 
 /* Send a command that is safe to repeat until some member replies with a status. */
@@ -658,10 +471,7 @@ static bool command_any(struct cluster_snapshot *snapshot, size_t count,
     char problem[256] = "no member is available";
 
     for (unsigned i = 0; i < (*snapshot->options.is_interrupted ? 1U : HOLD_ATTEMPTS); i++) {
-        if (nearest_source(snapshot) == NULL) {
-            probe_all(snapshot);
-        }
-        struct member *member = nearest_source(snapshot);
+        struct cluster_member *member = reach_source(snapshot);
         if (member == NULL) {
             process_sleep_ms(RETRY_MS);
             continue;
@@ -670,7 +480,7 @@ static bool command_any(struct cluster_snapshot *snapshot, size_t count,
         redis_client_set_timeout(member->client, READ_TIMEOUT_MS);
         redis_client_append(member->client, count, arguments);
         freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
-        if (member->is_source) {
+        if (member->is_usable) {
             return true;
         }
         snprintf(problem, sizeof(problem), "%s", member->problem);
@@ -719,24 +529,16 @@ bool cluster_snapshot_release_hold(struct cluster_snapshot *snapshot, const char
 
 /* Send a command to a source, and return its reply, which the caller frees. An error reply does not
  * exclude the member. Return NULL if the member has failed. */
-static redisReply *member_ask(struct member *member, const char *command, uint64_t argument)
+static redisReply *member_ask(struct cluster_member *member, const char *command, uint64_t argument)
 {
     member_drain(member);
     redis_client_set_timeout(member->client, TAKE_TIMEOUT_MS);
     redisReply *reply = redis_client_command(member->client, command, (unsigned long long)argument);
     if (reply == NULL) {
-        member_exclude(member, redis_client_error(member->client));
-        member_disconnect(member);
+        cluster_member_exclude(member, redis_client_error(member->client));
+        cluster_member_disconnect(member);
     }
     return reply;
-}
-
-static struct member *reach_source(struct cluster_snapshot *snapshot)
-{
-    if (nearest_source(snapshot) == NULL) {
-        probe_all(snapshot);
-    }
-    return nearest_source(snapshot);
 }
 
 /* In cluster mode, INFO counts only the slots of one node. */
@@ -755,7 +557,7 @@ static bool parse_keyspace(const char *info, uint64_t keys[QUORUM_DATABASES])
 
 bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot, uint64_t keys[QUORUM_DATABASES])
 {
-    struct member *member = reach_source(snapshot);
+    struct cluster_member *member = reach_source(snapshot);
     redisReply *reply = member != NULL ? member_ask(member, "RF.SNAPSHOT KEYS", 0) : NULL;
     bool is_counted = reply != NULL && reply->elements == QUORUM_DATABASES;
 
@@ -774,17 +576,17 @@ bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot, uint64_t key
 
 uint64_t cluster_snapshot_damage_count(struct cluster_snapshot *snapshot, uint64_t count)
 {
-    struct member *nearest = reach_source(snapshot);
+    struct cluster_member *nearest = reach_source(snapshot);
     uint64_t highest = 0;
     bool is_answered = false;
 
     /* The members pass the count on, so the first one that has such a count suffices. */
-    for (unsigned i = 0; nearest != NULL && i < snapshot->members_count && !is_answered; i++) {
-        struct member *member =
-            &snapshot
-                 ->members[((size_t)(nearest - snapshot->members) + i) % snapshot->members_count];
+    for (unsigned i = 0; nearest != NULL && i < snapshot->cluster.count && !is_answered; i++) {
+        size_t index =
+            ((size_t)(nearest - snapshot->cluster.members) + i) % snapshot->cluster.count;
+        struct cluster_member *member = &snapshot->cluster.members[index];
         redisReply *reply =
-            member->is_source ? member_ask(member, "RF.SNAPSHOT DAMAGE %llu", count) : NULL;
+            member->is_usable ? member_ask(member, "RF.SNAPSHOT DAMAGE %llu", count) : NULL;
         is_answered = reply != NULL && reply->type == REDIS_REPLY_INTEGER;
         highest = is_answered ? (uint64_t)reply->integer : 0;
         freeReplyObject(reply);
@@ -818,21 +620,22 @@ static bool record_on_sources(struct cluster_snapshot *snapshot, int64_t wall_ms
     snprintf(digits, sizeof(digits), "%lld", (long long)wall_ms);
     const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"), BYTES_LITERAL("COMPLETE"),
                                       bytes_of(digits)};
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        if (snapshot->members[i].is_source) {
-            redis_client_set_timeout(snapshot->members[i].client, TAKE_TIMEOUT_MS);
-            redis_client_append(snapshot->members[i].client, ARRAY_COUNT(arguments), arguments);
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        if (snapshot->cluster.members[i].is_usable) {
+            redis_client_set_timeout(snapshot->cluster.members[i].client, TAKE_TIMEOUT_MS);
+            redis_client_append(snapshot->cluster.members[i].client, ARRAY_COUNT(arguments),
+                                arguments);
         }
     }
-    flush_all(snapshot);
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        struct member *member = &snapshot->members[i];
-        if (member->is_source) {
+    cluster_client_flush(&snapshot->cluster);
+    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
+        struct cluster_member *member = &snapshot->cluster.members[i];
+        if (member->is_usable) {
             member_drain(member);
             freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
-            is_recorded |= member->is_source;
+            is_recorded |= member->is_usable;
         }
-        member_disconnect(member);
+        cluster_member_disconnect(member);
     }
     return is_recorded;
 }

@@ -1,8 +1,10 @@
 /* cli/bulk/nodes.c - the nodes of the cluster that a loader writes to, and their health. */
 #include "cli/bulk/nodes.h"
 
+#include "base/json.h"
 #include "cli/bulk/progress.h"
 #include "config/parse.h"
+#include "node/io/cluster_client.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/data.h"
@@ -11,7 +13,6 @@
 #include <hiredis/hiredis.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 enum {
     AVOID_MIN_MS = 2000,
@@ -21,52 +22,23 @@ enum {
     VALUE_SIZE_MAX = 512 << 20,
 };
 
-/* Copy the JSON string that follows `prefix` in `json` to `out`. Return its end, or NULL. */
-static const char *copy_string(const char *json, const char *prefix, char *out, size_t size)
-{
-    const char *start = strstr(json, prefix);
-
-    if (start == NULL) {
-        return NULL;
-    }
-    start += strlen(prefix);
-    size_t length = strcspn(start, "\"");
-    snprintf(out, size, "%.*s", (int)length, start);
-    return start + length;
-}
-
-static void add_address(struct nodes *nodes, char *address)
-{
-    char *colon = strrchr(address, ':');
-    uint64_t port;
-
-    if (colon == NULL || colon == address || nodes->count == NODES_COUNT_MAX ||
-        !parse_digits(colon + 1, strlen(colon + 1), &port) || port == 0 || port > UINT16_MAX) {
-        return;
-    }
-    struct nodes_entry *entry = &nodes->entries[nodes->count];
-    bool has_brackets = address[0] == '[';
-    colon[has_brackets ? -1 : 0] = '\0';
-    *entry = (struct nodes_entry){.port = (int)port};
-    snprintf(entry->host, sizeof(entry->host), "%s", address + has_brackets);
-    nodes->count +=
-        entry->port != nodes->entries[0].port || strcmp(entry->host, nodes->entries[0].host) != 0;
-}
-
 /* Add all members but the answering node, whose address is known, and the routers, which often
  * listen only on their own machines. */
-static void add_members(struct nodes *nodes, const char *json)
+static void add_members(struct nodes *nodes, const redisReply *status)
 {
-    char id[NODES_ID_SIZE], address[NODES_HOST_SIZE];
-    const char *at = json, *weight;
+    const struct nodes_entry *first = &nodes->entries[0];
+    struct cluster_client list = {0};
 
-    while ((at = copy_string(at, "\"id\":\"", id, sizeof(id))) != NULL &&
-           (weight = strstr(at, "\"weight\":")) != NULL && (at = strstr(at, "\"self\":")) != NULL) {
-        if (strncmp(at, "\"self\":true", 11) != 0 && strncmp(weight, "\"weight\":0,", 11) != 0 &&
-            copy_string(at, "\"client\":\"", address, sizeof(address)) != NULL) {
-            add_address(nodes, address);
+    (void)cluster_client_add_reply(&list, status);
+    for (unsigned i = 0; i < list.count && nodes->count < NODES_COUNT_MAX; i++) {
+        const struct cluster_member *member = &list.members[i];
+        bool is_first = member->port == first->port && strcmp(member->host, first->host) == 0;
+        if (member->port != 0 && !member->is_self && !member->is_router && !is_first) {
+            nodes->entries[nodes->count] = (struct nodes_entry){.port = member->port};
+            snprintf(nodes->entries[nodes->count++].host, NODES_HOST_SIZE, "%s", member->host);
         }
     }
+    cluster_client_release(&list);
 }
 
 /* Return a numeric option of the node, or `otherwise` if the user may not read it. */
@@ -141,13 +113,11 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     if (reply == NULL) {
         nodes_fail(nodes, 0, redis_client_error(client));
     } else if (reply->type == REDIS_REPLY_STRING) {
-        const char *n = strstr(reply->str, "\"n\":");
-        const char *level = strstr(reply->str, "\"feature_level\":");
-        add_members(nodes, reply->str);
-        (void)copy_string(reply->str, "\"cluster_id\":\"", nodes->data_id, NODES_ID_SIZE);
-        nodes->replicas_count = n == NULL ? 0 : (unsigned)strtoul(n + 4, NULL, 10);
-        nodes->feature_level =
-            level == NULL ? 0 : (unsigned)strtoul(strchr(level, ':') + 1, NULL, 10);
+        const struct bytes json = redis_reply_bytes(reply);
+        add_members(nodes, reply);
+        (void)json_get_text(json, "cluster_id", nodes->data_id, NODES_ID_SIZE);
+        nodes->replicas_count = (unsigned)json_get_i64(json, "n", 0);
+        nodes->feature_level = (unsigned)json_get_i64(json, "feature_level", 0);
     } else if (reply->type != REDIS_REPLY_ERROR || strstr(reply->str, "unknown command") != NULL) {
         nodes->is_redis = true;
         read_run_id(client, nodes->data_id);
@@ -175,7 +145,7 @@ unsigned nodes_refresh(struct nodes *nodes, unsigned index, struct redis_client 
         nodes->entries[1] = nodes->entries[index];
         index = MIN(index, 1U);
         nodes->count = index + 1;
-        add_members(nodes, reply->str);
+        add_members(nodes, reply);
     }
     freeReplyObject(reply);
     return index;
@@ -224,10 +194,10 @@ static bool is_same_cluster(const struct nodes *nodes, struct redis_client *clie
         return true; /* The id cannot be read, or the cluster had none yet. */
     }
     redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
-    bool is_same = reply != NULL && reply->type == REDIS_REPLY_STRING &&
-                   strstr(reply->str, nodes->data_id) != NULL;
+    char id[NODES_ID_SIZE];
+    (void)json_get_text(redis_reply_bytes(reply), "cluster_id", id, sizeof(id));
     freeReplyObject(reply);
-    return is_same;
+    return strcmp(id, nodes->data_id) == 0;
 }
 
 static bool has_restarted(const struct nodes *nodes, struct redis_client *client)

@@ -2,6 +2,7 @@
 
 #include "node/io/config_file.h"
 #include "redis/session/login.h"
+#include "ring/host.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -112,16 +113,10 @@ bool target_name_cluster(const struct target *target, struct options *options, s
     return options_set(options, "cluster-name", name, error) == OK;
 }
 
-/* Connect and log in like target_connect(), but print nothing and never return NULL: the caller
- * checks redis_client_error(). */
-static struct redis_client *target_try_connect(const struct target *target)
-{
-    return redis_client_connect(target->host, target->port, &target->options);
-}
-
 struct redis_client *target_connect(const struct target *target)
 {
-    struct redis_client *client = target_try_connect(target);
+    struct redis_client *client =
+        redis_client_connect(target->host, target->port, &target->options);
     const char *error = redis_client_error(client);
 
     if (error == NULL) {
@@ -141,9 +136,72 @@ struct redis_client *target_connect(const struct target *target)
     return NULL;
 }
 
+/* Keep the members of the host whose shared port `target` is, or none if it is another port. */
+static void keep_host(struct cluster_client *cluster, const struct target *target)
+{
+    struct cluster_client all = *cluster;
+    const char *self = NULL;
+
+    *cluster = (struct cluster_client){.options = all.options};
+    for (unsigned i = 0; i < all.count; i++) {
+        const struct cluster_member *member = &all.members[i];
+        if (member->is_self && member->port == target->port + 1 + host_member_index(member->name)) {
+            self = member->name;
+        }
+    }
+    for (unsigned i = 0; self != NULL && i < all.count; i++) {
+        const char *name = all.members[i].name;
+        if (host_is_same(name, self)) {
+            (void)cluster_client_add(cluster, name, target->host,
+                                     target->port + 1 + host_member_index(name));
+        }
+    }
+    cluster_client_release(&all);
+}
+
+bool target_list_members(const struct target *target, bool is_cluster,
+                         struct cluster_client *cluster)
+{
+    struct redis_client *redis = target_connect(target);
+
+    *cluster = (struct cluster_client){.options = target->options};
+    if (redis == NULL) {
+        return false;
+    }
+    redisReply *reply = redis_client_command(redis, "RF.SNAPSHOT MEMBERS");
+    bool is_ok = cluster_client_add_reply(cluster, reply) || (reply != NULL && !is_cluster);
+    if (!is_cluster) {
+        keep_host(cluster, target);
+    }
+    if (!is_ok) {
+        cluster_client_release(cluster);
+        (void)flags_refuse(target->subcommand, "%s:%d: %s", target->host, target->port,
+                           redis_reply_problem(reply, redis));
+    } else if (cluster->count <= 1) { /* The given address works, and reaches no other member. */
+        cluster_client_release(cluster);
+        (void)cluster_client_add(cluster, "", target->host, target->port);
+    }
+    freeReplyObject(reply);
+    redis_client_free(redis);
+    return is_ok;
+}
+
+struct redis_client *target_connect_member(struct target *target,
+                                           const struct cluster_member *member)
+{
+    target->host = member->host;
+    target->port = member->port;
+    if (member->port == 0) {
+        (void)flags_refuse(target->subcommand, "the client address of %s is unknown", member->name);
+        return NULL;
+    }
+    return target_connect(target);
+}
+
 bool target_is_up(const struct target *target)
 {
-    struct redis_client *client = target_try_connect(target);
+    struct redis_client *client =
+        redis_client_connect(target->host, target->port, &target->options);
     redisReply *reply = redis_client_command(client, "PING");
     bool answers = reply != NULL || redis_client_was_refused(client);
 

@@ -4,7 +4,7 @@
 
 #include "cli/common/flags.h"
 #include "config/options.h"
-#include "node/io/redis_client.h"
+#include "node/io/cluster_client.h"
 
 enum { TARGET_DEFAULT_PORT = 6379 };
 
@@ -31,9 +31,17 @@ MUST_CHECK bool target_read_password(const char *subcommand, const char *flag, c
 MUST_CHECK bool target_name_cluster(const struct target *target, struct options *options,
                                     struct buf *error);
 /* Connect, log in, and check --cluster, as every connection with target->options does. The caller
- * frees the connection. Return NULL after printing an error. To reach another member, change the
- * host and port in a copy of the target. */
+ * frees the connection. Return NULL after printing an error. */
 struct redis_client *target_connect(const struct target *target);
+/* Initialize `cluster` with the members that `target` stands for. A connection to the port that the
+ * members of a host share reaches any of them, so that port stands for all, each with its own port.
+ * With `is_cluster`, list all members that store data. A sole member has the name "". Return false
+ * after printing an error; the list is then empty. */
+MUST_CHECK bool target_list_members(const struct target *target, bool is_cluster,
+                                    struct cluster_client *cluster);
+/* Give `target` the address of `member`, which is borrowed, and connect like target_connect. */
+struct redis_client *target_connect_member(struct target *target,
+                                           const struct cluster_member *member);
 /* Return whether the node answers a PING, even with an error or by refusing the certificate or the
  * password. Prints nothing. */
 bool target_is_up(const struct target *target);
