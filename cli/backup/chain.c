@@ -545,7 +545,8 @@ enum location_result chain_check_partitions(const struct chain *chain, const boo
             progress_update(progress, "verifying", 0, pass->begun_count, pass->plan_count);
         }
     }
-    return !chain_pass_free(pass) ? LOCATION_FAILED : is_intact ? LOCATION_OK : LOCATION_DAMAGED;
+    bool is_read = chain_pass_free(pass);
+    return !is_read ? LOCATION_FAILED : is_intact ? LOCATION_OK : LOCATION_DAMAGED;
 }
 
 bool chain_check(const struct chain *chain, struct progress *progress)

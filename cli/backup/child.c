@@ -62,7 +62,9 @@ void child_start(struct child *child, const char *const *argv)
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
     for (int i = 0; i < (int)ARRAY_COUNT(files); i++) {
         (void)lseek(files[i], 0, SEEK_SET);
-        (void)!(i != STDIN_FILENO && ftruncate(files[i], 0));
+        if (i != STDIN_FILENO) {
+            (void)!ftruncate(files[i], 0);
+        }
         posix_spawn_file_actions_adddup2(&actions, files[i], i);
     }
     posix_spawn_file_actions_addclosefrom_np(&actions, (int)ARRAY_COUNT(files));

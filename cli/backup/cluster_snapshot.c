@@ -495,13 +495,16 @@ bool cluster_snapshot_hold(struct cluster_snapshot *snapshot, const char *name,
                            const struct bytes *cursors)
 {
     enum { FIXED = 3 };
-    uint32_t partitions_count = cursors != NULL ? snapshot->sources.partitions_count : 0;
+    uint32_t partitions_count = snapshot->sources.partitions_count;
     struct bytes arguments[FIXED + 2 * HOLDS_MAX] = {BYTES_LITERAL("RF.SNAPSHOT"),
                                                      BYTES_LITERAL("HOLD"), bytes_of(name)};
-    bool is_ok = cursors != NULL || command_any(snapshot, FIXED, arguments);
+    bool is_ok = true;
     struct arena arena;
     size_t count = FIXED;
 
+    if (cursors == NULL) {
+        return command_any(snapshot, FIXED, arguments);
+    }
     arena_init(&arena, 4096);
     for (uint32_t p = 0; p < partitions_count && is_ok; p++) {
         if (cursors[p].size > 0) {

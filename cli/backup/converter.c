@@ -159,14 +159,17 @@ static bool take_head(struct converter *converter, const struct key_parts *key,
         return false;
     }
     rdb_file_init(&file, record.body);
-    is_intact = is_intact && (has_extents || rdb_file_next(&file, &record));
-    if (!is_intact) {
+    if (is_intact && !has_extents) {
+        is_intact = rdb_file_next(&file, &record);
+    }
+    bool goes_on = true;
+    if (is_intact) {
+        goes_on = value_reader_take(converter->options.reader, &(struct value){&record, 1, false});
+    } else {
         report(converter, key,
                "the value is corrupt and was left out: a page is missing or malformed");
         converter->options.reader->corrupt_keys++;
     }
-    bool goes_on = !is_intact ||
-                   value_reader_take(converter->options.reader, &(struct value){&record, 1, false});
     rdb_file_release(&file);
     return goes_on;
 }
@@ -223,11 +226,13 @@ static bool take_key(struct converter *converter, struct bytes stored_key,
             report(converter, key, "the older siblings of this collection were left out");
             converter->options.reader->gaps.siblings_count++;
         }
-        return converter->options.defer != NULL &&
-                       !value_is_elements(shown->type, shown->payload) && page_head_read(&in, &id)
-                   ? converter->options.defer(converter->options.pages.context, stored_key, shown,
-                                              &id)
-                   : take_head(converter, key, shown);
+        bool has_pages =
+            !value_is_elements(shown->type, shown->payload) && page_head_read(&in, &id);
+        if (has_pages && converter->options.defer != NULL) {
+            return converter->options.defer(converter->options.pages.context, stored_key, shown,
+                                            &id);
+        }
+        return take_head(converter, key, shown);
     }
     struct rdb_record *records = ARENA_ARRAY(&converter->arena, struct rdb_record, MAX(count, 1U));
     for (uint32_t i = 0; i < MAX(count, 1U); i++) {

@@ -271,9 +271,12 @@ static bool write_siblings(struct key_writer *writer)
     if (!run_rounds(writer)) {
         return false;
     }
-    bool is_running = loader_failures_count(loader) > failures_count
-                          ? delete_unfinished(writer)
-                          : set_marks(loader, buf_bytes(&writer->siblings), false /* are_set */);
+    bool is_running;
+    if (loader_failures_count(loader) > failures_count) {
+        is_running = delete_unfinished(writer);
+    } else {
+        is_running = set_marks(loader, buf_bytes(&writer->siblings), false /* are_set */);
+    }
     buf_clear(&writer->siblings);
     return is_running;
 }

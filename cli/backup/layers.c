@@ -406,7 +406,10 @@ bool layers_load(struct layers *layers)
 {
     layers->has_latest = false;
     layers->last_ms = layers->expired_ms = 0;
-    if (!list_files(layers) || (layers_have_file(layers, LATEST) && !read_latest(layers))) {
+    if (!list_files(layers)) {
+        return false;
+    }
+    if (layers_have_file(layers, LATEST) && !read_latest(layers)) {
         return false;
     }
     find_layers(layers);
@@ -642,14 +645,18 @@ bool layers_expire(struct layers *layers, int64_t from_ms)
     }
     buf_init(&names, SIZE_MAX);
     find_expired_files(layers, &names);
-    /* A full disk has no room for LATEST, and the lock of a directory excludes other writers. */
-    bool is_ok =
-        names.size == 0 ||
-        ((write_latest(layers) || location_is_local(layers->location)) && list_files(layers));
-    find_expired_files(layers, &names);
-    is_ok = is_ok && (first_kept(layers, from_ms) == NULL ||
-                      location_delete(layers->location, (const void *)names.data,
-                                      names.size / sizeof(const char *)));
+    bool is_ok = true;
+    if (names.size > 0) {
+        /* LATEST warns other writers of the deletion, but a full disk has no room for it. In a
+         * directory the deletion goes on without it, because the lock excludes other writers. */
+        is_ok = write_latest(layers) || location_is_local(layers->location);
+        is_ok = is_ok && list_files(layers);
+    }
+    if (is_ok && first_kept(layers, from_ms) != NULL) {
+        find_expired_files(layers, &names);
+        is_ok = location_delete(layers->location, (const void *)names.data,
+                                names.size / sizeof(const char *));
+    }
     buf_release(&names);
     return is_ok;
 }

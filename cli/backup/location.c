@@ -211,13 +211,16 @@ static bool job_finish(const struct location *location, struct rclone_job *job, 
             return false;
         }
         int status = child_wait(&job->child);
-        is_ok = (status == 0 || (status == RCLONE_NO_DIRECTORY && is_listing)) &&
-                (out == NULL || child_output(&job->child, job->part.size, out));
+        is_ok = status == 0 || (status == RCLONE_NO_DIRECTORY && is_listing);
+        if (is_ok && out != NULL) {
+            is_ok = child_output(&job->child, job->part.size, out);
+        }
         is_done = is_ok && (out == NULL || out->size >= job->size_min);
     }
     char error[REDACT_SIZE];
-    is_ok =
-        is_ok || fail(location, job->verb, job->name, rclone_error(location, &job->child, error));
+    if (!is_ok) {
+        (void)fail(location, job->verb, job->name, rclone_error(location, &job->child, error));
+    }
     job_free(job);
     return is_ok;
 }
@@ -301,9 +304,10 @@ static bool derive_mac_keys(struct location *location)
             buf_put_bytes(&others, bytes_of(line));
         }
     }
-    if (is_ok && location->mac_keys.size == 0) {
-        is_ok = others.size > 0 || location_report(location, "--key-file needs a regular file");
-        add_mac_key(location, is_ok ? buf_bytes(&others) : BYTES_LITERAL("none"));
+    if (is_ok && location->mac_keys.size == 0 && others.size == 0) {
+        is_ok = location_report(location, "--key-file needs a regular file");
+    } else if (is_ok && location->mac_keys.size == 0) {
+        add_mac_key(location, buf_bytes(&others));
     }
     buf_release(&others);
     buf_release(&text);
@@ -373,9 +377,11 @@ static bool prepare_rclone(const struct location *location, bool is_s3)
     (void)unsetenv("AWS_CA_BUNDLE"); /* With this variable, rclone cannot use any S3 store. */
     child_init(&child, (struct bytes){0});
     child_start(&child, (const char *const[]){"rclone", "version", NULL});
-    bool is_ok = child_wait(&child) == 0 ||
-                 location_report(location, "%s needs the program rclone: %s",
-                                 location->options.name, rclone_error(location, &child, error));
+    bool is_ok = child_wait(&child) == 0;
+    if (!is_ok) {
+        (void)location_report(location, "%s needs the program rclone: %s", location->options.name,
+                              rclone_error(location, &child, error));
+    }
     child_release(&child);
     return is_ok;
 }
@@ -407,17 +413,17 @@ static bool parse_name(struct location *location)
 
 static bool check_key(struct location *location)
 {
-    const char *path = location->options.key_path;
     struct buf output;
 
-    if (path != NULL && strstr(path, "AGE-SECRET-KEY-") != NULL) {
+    if (strstr(location->options.key_path, "AGE-SECRET-KEY-") != NULL) {
         return location_report(location, "--key-file needs the name of a file, not the key itself");
     }
     buf_init(&output, SIZE_MAX);
-    bool is_ok = path == NULL ||
-                 run_age(location, "--encrypt", "", (struct bytes){0}, &output) == LOCATION_OK ||
-                 location_report(location, "--key-file needs the program age, and a file that "
-                                           "age-keygen has written");
+    bool is_ok = run_age(location, "--encrypt", "", (struct bytes){0}, &output) == LOCATION_OK;
+    if (!is_ok) {
+        (void)location_report(
+            location, "--key-file needs the program age, and a file that age-keygen has written");
+    }
     buf_release(&output);
     return is_ok;
 }
@@ -433,8 +439,11 @@ struct location *location_new(const struct location_options *options)
     location->path = options->name;
     location->options.name =
         redact(options->name, options->name, arena_alloc(&location->arena, REDACT_SIZE));
-    if (!parse_name(location) || !check_key(location) ||
-        (options->key_path != NULL && !derive_mac_keys(location))) {
+    bool is_ok = parse_name(location);
+    if (is_ok && options->key_path != NULL) {
+        is_ok = check_key(location) && derive_mac_keys(location);
+    }
+    if (!is_ok) {
         location_free(location);
         return NULL;
     }
@@ -475,7 +484,7 @@ static bool await_lock(const struct location *location)
     return is_locked;
 }
 
-static bool begin_writing(struct location *location, bool waits)
+bool location_begin_writing(struct location *location, bool waits)
 {
     const char *name = location->path;
 
@@ -490,27 +499,20 @@ static bool begin_writing(struct location *location, bool waits)
     if (location->directory < 0) {
         return fail(location, "use", "", strerror(errno));
     }
-    if (flock(location->directory, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK &&
-        !(waits && await_lock(location))) {
+    bool is_taken = flock(location->directory, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+    if (is_taken && waits) {
+        is_taken = !await_lock(location);
+    }
+    if (is_taken) {
         return location_report(location, "another backup is writing to %s", location->options.name);
     }
     int parent = is_created ? openat(location->directory, "..", O_RDONLY | O_CLOEXEC) : -1;
-    bool is_ok = parent < 0 /* It need not be readable. */ || fsync(parent) == 0 ||
-                 fail(location, "sync", "..", strerror(errno));
-    if (parent >= 0) {
-        (void)close(parent);
+    if (parent < 0) {
+        return true; /* The directory is not new, or the user may not read its parent. */
     }
+    bool is_ok = fsync(parent) == 0 || fail(location, "sync", "..", strerror(errno));
+    (void)close(parent);
     return is_ok;
-}
-
-bool location_begin_writing(struct location *location)
-{
-    return begin_writing(location, false /* waits */);
-}
-
-bool location_await_writing(struct location *location)
-{
-    return begin_writing(location, true /* waits */);
 }
 
 bool location_begin_marking(struct location *location)
@@ -583,35 +585,35 @@ static bool wait_for_puts(struct location *location, unsigned count)
     return !location->has_failed;
 }
 
-static bool put_in_remote(struct location *location, const char *name, struct bytes contents)
-{
-    static const char *const WORDS[] = {"rcat", "--size", NULL};
-
-    location->jobs[location->jobs_count++] = job_start(
-        location, "write", WORDS, (struct location_part){name, .size = contents.size}, contents);
-    return true;
-}
-
 bool location_put(struct location *location, const char *name, struct bytes contents)
 {
+    static const char *const WORDS[] = {"rcat", "--size", NULL};
+    bool is_ok = wait_for_puts(location, JOBS_MAX - 1);
     struct buf encrypted;
 
     buf_init(&encrypted, SIZE_MAX);
-    location->has_failed =
-        !wait_for_puts(location, JOBS_MAX - 1) ||
-        (is_encrypted(name) &&
-         run_age(location, "--encrypt", name, contents, &encrypted) != LOCATION_OK) ||
-        !(location->remote != NULL ? put_in_remote : put_in_directory)(
-            location, name, is_encrypted(name) ? buf_bytes(&encrypted) : contents);
-    location->stored_size += is_encrypted(name) ? encrypted.size : contents.size;
+    if (is_ok && is_encrypted(name)) {
+        is_ok = run_age(location, "--encrypt", name, contents, &encrypted) == LOCATION_OK;
+        contents = buf_bytes(&encrypted);
+    }
+    if (is_ok && location->remote != NULL) {
+        const struct location_part part = {name, .size = contents.size};
+        location->jobs[location->jobs_count++] =
+            job_start(location, "write", WORDS, part, contents);
+    } else if (is_ok) {
+        is_ok = put_in_directory(location, name, contents);
+    }
+    location->stored_size += contents.size;
+    location->has_failed = !is_ok;
     buf_release(&encrypted);
-    return !location->has_failed;
+    return is_ok;
 }
 
 bool location_sync(struct location *location)
 {
     if (wait_for_puts(location, 0) && location->directory >= 0 && fsync(location->directory) != 0) {
-        location->has_failed = !fail(location, "sync", "", strerror(errno));
+        location->has_failed = true;
+        (void)fail(location, "sync", "", strerror(errno));
     }
     return !location->has_failed;
 }
@@ -643,10 +645,9 @@ bool location_delete(struct location *location, const char *const *names, size_t
         }
     }
     if (list.size > 0) {
-        is_ok = job_finish(location,
-                           job_start(location, "delete from", WORDS,
-                                     (struct location_part){.name = ""}, buf_bytes(&list)),
-                           NULL);
+        const struct location_part all = {.name = ""};
+        struct rclone_job *job = job_start(location, "delete from", WORDS, all, buf_bytes(&list));
+        is_ok = job_finish(location, job, NULL);
     }
     buf_release(&list);
     return is_ok;
@@ -724,7 +725,8 @@ bool location_list(struct location *location, struct arena *arena, struct locati
     struct buf found;
 
     buf_init(&found, SIZE_MAX);
-    bool is_ok = (location->remote != NULL ? list_remote : list_directory)(location, arena, &found);
+    bool is_ok = location->remote != NULL ? list_remote(location, arena, &found)
+                                          : list_directory(location, arena, &found);
     *files = arena_copy(arena, found.data, found.size);
     *count = found.size / sizeof(**files);
     qsort(*files, *count, sizeof(**files), compare_files);
@@ -786,8 +788,10 @@ static bool get_from_directory(struct location *location, struct location_part p
     snprintf(path, sizeof(path), "%s/%s", location->path, part.name);
     int file =
         open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK); /* A FIFO must not block. */
-    bool is_ok = (file >= 0 && file_read(file, part.offset, part.size, out)) ||
-                 fail(location, "read", part.name, strerror(errno));
+    bool is_ok = file >= 0 && file_read(file, part.offset, part.size, out);
+    if (!is_ok) {
+        (void)fail(location, "read", part.name, strerror(errno));
+    }
     if (file >= 0) {
         (void)close(file);
     }
@@ -812,12 +816,16 @@ static bool fetch(struct location *location, struct location_part part, uint64_t
 static enum location_result decrypt(struct location *location, const char *name,
                                     struct buf *contents)
 {
+    if (!is_encrypted(name)) {
+        return LOCATION_OK;
+    }
     enum location_result result =
-        is_encrypted(name) ? run_age(location, "--decrypt", name, buf_bytes(contents), contents)
-                           : LOCATION_OK;
-
-    /* If age fails without this file too, the file is not the cause. */
-    return result == LOCATION_DAMAGED && !check_key(location) ? LOCATION_FAILED : result;
+        run_age(location, "--decrypt", name, buf_bytes(contents), contents);
+    /* age also fails if the key file has become unusable, which must not count as damage. */
+    if (result == LOCATION_DAMAGED && !check_key(location)) {
+        return LOCATION_FAILED;
+    }
+    return result;
 }
 
 /* Return true if a remote confirms that a file is empty. Otherwise print an error. */
@@ -826,9 +834,10 @@ static bool check_empty(struct location *location, const char *name)
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    bool is_empty = describe_remote(location, name, &text) &&
-                    ((text.size > 0 && text.data[0] == '0') ||
-                     fail(location, "read", name, "the store has returned nothing"));
+    bool is_empty = describe_remote(location, name, &text);
+    if (is_empty && (text.size == 0 || text.data[0] != '0')) {
+        is_empty = fail(location, "read", name, "the store has returned nothing");
+    }
     buf_release(&text);
     return is_empty;
 }
@@ -838,18 +847,20 @@ bool location_confirm_missing(struct location *location, const char *name)
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    bool is_missing =
-        location->remote == NULL ||
-        (describe_remote(location, name, &text) &&
-         (text.size == 0 || fail(location, "list", "", "the listing was incomplete; try again")));
+    bool is_missing = location->remote == NULL || describe_remote(location, name, &text);
+    if (is_missing && text.size > 0) {
+        is_missing = fail(location, "list", "", "the listing was incomplete; try again");
+    }
     buf_release(&text);
     return is_missing;
 }
 
 enum location_result location_get(struct location *location, const char *name, struct buf *out)
 {
-    if (!fetch(location, whole_file(name), 1 /* size_min */, out) ||
-        (out->size == 0 && location->remote != NULL && !check_empty(location, name))) {
+    if (!fetch(location, whole_file(name), 1 /* size_min */, out)) {
+        return LOCATION_FAILED;
+    }
+    if (out->size == 0 && location->remote != NULL && !check_empty(location, name)) {
         return LOCATION_FAILED;
     }
     if (out->size > LOCATION_WHOLE_SIZE_MAX) {

@@ -80,10 +80,9 @@ void location_authenticate(const struct location *location, struct bytes message
  * caller checks that `mac` is long enough. */
 bool location_is_authentic(const struct location *location, struct bytes message, struct bytes mac);
 
-/* Prepare for writing. A directory is created if necessary, and locked against other writers. */
-MUST_CHECK bool location_begin_writing(struct location *location);
-/* Like location_begin_writing, but wait for the lock. SIGINT and SIGTERM end the wait. */
-MUST_CHECK bool location_await_writing(struct location *location);
+/* Prepare for writing. A directory is created if necessary, and locked against other writers. With
+ * `waits`, wait for the lock until SIGINT or SIGTERM. */
+MUST_CHECK bool location_begin_writing(struct location *location, bool waits);
 /* Prepare for writing files that need no lock, unless that has been done. */
 MUST_CHECK bool location_begin_marking(struct location *location);
 /* Abandon the files that are still being stored, and unlock a directory. */

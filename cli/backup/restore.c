@@ -214,8 +214,10 @@ static bool wants_library(struct restore *restore, struct bytes code)
     if (options->functions == RESTORE_NONE || (mode == RESTORE_NONE && options->is_part)) {
         return false;
     }
-    if (restore->libraries == NULL &&
-        (restore->libraries = loader_read(restore->loader, 0, list, ARRAY_COUNT(list))) == NULL) {
+    if (restore->libraries == NULL) {
+        restore->libraries = loader_read(restore->loader, 0, list, ARRAY_COUNT(list));
+    }
+    if (restore->libraries == NULL) {
         return false;
     }
     const char *name = restore_printable(library_name(code), &restore->arena);
@@ -258,8 +260,10 @@ static bool take(void *context, const struct value *value)
     arena_reset(&restore->arena);
     if (value->records->kind == RDB_RECORD_LIBRARY) {
         bool is_first_pass = restore->writer == NULL && !options->is_plan;
-        return is_first_pass || !wants_library(restore, value->records->body) ||
-               key_writer_take(restore->writer, value);
+        if (is_first_pass || !wants_library(restore, value->records->body)) {
+            return true;
+        }
+        return key_writer_take(restore->writer, value);
     }
     if (options->into != RESTORE_ANY_DATABASE) {
         struct rdb_record *records =
@@ -468,8 +472,13 @@ static bool end_marker(struct restore *restore)
 
 static bool write_all(struct restore *restore)
 {
-    if (!restore_settings(restore) || (is_whole(restore) && !update_marker(restore, "SET")) ||
-        !restore_keys(restore)) {
+    if (!restore_settings(restore)) {
+        return false;
+    }
+    if (is_whole(restore) && !update_marker(restore, "SET")) {
+        return false;
+    }
+    if (!restore_keys(restore)) {
         return false;
     }
     if (is_whole(restore) && !restore->is_repeated) {
@@ -520,9 +529,10 @@ static bool run(struct restore *restore)
     if (restore->options->is_plan) {
         return show_plan(restore);
     }
-    if (restore->is_repeated && restore->options->existing == EXISTING_UNUSED &&
-        (!survey_keys(restore) || restore->is_refused)) {
-        return false;
+    if (restore->is_repeated && restore->options->existing == EXISTING_UNUSED) {
+        if (!survey_keys(restore) || restore->is_refused) {
+            return false;
+        }
     }
     bool is_done = write_all(restore);
     if (!is_done || loader_failures_count(restore->loader) > 0) {

@@ -43,7 +43,9 @@ static void move_to_file(struct scratch *scratch, struct bytes more)
     if (scratch->file < 0 && scratch->error == 0) {
         snprintf(path, sizeof(path), "%s/ringfort-XXXXXX", scratch_directory());
         scratch->file = mkostemp(path, O_CLOEXEC);
-        scratch->error = scratch->file < 0 || unlink(path) != 0 ? errno : 0;
+        if (scratch->file < 0 || unlink(path) != 0) {
+            scratch->error = errno;
+        }
     }
     if (scratch->error == 0 && !(file_write_all(scratch->file, buf_bytes(&scratch->memory)) &&
                                  file_write_all(scratch->file, more))) {

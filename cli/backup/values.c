@@ -143,10 +143,15 @@ static bool take_waiting_heads(struct values *values)
     for (enum err err;
          is_ok && (err = sorter_take(values->sorter, &position, &item)) != ERR_NOT_FOUND;
          collected = position) {
-        is_ok = (err == OK || location_report(values->location, "cannot read a temporary file: %s",
-                                              err_text(err))) &&
-                (position == collected || collect_pages(values, &scan, position)) &&
-                take_waiting_head(values, heads, be64_at(item.data));
+        if (err != OK) {
+            is_ok = location_report(values->location, "cannot read a temporary file: %s",
+                                    err_text(err));
+        } else if (position != collected) {
+            is_ok = collect_pages(values, &scan, position);
+        }
+        if (is_ok) {
+            is_ok = take_waiting_head(values, heads, be64_at(item.data));
+        }
         progress_update(values->reader->progress, values->verb, values->reader->keys,
                         SLOTS_COUNT + (position >> 32), 2 * SLOTS_COUNT);
     }
@@ -196,8 +201,9 @@ static bool take_records(struct values *values)
     struct chain_pass *pass = chain_pass_new(values->chain, MANIFEST_KEYS, partitions);
     chain_pass_skip_gaps(pass, &values->losses->gaps);
     for (struct bytes key; is_ok && chain_pass_next(pass, &key, &object);) {
-        is_ok =
-            !is_selected(values->selection, key) || converter_put(values->converter, key, &object);
+        if (is_selected(values->selection, key)) {
+            is_ok = converter_put(values->converter, key, &object);
+        }
         progress_update(values->reader->progress, values->verb, values->reader->keys, key_slot(key),
                         values->heads.size > 0 ? 2 * SLOTS_COUNT : SLOTS_COUNT);
     }

@@ -84,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     snprintf(directory, sizeof(directory), "%s/ringfort-fuzz-XXXXXX", scratch_directory());
     ASSERT(mkdtemp(directory) != NULL);
     struct location *location = location_new(&(struct location_options){"fuzz", .name = directory});
-    ASSERT(location_begin_writing(location));
+    ASSERT(location_begin_writing(location, false /* waits */));
     buf_init(&contents, SIZE_MAX);
     fuzz_expand(input, CONTENTS_SIZE_MAX, &contents);
     put_layer(location, is_manifest, buf_bytes(&contents));

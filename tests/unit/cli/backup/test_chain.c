@@ -42,7 +42,7 @@ static void begin(void)
     snprintf(world.directory, sizeof(world.directory), "/tmp/ringfort-chain-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(world.directory));
     world.location = location_new(&(struct location_options){"test", .name = world.directory});
-    ck_assert(location_begin_writing(world.location));
+    ck_assert(location_begin_writing(world.location, false /* waits */));
     layers_init(&world.layers, world.location);
     arena_init(&world.arena, 4096);
     prng_init(&world.prng, 1);

@@ -34,7 +34,7 @@ static void begin(void)
     ck_assert_ptr_nonnull(mkdtemp(world.directory));
     world.location =
         location_new(&(struct location_options){.subcommand = "test", .name = world.directory});
-    ck_assert(location_begin_writing(world.location));
+    ck_assert(location_begin_writing(world.location, false /* waits */));
     layers_init(&world.layers, world.location);
     world.inventory = inventory_new(&world.layers);
     world.start_ms = progress_unix_ms() - 2 * YEAR;
