@@ -302,8 +302,7 @@ static bool probe(struct demo *demo, unsigned index)
         if (serves) {
             read_quorum_sizes(options, reply);
         } else {
-            snprintf(demo->reason, sizeof(demo->reason), "%s",
-                     reply != NULL ? reply->str : redis_client_error(redis));
+            snprintf(demo->reason, sizeof(demo->reason), "%s", redis_reply_problem(reply, redis));
         }
         freeReplyObject(reply);
     }

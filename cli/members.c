@@ -214,7 +214,7 @@ static int on_reply(const struct request *request, const redisReply *reply,
     }
     fprintf(stderr, "ringfort %s: %s:%d answered: %s\n", request->subcommand->name,
             request->target.host, request->target.port,
-            reply->str == NULL ? "an unexpected reply" : reply->str);
+            redis_reply_problem(reply, progress->redis));
     return 1;
 }
 

@@ -79,7 +79,7 @@ static redisReply *send_command(const struct repair *repair, struct redis_client
                                              (long long)repair->first, (long long)repair->last);
     if (reply == NULL || reply->type == REDIS_REPLY_ERROR) {
         fprintf(stderr, "ringfort repair: %s:%d: %s\n", repair->target.host, repair->target.port,
-                reply == NULL ? redis_client_error(redis) : reply->str);
+                redis_reply_problem(reply, redis));
         freeReplyObject(reply);
         return NULL;
     }

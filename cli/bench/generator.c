@@ -206,17 +206,6 @@ static void send_due(struct generator *generator)
 
 /* -- Receiving. */
 
-/* Return the error in a reply or among its elements, as in the reply to EXEC, or NULL. */
-static const char *error_of(const redisReply *reply)
-{
-    for (size_t i = 0; reply->type == REDIS_REPLY_ARRAY && i < reply->elements; i++) {
-        if (reply->element[i]->type == REDIS_REPLY_ERROR) {
-            return reply->element[i]->str;
-        }
-    }
-    return reply->type == REDIS_REPLY_ERROR ? reply->str : NULL;
-}
-
 static bool should_repeat(const struct generator *generator, const char *error)
 {
     const struct generator_plan *plan = generator->plan;
@@ -229,7 +218,7 @@ static void on_reply(struct generator *generator, struct connection *connection,
                      const redisReply *reply)
 {
     struct request *request = &connection->requests[connection->oldest];
-    const char *error = request->has_failed ? NULL : error_of(reply);
+    const char *error = request->has_failed ? NULL : redis_reply_error(reply);
     bool repeat = error != NULL && request->replies_left == 1 && should_repeat(generator, error);
 
     if (error != NULL && !repeat) {
@@ -266,7 +255,7 @@ static void receive(struct generator *generator, struct connection *connection)
     generator->now_ns = clock_ns();
     for (redisReply *reply; (reply = redis_client_take_reply(client)) != NULL;) {
         if (connection->in_flight == 0) {
-            const char *error = error_of(reply);
+            const char *error = redis_reply_error(reply);
             drop(generator, connection, "protocol", error != NULL ? error : "an unexpected reply");
             freeReplyObject(reply);
             return;

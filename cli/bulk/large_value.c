@@ -51,16 +51,6 @@ struct upload {
 
 /* ---- Transactions ---- */
 
-static const char *first_error(const redisReply *reply)
-{
-    for (size_t i = 0; i < reply->elements; i++) {
-        if (reply->element[i]->type == REDIS_REPLY_ERROR) {
-            return reply->element[i]->str;
-        }
-    }
-    return reply->type == REDIS_REPLY_ERROR ? reply->str : NULL;
-}
-
 static void fail(struct upload *upload, const char *reason)
 {
     if (reason != NULL && upload->record->type == VALUE_STRING) {
@@ -130,8 +120,8 @@ static size_t send_part(struct upload *upload, const struct item *items, size_t 
     } else if (outcome != NULL && outcome->type == REDIS_REPLY_ERROR && batch.is_divisible) {
         upload->part_items_max = count / 2;
         count = 0;
-    } else if (reply == NULL || first_error(reply) != NULL) {
-        fail(upload, reply == NULL ? NULL : first_error(reply));
+    } else if (reply == NULL || redis_reply_error(reply) != NULL) {
+        fail(upload, reply == NULL ? NULL : redis_reply_error(reply));
     } else if (count == upload->part_items_max) {
         upload->part_items_max = MIN(count + count / 8 + 1, (size_t)PART_ITEMS_MAX);
     }

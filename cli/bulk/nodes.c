@@ -92,10 +92,10 @@ static bool raise_limits(struct redis_client *client)
 static void read_run_id(struct redis_client *client, char id[NODES_ID_SIZE])
 {
     redisReply *reply = redis_client_command(client, "INFO server");
-    const char *field =
-        reply != NULL && reply->type == REDIS_REPLY_STRING ? strstr(reply->str, "\nrun_id:") : NULL;
 
-    snprintf(id, NODES_ID_SIZE, "%s", field == NULL ? "" : field + strlen("\nrun_id:"));
+    if (!redis_reply_info_field(reply, "run_id", id, NODES_ID_SIZE)) {
+        id[0] = '\0';
+    }
     freeReplyObject(reply);
 }
 

@@ -156,8 +156,7 @@ enum attempt { ATTEMPT_DONE, ATTEMPT_FAILED, ATTEMPT_DENIED };
 /* Close the connection, whose request has got `reply` or none. */
 static void fail_connection(struct consumer *consumer, const redisReply *reply)
 {
-    nodes_fail(&consumer->nodes, consumer->node,
-               reply == NULL ? redis_client_error(consumer->client) : reply->str);
+    nodes_fail(&consumer->nodes, consumer->node, redis_reply_problem(reply, consumer->client));
     redis_client_free(consumer->client);
     consumer->client = NULL;
     consumer->node++;

@@ -396,7 +396,7 @@ static void find_used_databases(struct follower *follower)
         redisReply *count = keyspace != NULL ? NULL : loader_require(loader, database, &size, 1);
         char field[8], value[32];
         snprintf(field, sizeof(field), "db%u", database);
-        if (source_info_field(keyspace, field, value, sizeof(value))) {
+        if (redis_reply_info_field(keyspace, field, value, sizeof(value))) {
             follower->keys_counts[database] =
                 strtoull(value + strcspn(value, "0123456789"), NULL, 10);
         } else if (count != NULL) {

@@ -169,9 +169,10 @@ static bool store(struct recopy *recopy, struct entry *entry, const redisReply *
     char text[SYNC_ID_SIZE + 1];
 
     if (exec->elements != REPLIES_COUNT ||
-        !source_info_field(exec->element[REPLY_INFO], "master_replid", text, sizeof(text)) ||
+        !redis_reply_info_field(exec->element[REPLY_INFO], "master_replid", text, sizeof(text)) ||
         strcmp(text, id) != 0 ||
-        !source_info_field(exec->element[REPLY_INFO], "master_repl_offset", text, sizeof(text)) ||
+        !redis_reply_info_field(exec->element[REPLY_INFO], "master_repl_offset", text,
+                                sizeof(text)) ||
         !parse_digits(text, strlen(text), &entry->fetched_offset)) {
         return false;
     }

@@ -4,7 +4,6 @@
 #include "config/parse.h"
 
 #include <ctype.h>
-#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -75,18 +74,4 @@ const char *source_parse_url(struct source *source, char *url, struct arena *are
     return *at == '\0' || strcmp(at, "/") == 0 || strcmp(at, "/0") == 0
                ? NULL
                : "the URL cannot select a database or options: all databases are imported";
-}
-
-bool source_info_field(const struct redisReply *info, const char *field, char *out, size_t size)
-{
-    char prefix[64];
-
-    snprintf(prefix, sizeof(prefix), "\n%s:", field);
-    const char *at =
-        info != NULL && info->type == REDIS_REPLY_STRING ? strstr(info->str, prefix) : NULL;
-    if (at != NULL) {
-        at += strlen(prefix);
-        snprintf(out, size, "%.*s", (int)strcspn(at, "\r\n"), at);
-    }
-    return at != NULL;
 }

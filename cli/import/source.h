@@ -17,7 +17,3 @@ bool source_is_url(const char *text);
  * URL does not give are kept. Strings are allocated in `arena`. The credentials in `url` are
  * overwritten, so that `ps` does not show them. Return NULL, or what is wrong. */
 const char *source_parse_url(struct source *source, char *url, struct arena *arena);
-/* Copy the value of `field` in the reply of INFO to `out`, truncated to `size`. Return false if the
- * reply is NULL, is an error or lacks the field. */
-MUST_CHECK bool source_info_field(const struct redisReply *info, const char *field, char *out,
-                                  size_t size);

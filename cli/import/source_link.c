@@ -68,7 +68,7 @@ static int64_t read_clock_lead_ms(struct redis_client *client)
     int64_t asked_ms = progress_unix_ms(), now_us;
     redisReply *info = redis_client_command(client, "INFO server");
     char text[32];
-    bool is_known = source_info_field(info, "server_time_usec", text, sizeof(text)) &&
+    bool is_known = redis_reply_info_field(info, "server_time_usec", text, sizeof(text)) &&
                     bytes_to_i64(bytes_of(text), &now_us);
 
     freeReplyObject(info);
@@ -94,7 +94,7 @@ static void request_sync(struct source_link *link)
     } else if (is_first) {
         redisReply *info = redis_client_command(client, "INFO cluster");
         link->status.is_standalone =
-            source_info_field(info, "cluster_enabled", text, sizeof(text)) && text[0] == '0';
+            redis_reply_info_field(info, "cluster_enabled", text, sizeof(text)) && text[0] == '0';
         freeReplyObject(info);
     }
     snprintf(text, sizeof(text), "%" PRIu64, link->status.offset + 1);

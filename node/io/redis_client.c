@@ -492,6 +492,30 @@ struct bytes redis_reply_bytes(const redisReply *reply)
                          : (struct bytes){(const uint8_t *)reply->str, reply->len};
 }
 
+const char *redis_reply_error(const redisReply *reply)
+{
+    for (size_t i = 0; i < reply->elements; i++) {
+        if (reply->element[i]->type == REDIS_REPLY_ERROR) {
+            return reply->element[i]->str;
+        }
+    }
+    return reply->type == REDIS_REPLY_ERROR ? reply->str : NULL;
+}
+
+bool redis_reply_info_field(const redisReply *info, const char *field, char *out, size_t size)
+{
+    char prefix[64];
+
+    snprintf(prefix, sizeof(prefix), "\n%s:", field);
+    const char *at =
+        info != NULL && info->type == REDIS_REPLY_STRING ? strstr(info->str, prefix) : NULL;
+    if (at != NULL) {
+        at += strlen(prefix);
+        snprintf(out, size, "%.*s", (int)strcspn(at, "\r\n"), at);
+    }
+    return at != NULL;
+}
+
 const char *redis_reply_problem(const redisReply *reply, const struct redis_client *client)
 {
     return reply == NULL                      ? client->error

@@ -86,6 +86,12 @@ struct bytes redis_client_take_raw(struct redis_client *client, size_t size_max)
 
 /* Return the text of a reply, which is borrowed. It is empty if the reply is NULL or has none. */
 struct bytes redis_reply_bytes(const struct redisReply *reply);
+/* Return the error in a reply or among its elements, as in that of EXEC, or NULL. */
+const char *redis_reply_error(const struct redisReply *reply);
+/* Copy the value of `field` in the reply of INFO to `out`, truncated to `size`. Return false if the
+ * reply is NULL, is an error or lacks the field. */
+MUST_CHECK bool redis_reply_info_field(const struct redisReply *info, const char *field, char *out,
+                                       size_t size);
 /* Return why `reply` of `client` is not the expected one, for a message: its error, or the failure
  * of the connection if it is NULL. The result is borrowed from either. */
 const char *redis_reply_problem(const struct redisReply *reply, const struct redis_client *client);
