@@ -427,7 +427,6 @@ int restore_main(int count, char **arguments)
                                                   : EXISTING_UNUSED;
     request.selection.skips_libraries = options.is_part && options.functions <= RESTORE_NONE;
     request.selection.skipped_databases |= options.omits_keys ? UINT32_MAX : 0;
-    options.selection = &request.selection;
     return restore(&request, &options);
 }
 

@@ -530,8 +530,8 @@ static int compare_files(const void *left, const void *right)
                       : (a->stored.file > b->stored.file) - (a->stored.file < b->stored.file);
 }
 
-enum location_result chain_check_partitions(const struct chain *chain, const bool *partitions,
-                                            struct progress *progress)
+enum location_result chain_check(const struct chain *chain, const bool *partitions,
+                                 struct progress *progress)
 {
     struct chain_pass *pass = chain_pass_new(chain, MANIFEST_STREAMS_COUNT, partitions);
     bool is_intact = !chain->lacks_base;
@@ -547,11 +547,6 @@ enum location_result chain_check_partitions(const struct chain *chain, const boo
     }
     bool is_read = chain_pass_free(pass);
     return !is_read ? LOCATION_FAILED : is_intact ? LOCATION_OK : LOCATION_DAMAGED;
-}
-
-bool chain_check(const struct chain *chain, struct progress *progress)
-{
-    return chain_check_partitions(chain, NULL, progress) == LOCATION_OK;
 }
 
 /* ---- Cursors ---- */

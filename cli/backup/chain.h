@@ -37,13 +37,10 @@ MUST_CHECK enum location_result chain_new_partial(const struct layers *layers,
 void chain_free(struct chain *chain);
 /* Return the manifest of the top layer. */
 const struct manifest *chain_manifest(const struct chain *chain);
-/* Compare all segments that a pass could read with their checksums. `progress` may be NULL. */
-MUST_CHECK bool chain_check(const struct chain *chain, struct progress *progress);
-/* Like chain_check, for the partitions selected as in chain_pass_new, and with the kind of failure.
- */
-MUST_CHECK enum location_result chain_check_partitions(const struct chain *chain,
-                                                       const bool *partitions,
-                                                       struct progress *progress);
+/* Compare all segments that a pass could read with their checksums. `partitions` is as in
+ * chain_pass_new, and `progress` may be NULL. */
+MUST_CHECK enum location_result chain_check(const struct chain *chain, const bool *partitions,
+                                            struct progress *progress);
 /* Return true if a file of this layer has been found damaged or missing. */
 bool chain_has_damage(const struct chain *chain, const struct layer *layer);
 

@@ -173,8 +173,9 @@ static bool visit(void *context, struct bytes key, const struct object *object)
     return true;
 }
 
-static bool write_snapshot(struct dump *dump)
+static bool write_snapshot(struct dump *dump, struct cluster_snapshot *snapshot)
 {
+    dump->reader = cluster_snapshot_reader(snapshot);
     if (!open_file(dump)) {
         return false;
     }
@@ -196,10 +197,8 @@ bool dump_snapshot(const struct dump_options *options, struct cluster_snapshot *
                    struct dump_result *result)
 {
     struct progress progress = {0};
-    bool is_done = write_snapshot(&(struct dump){.options = options,
-                                                 .result = result,
-                                                 .progress = &progress,
-                                                 .reader = cluster_snapshot_reader(snapshot)});
+    struct dump dump = {.options = options, .result = result, .progress = &progress};
+    bool is_done = write_snapshot(&dump, snapshot);
 
     cluster_snapshot_print_failure(snapshot, "this snapshot cannot be finished");
     return is_done;
@@ -229,11 +228,8 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
     bool is_done = false, goes_on = snapshot != NULL;
 
     for (unsigned count = 1; goes_on && cluster_snapshot_take(snapshot); count++) {
-        struct dump dump = {.options = options,
-                            .result = result,
-                            .progress = &progress,
-                            .reader = cluster_snapshot_reader(snapshot)};
-        is_done = write_snapshot(&dump);
+        struct dump dump = {.options = options, .result = result, .progress = &progress};
+        is_done = write_snapshot(&dump, snapshot);
         goes_on = dump.reader->failure == SNAPSHOT_FAILURE_QUORUM && count < SNAPSHOTS_MAX;
         cluster_snapshot_print_failure(snapshot, goes_on ? "starting again with a new snapshot"
                                                          : "giving up");

@@ -105,7 +105,7 @@ static enum location_result check_layer(struct search *search, const struct laye
     }
     (void)selection_find_partitions(search->selection, chain_manifest(chain)->partitions_count,
                                     partitions);
-    enum location_result result = chain_check_partitions(chain, partitions, &search->progress);
+    enum location_result result = chain_check(chain, partitions, &search->progress);
     chain_free(chain);
     return result;
 }

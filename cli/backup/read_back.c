@@ -13,7 +13,7 @@ static enum location_result read_layer(const struct layers *layers, const struct
     struct arena arena;
 
     if (chain != NULL) {
-        enum location_result result = chain_check_partitions(chain, NULL, progress);
+        enum location_result result = chain_check(chain, NULL, progress);
         chain_free(chain);
         return result;
     }

@@ -155,7 +155,7 @@ static void check_cluster(struct restore *restore)
 /* The cluster must accept every data type that the backup can have. */
 static void check_feature_level(struct restore *restore)
 {
-    unsigned needed = restore_point_feature_level(restore->point);
+    unsigned needed = restore_point_manifest(restore->point)->feature_level;
     unsigned level = loader_feature_level(restore->loader);
 
     if (needed > level) {
@@ -246,11 +246,6 @@ static bool wants_library(struct restore *restore, struct bytes code)
 
 /* -- Keys. */
 
-static bool wants(void *context, uint64_t database, struct bytes key)
-{
-    return selection_has_key(((struct restore *)context)->options->selection, database, key);
-}
-
 static bool take(void *context, const struct value *value)
 {
     struct restore *restore = context;
@@ -287,8 +282,7 @@ static bool reads_nothing(const struct restore_options *options)
 
 static bool read_values(struct restore *restore, const char *verb)
 {
-    struct value_reader reader = {.wants = wants,
-                                  .take = take,
+    struct value_reader reader = {.take = take,
                                   .context = restore,
                                   .takes_extents = true,
                                   .dialect = RDB_REDIS,
@@ -424,7 +418,7 @@ static struct bytes latest_users(struct restore *restore)
     struct manifest manifest;
 
     if (latest == NULL || latest->name.time_ms <= restore_point_time_ms(restore->point)) {
-        return restore_point_users(restore->point);
+        return restore_point_manifest(restore->point)->users;
     }
     return manifest_get(layers->location, latest, &restore->arena, &manifest) == LOCATION_OK
                ? manifest.users
@@ -437,7 +431,7 @@ static void write_users(struct restore *restore)
     struct restore_users_options users = {
         .mode = options->is_part ? mode_of(restore, options->users) : options->users,
         .is_in_use = !is_whole(restore),
-        .users = restore_point_users(restore->point),
+        .users = restore_point_manifest(restore->point)->users,
         .is_same_cluster = is_same_cluster(restore),
         .own_name = options->client.user,
         .is_plan = options->is_plan};

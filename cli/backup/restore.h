@@ -23,8 +23,7 @@ struct restore_options {
     enum existing_keys existing;
     uint64_t database; /* The only one to restore, or RESTORE_ANY_DATABASE. */
     uint64_t into;     /* The database that gets the keys, or RESTORE_ANY_DATABASE for their own. */
-    const struct selection *selection;
-    bool is_part; /* The selection was given, and may leave out keys. */
+    bool is_part;      /* The restore point has a selection, which may leave out keys. */
     bool omits_keys;
     enum restore_mode users, functions;
     bool applies_settings;       /* Otherwise those that differ are only shown. */

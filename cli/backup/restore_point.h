@@ -32,12 +32,8 @@ MUST_CHECK bool restore_point_check_accident(struct restore_point *point,
                                              struct accident_scope scope);
 /* Return a text that no other snapshot has. */
 const char *restore_point_identity(const struct restore_point *point);
-/* Return the feature level that the cluster had. */
-uint8_t restore_point_feature_level(const struct restore_point *point);
 /* Return the manifest of the snapshot. */
 const struct manifest *restore_point_manifest(const struct restore_point *point);
-/* Return the lines of RF.USERS. */
-struct bytes restore_point_users(const struct restore_point *point);
 /* Compare what the selected data needs with its checksums. If any of that data is lost, print what,
  * and the ways out. */
 MUST_CHECK bool restore_point_check(struct restore_point *point, struct progress *progress);

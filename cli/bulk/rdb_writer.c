@@ -4,10 +4,10 @@
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/file.h"
 #include "redis/rdb/payload.h"
+#include "storage/directory.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -145,18 +145,6 @@ int rdb_writer_error(const struct rdb_writer *writer)
     return writer->error;
 }
 
-/* Sync the directory that contains `path`, which is overwritten. Return 0 or an errno. */
-static int sync_parent(char *path)
-{
-    int directory = open(dirname(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int error = directory < 0 || fsync(directory) != 0 ? errno : 0;
-
-    if (directory >= 0) {
-        (void)close(directory);
-    }
-    return error;
-}
-
 /* Replace the header by that of the file's dialect. The buffer must be empty. A CRC is linear, so
  * the checksum changes by that of the difference between the two files. */
 static void replace_header(struct rdb_writer *writer)
@@ -191,5 +179,5 @@ int rdb_writer_finish(struct rdb_writer *writer)
         return errno;
     }
     writer->is_renamed = true;
-    return sync_parent(writer->temporary_path);
+    return directory_sync_parent(writer->path);
 }

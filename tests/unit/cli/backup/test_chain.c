@@ -158,7 +158,7 @@ static void check_snapshot(const struct layer *layer)
     struct object object;
     struct bytes key;
 
-    ck_assert(chain != NULL && chain_check(chain, NULL));
+    ck_assert(chain != NULL && chain_check(chain, NULL, NULL) == LOCATION_OK);
     struct chain_pass *pass = chain_pass_new(chain, MANIFEST_KEYS, NULL);
     for (unsigned i = 0; i < KEYS; i++) {
         if (state->values[i] != 0) {
