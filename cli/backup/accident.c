@@ -10,7 +10,7 @@
 enum {
     DROP_MS = MS_PER_HOUR,
     DROP_KEYS_MIN = 20, /* Fewer keys, such as locks and queues, come and go all the time. */
-    /* These limits concern snapshots of release 2.0, which have no summaries. */
+    /* Snapshots of release 2.0 have no summaries, so they are read, up to these limits. */
     READS_MAX = 2000,
     COUNTS_MAX = 16,
 };
@@ -187,7 +187,7 @@ static bool judge(struct location *location, const struct counted *first,
     uint64_t keys_min = keys_of(last, scope.databases) > 0 ? DROP_KEYS_MIN : 0;
     uint16_t affected = 0;
 
-    /* Of accidents in several databases, the most recent one is probably the reason to restore. */
+    /* If several databases show accidents, the operator probably wants to undo the latest one. */
     for (unsigned i = 0; i < (scope.is_partial ? QUORUM_DATABASES : 1U); i++) {
         uint16_t databases = (uint16_t)(scope.databases & (scope.is_partial ? 1U << i : ~0U));
         const struct counted *found =
@@ -228,7 +228,7 @@ bool accident_check(const struct layers *layers, struct inventory *inventory,
             flushed = 0;
         }
     }
-    /* A snapshot that cannot be counted is damaged, which the restore then reports. */
+    /* If the latest snapshot cannot be counted, it is damaged. The restore reports that itself. */
     bool is_good = true;
     if (inventory_summary(inventory, entries[count - 1].layer)->is_counted) {
         is_good = unreadable != NULL

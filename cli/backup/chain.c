@@ -14,8 +14,9 @@ enum {
     FILES_MEMORY_MAX = 256 << 20,
     /* A data file has less than 16 MB before its last record. */
     FILE_SIZE_MAX = OBJECT_SIZE_MAX + (32 << 20),
-    /* A frame ends with the entry that takes it to 64 KB, so its first bytes have all its keys. A
-     * cursor decompresses only those. The rest of the last record is read if that record wins. */
+    /* A merge has a frame open in each layer, and one record can be huge. A frame ends with the
+     * entry that takes it to 64 KB, so a cursor finds all keys in this many bytes. The rest of the
+     * last record is decompressed only if no newer layer has its key. */
     HEAD_SIZE = 128 * 1024,
     HEADS_MEMORY_MAX = 3000 * HEAD_SIZE,
     RECORD_MEMORY_MAX = 32 << 20,
@@ -321,7 +322,7 @@ static const char *find_part(struct chain_pass *pass, const struct segment *segm
         return NULL;
     }
     *part = (struct location_part){file->name, 0, listed->size};
-    /* age adds 16 bytes to each 64 KB. */
+    /* An encrypted file is fetched whole, so its size is checked. age adds 16 bytes per 64 KB. */
     return listed->size > segment->file_size + segment->file_size / 4096 + AGE_HEADER_SIZE_MAX
                ? "is damaged: it is too large"
                : NULL;
@@ -423,7 +424,7 @@ static void close_segment(struct chain_pass *pass, const struct segment *segment
     }
 }
 
-/* `stream` is MANIFEST_STREAMS_COUNT for both kinds. */
+/* chain_check needs both keys and pages, and passes MANIFEST_STREAMS_COUNT as `stream`. */
 struct chain_pass *chain_pass_new(const struct chain *chain, enum manifest_stream stream,
                                   const bool *partitions)
 {

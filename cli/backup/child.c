@@ -84,7 +84,7 @@ static void take_messages(struct child *child, int status)
     off_t end = lseek(child->messages, 0, SEEK_END), start = MAX(end - CHILD_ERROR_SIZE + 1, 0);
     ssize_t size = pread(child->messages, child->error, CHILD_ERROR_SIZE - 1, start);
 
-    /* A word that has been cut is dropped, because it could not be recognized as a secret. */
+    /* If the cut falls within a secret, redaction would miss its rest, so that word is hidden. */
     for (ssize_t i = 0; i < size && start > 0 && (uint8_t)child->error[i] > ' '; i++) {
         child->error[i] = '.';
     }

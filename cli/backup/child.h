@@ -1,6 +1,6 @@
 /* cli/backup/child.h - runs a program whose input and output are files in memory.
  *
- * No pipe can fill, so the caller need not attend to a running child. The child has a session of
+ * The caller does other work while a child runs, so a pipe could fill. The child has a session of
  * its own, so that Ctrl-C does not reach it, and it cannot wait for a password. */
 #pragma once
 

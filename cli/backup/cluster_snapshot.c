@@ -70,8 +70,8 @@ static void member_send(struct cluster_member *member, const struct snapshot_req
 
 /* -- Finding the members. */
 
-/* A member that hangs must be found before the snapshot, because waiting for it later would let the
- * others' barriers expire. */
+/* If a member hung during CREATE, the barriers of the others would expire while the client waits
+ * for it. All members are therefore asked beforehand, including those that the replies add. */
 static void probe_all(struct cluster_snapshot *snapshot)
 {
     for (unsigned first = 0; first < snapshot->cluster.count;) {
@@ -209,7 +209,8 @@ void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot)
             continue;
         }
         io_send(snapshot, i, &(struct snapshot_request){.action = SNAPSHOT_RESUME});
-        /* A member does not execute the request while its earlier replies are backed up. */
+        /* While the visitor blocks, unread replies can fill the socket, and the member then
+         * executes no further request. Receiving them lets the keep-alive through. */
         for (bool goes_on = true; goes_on;) {
             struct pollfd ready = redis_client_pollfd(member->client);
             goes_on = poll(&ready, 1, 0) > 0 && redis_client_transfer(member->client);
@@ -544,7 +545,8 @@ static redisReply *member_ask(struct cluster_member *member, const char *command
     return reply;
 }
 
-/* In cluster mode, INFO counts only the slots of one node. */
+/* Read the key counts from INFO. Return false for a port in cluster mode, where INFO counts only
+ * the slots of one node. */
 static bool parse_keyspace(const char *info, uint64_t keys[QUORUM_DATABASES])
 {
     char field[32];
@@ -554,7 +556,7 @@ static bool parse_keyspace(const char *info, uint64_t keys[QUORUM_DATABASES])
         const char *line = strstr(info, field);
         keys[i] = line != NULL ? strtoull(line + size, NULL, 10) : 0;
     }
-    /* The section is also empty if the count has failed. */
+    /* If INFO lists no database, the cluster may be empty or the count may have failed. */
     return strstr(info, "cluster_enabled:0") != NULL && strstr(info, ":keys=") != NULL;
 }
 
@@ -583,7 +585,7 @@ uint64_t cluster_snapshot_damage_count(struct cluster_snapshot *snapshot, uint64
     uint64_t highest = 0;
     bool is_answered = false;
 
-    /* The members pass the count on, so the first one that has such a count suffices. */
+    /* A member of release 2.0 refuses the command. The others share the count, so one suffices. */
     for (unsigned i = 0; nearest != NULL && i < snapshot->cluster.count && !is_answered; i++) {
         size_t index =
             ((size_t)(nearest - snapshot->cluster.members) + i) % snapshot->cluster.count;

@@ -17,7 +17,7 @@ enum { MEMORY_MAX = 32 << 20, QUOTED_SIZE_MAX = 200 };
 struct converter {
     struct converter_options options;
     struct exporter *exporter;
-    bool has_failed;      /* The supplier of pages has. */
+    bool has_failed;      /* The supplier of pages has failed. */
     struct scratch value; /* The current value, as an RDB file of one key or as extents. */
     struct buf text;
     struct arena arena; /* The memory of one key. */
@@ -120,7 +120,8 @@ static bool append_part(void *context, struct bytes part)
     return true;
 }
 
-/* Write an RDB file that has only this key. Reading that file checks the value and measures it. */
+/* A reader needs a value that is checked and measured, which the RDB parser does. The value is
+ * therefore written as a file of one key. */
 static bool write_file(struct converter *converter, const struct key_parts *key,
                        const struct version *head, struct export_sink sink)
 {
@@ -236,7 +237,7 @@ static bool take_key(struct converter *converter, struct bytes stored_key,
     }
     struct rdb_record *records = ARENA_ARRAY(&converter->arena, struct rdb_record, MAX(count, 1U));
     for (uint32_t i = 0; i < MAX(count, 1U); i++) {
-        /* The visible value includes the key's counters. */
+        /* If the key has counters, only `shown` includes them, so it stands for the newest. */
         records[i] = string_record(key, i + 1 < count ? &siblings[i] : shown);
     }
     return value_reader_take(converter->options.reader,

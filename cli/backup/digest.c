@@ -17,7 +17,7 @@ static uint64_t hash_number(uint64_t number, uint64_t seed)
     return hash_seeded((struct bytes){(const uint8_t *)&number, sizeof(number)}, seed);
 }
 
-/* Zeros add nothing, because a sparse string omits them. */
+/* The same string can arrive with its zeros or as extents without them, so zeros add nothing. */
 static void on_part(void *context, uint64_t offset, struct bytes part)
 {
     struct digest *digest = context;

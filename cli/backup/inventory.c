@@ -136,7 +136,8 @@ static struct known *get(struct inventory *inventory, const struct layer *layer)
     if (find(inventory, layer) != NULL) {
         return find(inventory, layer);
     }
-    /* A chain with another key would otherwise cost a message for each of its layers. */
+    /* If the root cannot be decrypted, the chain probably has another key. Reading each of its
+     * layers would only repeat the message. */
     if (layer->name.is_encrypted && root != NULL && root->is_unreadable) {
         remember(inventory, unknown(layer));
         return find(inventory, layer);
@@ -328,8 +329,8 @@ const char *inventory_format_time(const struct layers *layers, const struct laye
     return out;
 }
 
-/* A time is wrong if it precedes that of an earlier snapshot, or if the clock has come back from
- * it: with the next snapshot, or from what is still the future. */
+/* A clock may have jumped between snapshots. A time is wrong if it precedes that of an earlier
+ * snapshot, or if the clock has come back from it: with the next one, or from the future. */
 static void find_misdated(struct inventory_entry *entries, size_t count)
 {
     int64_t future_ms = progress_unix_ms() + CLOCK_SLACK_MS, last_ms = 0;
@@ -348,7 +349,7 @@ const struct inventory_entry *inventory_entries(struct inventory *inventory, siz
 {
     const struct layers *layers = inventory->layers;
 
-    /* A periodic backup would otherwise keep the summaries of all that it has deleted. */
+    /* In a periodic backup, the summaries of deleted layers pile up, so the cache starts anew. */
     if (inventory->known.count > 2 * layers->count + MANIFEST_SUMMARIES_SIZE_MAX) {
         map_release(&inventory->known);
         map_init(&inventory->known);

@@ -1,8 +1,8 @@
 /* cli/backup/inventory.h - when the snapshots of a backup were taken, and what they hold.
  *
- * The TIME in a layer's name orders the layers, so it stays in the future once one clock has been
- * there. The time at which a snapshot was taken is in its summary (manifest.h). A manifest repeats
- * the summaries of the preceding layers, so few have to be read.
+ * Once a clock has been ahead, the TIME in all later names stays ahead, because it orders the
+ * layers. The time at which a snapshot was taken is therefore in its summary (manifest.h). A
+ * manifest repeats the summaries of the preceding layers, so few have to be read.
  *
  * A manifest that cannot be read is reported once, and its summary is then unknown. */
 #pragma once

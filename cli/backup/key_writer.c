@@ -164,7 +164,8 @@ static void collect_if_marked(void *context, struct bytes note, const redisReply
     }
 }
 
-/* A key is unfinished if its value is that of an older sibling. Any other value is a client's. */
+/* A key with a mark may have been left between two passes, or written by a client since. It counts
+ * as unfinished only if its value is that of an older sibling. */
 static void collect_if_unfinished(void *context, struct bytes note, const redisReply *reply)
 {
     struct reader in = reader_of(note);
@@ -318,7 +319,7 @@ bool key_writer_take(void *context, const struct value *value)
 {
     struct key_writer *writer = context;
 
-    /* rdb_import_add reports a database that does not exist. */
+    /* If the database does not exist, rdb_import_add reports the key, even one with siblings. */
     if (!value->is_causal || value->records->database >= OPTIONS_DATABASES_COUNT) {
         return rdb_import_add(writer->plain, value->records);
     }

@@ -280,7 +280,7 @@ bool layer_writer_commit(struct layer_writer *writer, bool is_complete)
 {
     struct manifest *manifest = &writer->manifest;
 
-    /* The last step is left for the complete layer. */
+    /* A very long run can use up its steps, and the complete layer needs the last one. */
     if (!is_complete && (!writer->has_partitions || (uint16_t)writer->name.id == UINT16_MAX)) {
         return true;
     }

@@ -10,7 +10,7 @@
 #include <time.h>
 
 #define LATEST "LATEST"
-/* The year 9000. New names follow LAST, and have four digits for the year. */
+/* A new name must follow LAST, and has four digits for the year, so LAST ends in the year 9000. */
 #define LAST_MS_MAX INT64_C(221845392000000)
 
 enum {
@@ -413,11 +413,11 @@ bool layers_load(struct layers *layers)
         return false;
     }
     find_layers(layers);
-    /* A writer may have added the layer since the files were listed. */
+    /* If LATEST names a layer that the listing lacks, a writer may have added it in between. */
     if (layers_lack_last(layers) && !list_files(layers)) {
         return false;
     }
-    /* EXPIRED is the time of a snapshot that is kept, so LATEST cannot hide them all. */
+    /* If EXPIRED hides every snapshot, LATEST is wrong, because retention always keeps one. */
     if (layers->expired_ms > 0 && layers_at(layers, INT64_MAX) == NULL) {
         layers->expired_ms = 0;
         find_layers(layers);
@@ -639,7 +639,8 @@ bool layers_expire(struct layers *layers, int64_t from_ms)
     if (first == NULL) {
         return true;
     }
-    /* On a remote, files without a manifest may be those of a full snapshot that is being taken. */
+    /* A remote has no lock, so files without a manifest may belong to a full snapshot that another
+     * writer is taking. There, EXPIRED is raised only if a manifest expires too. */
     if (location_is_local(layers->location) || layers_replacement(layers, from_ms) != NULL) {
         layers->expired_ms = expiry_for(layers, first);
     }

@@ -18,13 +18,14 @@
  *
  * LAST is the time of the latest complete layer, so that its loss is noticed. A run before the time
  * EXPIRED no longer counts, unless a later layer builds on it, so its files can be deleted in any
- * order. A writer that raises EXPIRED lists the files afterwards, and a writer that adds a layer
- * reads EXPIRED afterwards. Hence the first spares the layer's base, or the second fails.
+ * order. On a remote, one writer may expire the base on which another is building. The first lists
+ * the files after it has raised EXPIRED, and the second reads EXPIRED after it has added its layer.
+ * Hence the first spares the base, or the second fails.
  *
- * The name of an encrypted copy has -MAC before its suffix, which covers the name of the manifest.
- * The list therefore shows which layers were written with the key. With a key, a layer does not
- * count if it is not encrypted, or if it lacks such a copy and is not older than the first that has
- * one.
+ * Anyone with the public half of a key can plant an encrypted layer. The name of an encrypted copy
+ * therefore has -MAC before its suffix, which covers the name of the manifest. With a key, a layer
+ * does not count if it is not encrypted, or if it lacks such a copy and is not older than the first
+ * that has one.
  *
  * A function that fails prints the reason. */
 #pragma once

@@ -27,7 +27,7 @@ enum {
     JOBS_MAX = 6,
     ATTEMPTS_MAX = 3,
     RETRY_MS = 500,         /* For each attempt so far. */
-    RETRIES_END_MS = 45000, /* rclone has then made attempts of its own. */
+    RETRIES_END_MS = 45000, /* After this time, rclone has already retried by itself. */
     SLOW_MS = 10000,
     RCLONE_NO_DIRECTORY = 3,
     PREFETCH_SIZE_MAX = LOCATION_WHOLE_SIZE_MAX + 1,
@@ -268,7 +268,7 @@ static enum location_result run_age(const struct location *location, const char 
     int status = child_wait(&child);
     bool is_ok = status == 0 && child_output(&child, UINT64_MAX, out);
     if (!is_ok) {
-        char *advice = strstr(child.error, " age: report"); /* It asks for a bug report. */
+        char *advice = strstr(child.error, " age: report"); /* Omit age's request for a report. */
         *(advice != NULL ? advice : strchr(child.error, '\0')) = '\0';
         (void)fail(location, mode + strlen("--"), name, child.error);
     }
@@ -282,8 +282,8 @@ static void add_mac_key(struct location *location, struct bytes identity)
                      buf_reserve(&location->mac_keys, LOCATION_MAC_SIZE));
 }
 
-/* Derive a key from each identity, so that comments and line ends do not matter. A file without
- * identities of age has one key of SSH. */
+/* A key file may be edited or copied between systems, so each MAC key comes from one identity,
+ * without comments and line ends. A file without identities of age has one key of SSH. */
 static bool derive_mac_keys(struct location *location)
 {
     int file = open(location->options.key_path, O_RDONLY | O_CLOEXEC);
@@ -347,7 +347,8 @@ static const char *first_variable(const char *name, const char *other_name)
     return value != NULL && value[0] != '\0' ? value : getenv(other_name);
 }
 
-/* The settings are defaults in the environment, so that the user's own RCLONE_* variables win. */
+/* The user may have set RCLONE_* variables, which flags would override. The settings are therefore
+ * passed as variables too, and only where none exists. */
 static bool prepare_rclone(const struct location *location, bool is_s3)
 {
     const char *endpoint = first_variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
@@ -559,7 +560,7 @@ static bool put_in_directory(struct location *location, const char *name, struct
     char temporary[NAME_MAX + 1];
 
     snprintf(temporary, sizeof(temporary), "%s.tmp", name);
-    (void)unlinkat(directory, temporary, 0); /* It could be a link to any file, or a FIFO. */
+    (void)unlinkat(directory, temporary, 0); /* Others may have planted a link or a FIFO there. */
     int file = openat(directory, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (file >= 0) {
         give_to_service(directory, file);
@@ -734,7 +735,7 @@ bool location_list(struct location *location, struct arena *arena, struct locati
     return is_ok;
 }
 
-/* A whole file is read as a part that is one byte longer than the file may be. */
+/* A file of unknown size may exceed the limit. Asking for one byte more shows whether it does. */
 static struct location_part whole_file(const char *name)
 {
     return (struct location_part){name, .size = LOCATION_WHOLE_SIZE_MAX + 1};

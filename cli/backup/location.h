@@ -4,10 +4,10 @@
  *     s3://BUCKET/PATH     an S3-compatible store, as the variables AWS_* describe it
  *     rclone:REMOTE:PATH   any remote of rclone
  *
- * A remote is reached through one *job*, a process of rclone, per file. Several run at once. A
- * job that fails soon is repeated twice. A file whose name ends in LOCATION_ENCRYPTED passes
- * through age. Both programs read and write files in memory, so they never see a part of their
- * input, even if this process is killed.
+ * A remote is reached through one *job*, a process of rclone, per file. Several run at once, and
+ * one that fails soon is repeated twice. A file whose name ends in LOCATION_ENCRYPTED passes
+ * through age. If this process were killed while it fills a pipe, those programs would take a part
+ * of their input for the whole, so they read and write files in memory.
  *
  * Others may be able to write to a location. Only regular files count, and no link is followed.
  * A function that fails prints the reason. */

@@ -24,7 +24,7 @@ static unsigned find_slots(const struct losses *losses, const struct selection *
     return count;
 }
 
-/* A function library is a record of an internal database, in any slot. */
+/* Libraries are in an internal database, so a gap there in any slot may have cost one. */
 static bool may_lack_libraries(const struct losses *losses, const struct selection *selection)
 {
     for (unsigned slot = 0; slot < SLOTS_COUNT && !selection->skips_libraries; slot++) {

@@ -11,7 +11,8 @@
 enum {
     HEADER_SIZE = sizeof(HEADER) - 1,
     SEGMENT_SIZE_MIN = 12,
-    /* Only users and cursors compress well, so the size of a file bounds that of its body. */
+    /* A planted file could claim a huge body. In a real one only users and cursors compress well,
+     * so the size of the file bounds that of the body. */
     BODY_SIZE_FREE = 32 << 20,
     BODY_RATIO_MAX = 16,
     BODY_SIZE_MAX = 256 << 20,
@@ -99,7 +100,8 @@ static bool check_mac(const struct location *location, const struct layer *layer
     if (manifest->is_authenticated || location_options(location)->allows_unauthenticated) {
         return true;
     }
-    /* Release 2.0 wrote no fields, and planted summaries would misdate the genuine snapshots. */
+    /* An encrypted manifest without a MAC is from release 2.0, which wrote no fields, or is
+     * planted. Planted summaries would misdate the genuine snapshots, so all fields are dropped. */
     if (layer->name.is_encrypted) {
         memset(manifest->fields, 0, sizeof(manifest->fields));
     }
@@ -181,7 +183,8 @@ bool manifest_put(struct location *location, const struct layer_name *name,
 
 /* ---- Reading ---- */
 
-/* The checksums of the segments do not compress, so `file_size` bounds their number. */
+/* A planted count could exhaust the memory. Real checksums do not compress, so `file_size` bounds
+ * the number of segments. */
 static void decode_segments(struct reader *in, size_t file_size, struct arena *arena,
                             struct manifest *manifest)
 {
@@ -428,7 +431,7 @@ bool layer_summary_matches(const struct layer_summary *summary, const struct lay
 {
     uint64_t size = layer->chain_size - layer->manifest_size + 1;
 
-    /* A run may have stored further files after a partial layer. */
+    /* If the run went on after a partial layer, the listing has files that it did not count. */
     if (layer->files_count > summary->files_count) {
         return size >= summary->chain_size;
     }

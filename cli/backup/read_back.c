@@ -34,7 +34,7 @@ static enum read_back_result read_layers(struct read_back *state, const struct l
             (void)location_prefetch(location, unread[count - 1]->file);
         }
         enum location_result result = read_layer(turn->layers, layer, turn->progress);
-        /* A store can fail for a while, whereas a disk that cannot read a file has lost it. */
+        /* If a file cannot be fetched, a remote may recover, whereas a local disk has lost it. */
         if (result == LOCATION_FAILED && !location_is_local(location)) {
             return READ_BACK_FAILED;
         }

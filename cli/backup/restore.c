@@ -67,7 +67,7 @@ static redisReply *call_marker(struct restore *restore, const char *command)
     const struct bytes argv[] = {bytes_of(command), BYTES_LITERAL(RESTORE_MARKER_KEY),
                                  bytes_of(restore_point_identity(restore->point))};
 
-    /* A restore into a cluster that is in use needs no permission for the marker. */
+    /* With --keep or --replace, the user may lack access to the marker, so an error is allowed. */
     if (!is_whole(restore)) {
         return loader_read(restore->loader, 0, argv, 2);
     }
@@ -111,7 +111,8 @@ static void check_database(struct restore *restore, unsigned database)
     }
 }
 
-/* The backup may have grown since an earlier restore, or that one was from another backup. */
+/* The cluster's marker names another snapshot: an earlier one of this backup, which the operator
+ * can still finish, or one of another backup. */
 static void refuse_other_snapshot(struct restore *restore, const char *identity)
 {
     const struct layers *layers = restore->options->layers;
@@ -152,7 +153,7 @@ static void check_cluster(struct restore *restore)
     }
 }
 
-/* The cluster must accept every data type that the backup can have. */
+/* A backup from a higher feature level can have data types that this cluster would refuse. */
 static void check_feature_level(struct restore *restore)
 {
     unsigned needed = restore_point_manifest(restore->point)->feature_level;
@@ -333,8 +334,8 @@ static bool restore_keys(struct restore *restore)
     if (restore->options->existing == EXISTING_UNUSED && !restore->is_repeated) {
         key_writer_expect_empty(restore->writer);
     }
-    /* A key is absent, or has the snapshot's value, unless it is kept. The survey's reads therefore
-     * need not precede the writes. */
+    /* With --keep, the survey counts the kept keys that differ, and its reads race with the writes.
+     * That is harmless: a key being restored is absent or has the snapshot's value. */
     if (restore->options->existing == EXISTING_KEPT) {
         restore->survey = survey_new(restore->loader, SURVEY_KEPT, NULL);
     }
@@ -353,7 +354,7 @@ static bool restore_keys(struct restore *restore)
     return is_done && loader_verify(restore->loader, NULL /* source */);
 }
 
-/* Keys that the snapshot lacks show that applications did not stay away. */
+/* The cluster was empty at first. If it has more keys than were restored, clients have written. */
 static void check_other_writers(struct restore *restore)
 {
     uint64_t count = 0, own_count = restore->result->counts.keys + 1 /* marker */;
@@ -398,7 +399,7 @@ static bool restore_settings(struct restore *restore)
                             restore->settings);
 }
 
-/* A cluster whose id the user may not read could be the one that was backed up. */
+/* If the user may not read the cluster's id, assume the same cluster: that creates no users. */
 static bool is_same_cluster(struct restore *restore)
 {
     const struct manifest *manifest = restore_point_manifest(restore->point);

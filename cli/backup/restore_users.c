@@ -58,7 +58,7 @@ static struct bytes take_rule(struct bytes *rest)
  * is off until the last one. Return the last reply, or NULL if the loader has stopped. */
 static redisReply *set_user(struct users *users, struct bytes name, struct bytes rules)
 {
-    /* The rule "reset" would add a flag, and the users might then exceed their size limit. */
+    /* The users may be close to their size limit, so "reset", which adds a flag, is spelled out. */
     struct bytes resets = BYTES_LITERAL("off resetpass resetkeys resetchannels clearselectors "
                                         "max-requests-per-second=0 max-connections=0");
     struct bytes *argv = ARENA_ARRAY(&users->arena, struct bytes, RULES_PER_COMMAND + 1);
@@ -192,7 +192,7 @@ static void restore_user(struct users *users, struct bytes line)
     } else if (reply != NULL || is_plan) {
         printf("The user %s %s %s.\n", shown, is_plan ? "would be" : "was",
                has(&users->present, name) ? "replaced" : "created");
-        (void)fflush(stdout); /* After a kill, the next run finds the user and does not name it. */
+        (void)fflush(stdout); /* If this run is killed, the next one will not name the user. */
         users->written_count++;
     }
     freeReplyObject(reply);

@@ -109,7 +109,8 @@ static uint32_t find_differences(struct bytes list, struct options *wanted, stru
     return count;
 }
 
-/* A limit and its policy take effect together, because they are in one command. */
+/* If maxmemory were set before its policy, the old policy could evict keys in between. The settings
+ * therefore share one command, up to PAIRS_MAX. */
 static bool apply(struct loader *loader, const struct bytes *words, uint32_t count)
 {
     struct bytes argv[2 + 2 * PAIRS_MAX] = {BYTES_LITERAL("CONFIG"), BYTES_LITERAL("SET")};

@@ -156,7 +156,7 @@ static bool ask(struct survey *survey, const struct value *value, uint64_t size)
                     buf_bytes(note), &survey->answer)) {
         return false;
     }
-    /* The loader limits the size of its requests, but not of their replies. */
+    /* Replies with whole values could fill the memory, because the loader limits only requests. */
     survey->awaited_size += probe < PROBE_LENGTH ? MAX(record->decoded_size, record->body.size) : 0;
     if (survey->awaited_size < COMPARED_SIZE_MAX) {
         return true;
@@ -215,7 +215,8 @@ static void check_limit(struct loader *loader, const char *name, uint64_t size, 
     }
 }
 
-/* A cache in a database that is not written makes room, if the others do not evict. */
+/* A database that the restore does not write may be a cache. If no restored database evicts, the
+ * cluster makes room by evicting that cache, so its size does not count toward maxmemory. */
 void survey_print(const struct survey *survey, const struct options *limits)
 {
     const struct capacity *capacity = loader_capacity(survey->loader);

@@ -69,7 +69,8 @@ bool times_parse_time(const char *text, int64_t *time_ms)
     int64_t ms = take_fraction(&at);
     uint64_t seconds;
 
-    /* More digits are probably ms, which would silently select the latest snapshot. */
+    /* A number of over ten digits is probably in ms. As seconds, it would silently select the
+     * latest snapshot, so it is refused. */
     if (*at != '\0' || size > 10 || !parse_digits(text, size, &seconds)) {
         return parse_date(text, time_ms);
     }
