@@ -9,13 +9,14 @@ aside. The rules have the numbers of quorum/undo/kept_flushes.h and quorum/undo/
      tombstones that it holds. From then on, it copies each record that the flush changes.
   2. A replica keeps no flush that arrives after a later one, or whose range tombstone does.
   6. The copies suffice if their vectors together include the flush's dot set, or if they meet every write quorum.
-  7. A version does not count if another copy covers its dot and lacks it, unless its own copy had every deleted write.
+  7. A version does not count if another copy covers its dot and lacks it, unless the remaining copies suffice.
   8. The earlier range tombstones of all copies apply, and versions that are later than the flush do not count.
 Rules 3 to 5 are about transactions and pages, and are tested in tests/transcripts/flush and tests/e2e/data/undo_flush.py.
 
 Random schedules mix plain and causal writes, deletes, flushes, late messages, read repair, anti-entropy key by key,
 sweeps and tombstone GC. Clients run one at a time, so the state before each flush is known. For each flush and each set of
-replicas that rule 6 accepts, the undo must give exactly that state. A key that was written again may be missing.
+replicas that rule 6 accepts, the undo must give exactly that state. A key that was written again may be missing,
+unless all copies are read.
 
 Mutants: any_copy (one replica's checkpoint or unswept store is used), no_vectors (rule 7 is omitted), late_vector (only
 the range tombstone begins a copy), keeps_overtaken (rule 2), no_earlier and later_versions (rule 8).
@@ -128,15 +129,19 @@ class Replica:
             kept.complete = kept.gone is not None
 
 
+def suffice(copies, gone):
+    return len(copies) >= 2 or gone <= set().union(*[c.vector for c in copies])
+
+
 def undo(copies, f, gone):
     """Return {key: values}, or None if the copies do not suffice."""
-    if len(copies) < 2 and not gone <= set().union(*[c.vector for c in copies]) and "any_copy" not in MUTANTS:
+    if not suffice(copies, gone) and "any_copy" not in MUTANTS:
         return None
     result = {}
     for key in KEYS:
         record = {d: v for c in copies for d, v in c.entries[key].items() if d < f or "later_versions" in MUTANTS
-                  if gone <= c.vector or v.value is None or "no_vectors" in MUTANTS or
-                  not any(d in other.covered and d not in other.entries[key] for other in copies)}
+                  if v.value is None or "no_vectors" in MUTANTS or
+                  suffice([other for other in copies if d not in other.covered or d in other.entries[key]], gone)}
         for c in copies if "no_earlier" not in MUTANTS else []:
             record = flushed(record, c.earlier)
         result[key] = values(ranked(record))
@@ -191,7 +196,7 @@ def run(seed):
         for copies in [c for n in (1, 2, 3) for c in itertools.combinations(kept, n)]:
             for key, found in (undo(copies, f, writes[f][2]) or {}).items():
                 wanted = values(expected[key])
-                if not found <= wanted or found != wanted and key not in rewritten:
+                if not found <= wanted or found != wanted and (key not in rewritten or len(copies) == len(kept)):
                     return "the undo of flush %d gives %s %r instead of %r" % (f, key, found, wanted)
     return None
 

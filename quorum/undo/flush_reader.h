@@ -6,8 +6,8 @@
  *
  *  6. The copies suffice if they have together applied every write that the flush has deleted, or
  *     if they meet every write quorum.
- *  7. A version does not count if another copy had applied it and has no entry with it. A copy that
- *     had applied all deleted writes is never overruled, so a lost entry costs nothing.
+ *  7. A version does not count if another copy had applied it and has no entry with it, unless the
+ *     remaining copies suffice. A lost entry or a later write on one replica thus costs nothing.
  *  8. What an earlier flush has deleted on any copy stays deleted, and versions that are later
  *     than the flush do not count.
  *

@@ -160,19 +160,22 @@ bool undo_precedes(const struct version *version, const struct range_tombstone *
            version->kind == VERSION_CONVERGENT;
 }
 
-/* Rule 7. If `copy` has missed a DEL whose tombstone is gone, it still has the deleted version. The
- * only sign is another copy that had applied the version and no longer held it. */
-static bool is_replaced(const struct flush_part *part, const struct flush_copy *copy,
-                        struct dot dot)
+/* Rule 7. A copy that has missed a delete still has the deleted version. The only sign may be
+ * another copy that had applied the version and no longer held it. But that copy may instead have
+ * missed the flush and taken a later write, so it is believed only if the rest do not suffice. */
+static bool is_replaced(const struct flush_part *part, struct dot dot, struct arena *arena)
 {
+    struct flush_part rest = *part;
+
     for (unsigned i = 0; i < part->count && !MUTANT(undo_ignores_vectors); i++) {
-        const struct flush_copy *other = &part->copies[i];
-        if (undo_is_readable(other) && object_find(&other->object, dot) == NULL &&
-            object_covers(&other->object, &other->kept.vector, dot)) {
-            return !dotset_covers(&copy->kept.vector, &copy->kept.range.gone);
+        const struct flush_copy *copy = &part->copies[i];
+        if (undo_is_readable(copy) && object_find(&copy->object, dot) == NULL &&
+            object_covers(&copy->object, &copy->kept.vector, dot)) {
+            rest.copies = arena_copy(arena, rest.copies, rest.count * sizeof(*copy));
+            rest.copies[i].is_failed = true;
         }
     }
-    return false;
+    return rest.copies != part->copies && !undo_copies_suffice(&rest, undo_is_readable);
 }
 
 struct object undo_merge(const struct flush_part *part, struct bytes key, struct arena *arena)
@@ -183,7 +186,7 @@ struct object undo_merge(const struct flush_part *part, struct bytes key, struct
     for (const struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
         for (uint32_t i = 0; undo_is_readable(copy) && i < copy->object.versions_count; i++) {
             const struct version *version = &copy->object.versions[i];
-            if (version_deletes(version) || !is_replaced(part, copy, version->dot)) {
+            if (version_deletes(version) || !is_replaced(part, version->dot, arena)) {
                 (void)object_insert(&merged, &none, version, arena);
             }
         }

@@ -211,6 +211,7 @@ TEST(a_merge_gives_the_value_at_the_flush)
         {"a missed overwrite", {{"1", "", "v1"}, {"3", "", "v3"}}, 3},
         {"a missed delete", {{"1", "", "v1"}, {"3", "", "t3"}}, 0},
         {"its tombstone is gone", {{"1", "", "v1"}, {"13", "", ""}}, 0},
+        {"a later write on one of three", {{"1", "", "v1"}, {"2", "", ""}, {"16", "", ""}}, 1},
         {"a lost entry", {{"1234", "", "v1"}, {"1234", "", ""}}, 1},
         {"a corrupt entry", {{"1", "", "v1"}, {"1234", "c", ""}}, 1},
         {"an unfinished sweep", {{"1", "", "v1"}, {"1234", "s", ""}}, 1},
