@@ -101,7 +101,6 @@ void kept_flushes_init(struct kept_flushes *kept, struct store *store)
     buf_init(&kept->from_key, SIZE_MAX);
     store->kept = kept;
     store->on_change = kept_flushes_on_change;
-    store->on_range_tombstones = kept_flushes_on_range_tombstones;
     store->have_foreign_pages = kept_flushes_have_foreign_pages;
     store->on_swept = kept_flushes_on_swept;
 }
@@ -534,20 +533,6 @@ static struct kept_entry *begin(struct kept_flushes *kept, struct bytes key,
     return entry;
 }
 
-void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
-                              const struct object *object)
-{
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if ((object->versions[i].flags & VERSION_IMPLIED) != 0 && !key_is_internal(key) &&
-            !MUTANT(undo_ignores_implied)) {
-            struct kept_entry *entry = begin(kept, key, &object->versions[i]);
-            if (entry != NULL) {
-                save(kept, entry);
-            }
-        }
-    }
-}
-
 /* Complete the description of a flush with its range tombstone, whose dot set it takes. */
 static void describe(struct kept_flushes *kept, struct kept_entry *entry,
                      struct range_tombstone *range)
@@ -590,28 +575,40 @@ static struct kept_entry *take_flush(struct kept_flushes *kept, struct bytes key
     return begin(kept, key, version);
 }
 
-void kept_flushes_on_range_tombstones(struct kept_flushes *kept, struct bytes key,
-                                      const struct object *object)
+static void on_range_tombstone(struct kept_flushes *kept, struct bytes key,
+                               const struct version *version)
 {
     uint16_t partition = partition_of_key(kept->env, key);
     const struct vnode *vnode = &kept->health->vnodes->partitions[partition];
     struct range_tombstone range;
 
+    if (range_tombstone_find(vnode, version->dot) != NULL ||
+        !range_tombstone_decode(version, key_database(key), &range)) {
+        return;
+    }
+    struct kept_entry *entry = range.label != 0 ? take_flush(kept, key, version) : NULL;
+    if (entry != NULL) {
+        describe(kept, entry, &range);
+    }
+    set_foreign(kept, partition,
+                kept->partitions[partition].foreign & ~database_bits(range.database));
+    dotset_release(&range.gone);
+}
+
+void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
+                              const struct object *object)
+{
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (range_tombstone_find(vnode, version->dot) != NULL ||
-            !range_tombstone_decode(version, key_database(key), &range)) {
-            continue;
-        }
-        if (range.label != 0) {
-            struct kept_entry *entry = take_flush(kept, key, version);
+        if (version->kind == VERSION_RANGE_TOMBSTONE && key_is_range_tombstone(key)) {
+            on_range_tombstone(kept, key, version);
+        } else if ((version->flags & VERSION_IMPLIED) != 0 && !key_is_internal(key) &&
+                   !MUTANT(undo_ignores_implied)) {
+            struct kept_entry *entry = begin(kept, key, version);
             if (entry != NULL) {
-                describe(kept, entry, &range);
+                save(kept, entry);
             }
         }
-        set_foreign(kept, partition,
-                    kept->partitions[partition].foreign & ~database_bits(range.database));
-        dotset_release(&range.gone);
     }
 }
 

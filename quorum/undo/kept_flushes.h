@@ -68,11 +68,9 @@ void kept_flushes_recover(struct kept_flushes *kept, struct bytes name, struct b
 
 /* -- Changes of records. */
 
-/* Rule 1. The record of a range tombstone is about to become `object`. */
-void kept_flushes_on_range_tombstones(struct kept_flushes *kept, struct bytes key,
-                                      const struct object *object);
-/* Rule 1. `key` will be saved as `object`, which may have an implied tombstone. Only a caller that
- * adds dots to the version vector before it saves needs this function. */
+/* Rule 1. `key` will be saved as `object`, which may have a range tombstone or an implied one. Only
+ * a caller that adds dots to the version vector before it saves needs this function: the saved
+ * vector would otherwise claim writes and earlier flushes that the records do not show. */
 void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
                               const struct object *object);
 /* The open batch changes the stored form of a record. Both objects are borrowed. */

@@ -371,9 +371,6 @@ static void save_range_tombstone(struct store *store, struct bytes key, const st
     be16_set(name + 1, index);
     group_commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
                      record.size > 0 ? &record : NULL);
-    if (store->kept != NULL) {
-        store->on_range_tombstones(store->kept, key, object);
-    }
     if (range_tombstones_replace(store->vnodes, key, object, store->commit->sequence)) {
         summary_on_range_tombstone(store->summary, index, key_database(key));
     }

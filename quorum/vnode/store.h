@@ -64,7 +64,6 @@ struct store {
     struct kept_flushes *kept; /* NULL: the hooks are not set. */
     void (*on_change)(struct kept_flushes *, struct bytes, const struct object *,
                       const struct object *);
-    void (*on_range_tombstones)(struct kept_flushes *, struct bytes, const struct object *);
     bool (*have_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
     void (*on_swept)(struct kept_flushes *, uint16_t);
 
