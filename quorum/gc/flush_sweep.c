@@ -220,7 +220,11 @@ static void end_pass(struct flush_sweep *flush)
     if (sweep_schedule_finish(flush->sweep->schedule, flush->partition)) {
         store_invalidate_cache(flush->sweep->store, flush->partition,
                                flush->databases & ((1U << QUORUM_DATABASES) - 1));
-        kept_flushes_on_swept(flush->sweep->store->kept, flush->partition);
+        /* A cleanup deletes the range tombstones first, so the pass has skipped their keys. Those
+         * still need entries for the undo, until the cleanup ends. */
+        if (vnode_transfer_reason(flush->sweep->vnodes, flush->partition) != TRANSFER_DROPPING) {
+            kept_flushes_on_swept(flush->sweep->store->kept, flush->partition);
+        }
         summary_on_swept(flush->sweep->summary, flush->partition);
     }
 }
