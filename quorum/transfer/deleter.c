@@ -8,6 +8,7 @@
 #include "quorum/env/throttle.h"
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/schedule.h"
+#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/layer.h"
 
 enum {
@@ -73,6 +74,7 @@ static bool drop_key(struct vnode_layer *layer, const struct quorum_scanned *ent
         store_save(&layer->store, entry->key, &empty, &before);
         return true;
     }
+    kept_flushes_on_lost(layer->store.kept, entry->key);
     summary_on_lost(&layer->summary, entry->key);
     quarantine_on_saved(&layer->quarantine, entry->key);
     group_commit_put(&layer->commit, QUORUM_FAMILY_DATA, entry->key, NULL);

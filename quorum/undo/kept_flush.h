@@ -16,7 +16,7 @@
  *                   | descriptions
  *     batch         more u8 | (entry key | record)...   each is a varint size and its bytes
  *
- * A key can have several entries, which count together. Pure. */
+ * A key can have several entries, which count together. An empty record was unreadable. Pure. */
 #pragma once
 
 #include "quorum/record/encoded_reply.h"

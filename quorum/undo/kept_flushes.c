@@ -102,6 +102,7 @@ void kept_flushes_init(struct kept_flushes *kept, struct store *store)
     store->kept = kept;
     store->on_change = kept_flushes_on_change;
     store->have_foreign_pages = kept_flushes_have_foreign_pages;
+    store->on_lost = kept_flushes_on_lost;
     store->on_swept = kept_flushes_on_swept;
 }
 
@@ -623,16 +624,19 @@ void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition)
 
 /* -- Entries. */
 
+/* If `object` is NULL, the entry gets an empty record, which a reader takes for a corrupt one. */
 static void set_aside(struct kept_flushes *kept, struct kept_entry *entry, struct bytes key,
                       const struct object *object)
 {
     struct buf name = arena_buf(&kept->env->step, key.size + KEPT_SUFFIX_SIZE);
 
     buf_clear(&kept->scratch);
-    object_encode(object, key, &kept->scratch);
+    if (object != NULL) {
+        object_encode(object, key, &kept->scratch);
+    }
     const struct bytes record = buf_bytes(&kept->scratch);
     buf_put_bytes(&name, key);
-    buf_put_be64(&name, hash_xxh3(object_header(record)));
+    buf_put_be64(&name, object != NULL ? hash_xxh3(object_header(record)) : 0);
     const struct bytes full =
         kept_entry_key(&kept->env->step, entry->flush.number, buf_bytes(&name));
     group_commit_put(kept->health->commit, QUORUM_FAMILY_HINT, full, &record);
@@ -653,6 +657,17 @@ static void on_key_change(struct kept_flushes *kept, struct bytes key, const str
         }
     }
     check_disk(kept);
+}
+
+void kept_flushes_on_lost(struct kept_flushes *kept, struct bytes key)
+{
+    LIST_FOR (link, &kept->partitions[partition_of_key(kept->env, key)].flushes) {
+        const struct kept_flush *flush = &entry_at(link)->flush;
+        if (flush->state != KEPT_COMPLETE && key.size > KEY_PREFIX_SIZE &&
+            !key_is_range_tombstone(key) && kept_flush_covers(flush, key_database(key))) {
+            set_aside(kept, entry_at(link), key, NULL);
+        }
+    }
 }
 
 /* Add an entry to the first flush of each of `databases` that follows `timestamp`. */

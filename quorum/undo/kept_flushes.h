@@ -76,6 +76,8 @@ void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
 /* The open batch changes the stored form of a record. Both objects are borrowed. */
 void kept_flushes_on_change(struct kept_flushes *kept, struct bytes key,
                             const struct object *stored, const struct object *after);
+/* The unreadable record of `key` is deleted. An undo must not conclude that the key was absent. */
+void kept_flushes_on_lost(struct kept_flushes *kept, struct bytes key);
 /* Rule 3. A committed `version` is applied to `loaded`, which may have an implied tombstone. */
 void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
                             const struct version *version, const struct object *loaded);

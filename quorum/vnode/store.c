@@ -535,6 +535,9 @@ static void rewrite_or_delete(struct store *store, struct bytes key)
         vnodes_notify_discard(store->vnodes, key, &cached);
     } else {
         vnodes_notify_discard(store->vnodes, key, NULL);
+        if (store->kept != NULL) {
+            store->on_lost(store->kept, key);
+        }
         summary_on_lost(store->summary, key);
         /* The scrub recomputes the checksum. */
         vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));

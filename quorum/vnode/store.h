@@ -65,6 +65,7 @@ struct store {
     void (*on_change)(struct kept_flushes *, struct bytes, const struct object *,
                       const struct object *);
     bool (*have_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
+    void (*on_lost)(struct kept_flushes *, struct bytes);
     void (*on_swept)(struct kept_flushes *, uint16_t);
 
     struct cache cache;
