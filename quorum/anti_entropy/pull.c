@@ -471,7 +471,9 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
         effective_versions(anti_entropy, response, key, before, omitted || may_lack(response, key));
     vnode_join_key(partition, &object, &response->pull_response.vector->vector, held.versions,
                    held.versions_count, key->residual, key->residual_count, &env->step);
-    kept_flushes_on_versions(anti_entropy->store->kept, key->key, &object);
+    if (!MUTANT(undo_vector_saved_late)) {
+        kept_flushes_on_versions(anti_entropy->store->kept, key->key, &object);
+    }
     for (uint32_t i = index->first[bucket_of(env, key->key)]; i != 0; i = index->next[i - 1]) {
         const struct message_logged *logged = &response->pull_response.logged[i - 1];
         if (!bytes_equal(logged->key, key->key)) {

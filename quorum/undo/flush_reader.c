@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/map.h"
+#include "base/mutant.h"
 #include "quorum/record/flush_record.h"
 #include "quorum/record/key.h"
 #include "quorum/undo/rules.h"
@@ -209,7 +210,7 @@ static void add_missing(const struct flush_reader *reader, const struct flush_re
 {
     for (uint32_t p = 0; p < reader->partitions_count && p / 8 < record->partitions.size; p++) {
         if ((record->partitions.data[p / 8] >> p % 8 & 1) != 0 &&
-            map_get(kept, hash_of(record->label, p)) == NULL) {
+            map_get(kept, hash_of(record->label, p)) == NULL && !MUTANT(undo_ignores_record)) {
             const struct flush_copy copy = {.kept = {.partition = (uint16_t)p,
                                                      .wall_ms = (int64_t)(record->timestamp >> 16),
                                                      .range = {.timestamp = record->timestamp,

@@ -664,7 +664,8 @@ void kept_flushes_on_lost(struct kept_flushes *kept, struct bytes key)
     LIST_FOR (link, &kept->partitions[partition_of_key(kept->env, key)].flushes) {
         const struct kept_flush *flush = &entry_at(link)->flush;
         if (flush->state != KEPT_COMPLETE && key.size > KEY_PREFIX_SIZE &&
-            !key_is_range_tombstone(key) && kept_flush_covers(flush, key_database(key))) {
+            !key_is_range_tombstone(key) && kept_flush_covers(flush, key_database(key)) &&
+            !MUTANT(undo_forgets_unreadable)) {
             set_aside(kept, entry_at(link), key, NULL);
         }
     }

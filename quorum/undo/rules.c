@@ -119,7 +119,8 @@ bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const str
             has_any = true;
         }
     }
-    bool has_all = has_any && dotset_covers(&applied, &part->copies[0].kept.range.gone);
+    bool has_all = has_any && (dotset_covers(&applied, &part->copies[0].kept.range.gone) ||
+                               MUTANT(undo_trusts_any_copy));
     dotset_release(&applied);
     return has_all || meet_every_quorum(part, counts);
 }

@@ -311,6 +311,11 @@
     X(unsynced_copy_read, 1, "only a committed version is read before its sync")                   \
     X(digest_unsynced, 1, "a slot digest confirms only what is durable")                           \
     X(undo_ignores_vectors, 5, "an undo omits a version that another replica had seen replaced")   \
+    X(undo_trusts_any_copy, 5, "an undo needs copies with all deleted writes, or a quorum")        \
+    X(undo_ignores_record, 0, "an undo reports a flushed partition of which no copy is left")      \
+    X(undo_vector_saved_late, 5, "a flush is kept before anti-entropy adds the dots of its key")   \
+    X(undo_ends_at_cleanup, 0, "a kept flush is not complete before the cleanup has ended")        \
+    X(undo_forgets_unreadable, 0, "a kept flush has an entry for an unreadable record")            \
     X(undo_ignores_implied, 0, "a replica keeps a flush from its first implied tombstone on")      \
     X(undo_ignores_late_commit, 0, "an undo has the transactions that commit below the flush")     \
     X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \

@@ -39,6 +39,9 @@ if(TARGET ringfort-sim)
   sim_regression(hello_with_stale_store_epoch --aim clone)
   # A scan must see the open batch (node/env/event.h), or it lists a key that was just deleted.
   sim_regression(SCAN_WAITS --aim scans)
+  # The default mix of seeds must compare the values of an undo, and some runs must need a complete one.
+  sim_regression(UNDO_CHECKED)
+  sim_regression(UNDO_COMPLETE --aim undo)
   # The checkers must accept three correct outcomes: a write that only one of two clones holds, a
   # graceful stop that ends after the faults, and a context too small to name every sibling.
   sim_regression(write_held_by_one_clone --aim clone)
@@ -53,7 +56,7 @@ if(TARGET ringfort-sim)
 
   # A sample of mutants that a few seeds kill. `./dev sim --mutants` runs all of them.
   add_test(NAME sim_mutants COMMAND ringfort-sim-mutants --runs 150 --jobs 1
-    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_no_locks,txn_accepted_ignored,no_gap,tracking_forgets_recent,convergent_removal_forgotten,convergent_empty_kept,earlier_sum_explains,eviction_ignores_change,increment_trusts_log)
+    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_no_locks,txn_accepted_ignored,no_gap,tracking_forgets_recent,convergent_removal_forgotten,convergent_empty_kept,earlier_sum_explains,eviction_ignores_change,increment_trusts_log,undo_trusts_any_copy,undo_ignores_record)
   set_tests_properties(sim_regions sim_smoke sim_deterministic sim_mutants PROPERTIES TIMEOUT 600)
   busy(40 sim_smoke sim_mutants)
   busy(20 sim_deterministic)

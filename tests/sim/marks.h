@@ -105,6 +105,8 @@
     X(STATE_MERGED, "anti-entropy response merged")                                                \
     X(LOG_ARCHIVE_READ, "pull answered from the log archive")                                      \
     X(LOG_TRUNCATED, "dot log truncated at its size limit")                                        \
+    X(UNDO_CHECKED, "value of an undo compared")                                                   \
+    X(UNDO_COMPLETE, "undo without faults found complete")                                         \
     X(FLUSHED, "FLUSHDB succeeded")                                                                \
     X(TOMBSTONE_COLLECTED, "tombstone collected")                                                  \
     X(VERSION_EXPIRED, "expired version became a tombstone")                                       \

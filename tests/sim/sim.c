@@ -19,6 +19,7 @@
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/skew.h"
 #include "tests/sim/check/totals.h"
+#include "tests/sim/check/undo.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/world/state.h"
@@ -150,6 +151,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     clients_begin(sim);
     caches_begin(sim);
     scans_begin(sim);
+    undo_begin(sim);
     messages_begin(sim);
     evictions_begin(sim);
     backups_begin(sim);
@@ -169,6 +171,7 @@ static void end(struct sim *sim)
     clients_release(sim);
     caches_release(sim);
     scans_release(sim);
+    undo_release(sim);
     messages_release(sim);
     evictions_release(sim);
     backups_release(sim);
@@ -363,6 +366,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         converge(sim);
         caches_check(sim);
         convergent_check(sim);
+        undo_check(sim);
     }
     if (sim->failed == CHECK_NONE && options->on_converged != NULL) {
         options->on_converged(sim);

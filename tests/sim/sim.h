@@ -50,6 +50,7 @@ struct sim_event {
     X(CACHE, "no stale cache entry stays")                                                         \
     X(CHANGES, "a consumer of changes misses nothing")                                             \
     X(SCAN, "scans return the keys that exist")                                                    \
+    X(UNDO, "an undo returns what the flush has deleted")                                          \
     X(BACKUP, "increments add up to a whole backup")                                               \
     X(ELEMENT_LOST, "no acknowledged element is lost")                                             \
     X(ELEMENT_RETURNS, "no removed element returns")                                               \
@@ -123,6 +124,7 @@ struct sim {
     struct sim_evictions *evictions;   /* Likewise. */
     struct sim_convergent *convergent; /* Likewise. */
     struct sim_backups *backups;       /* Likewise. */
+    struct sim_undo *undo;             /* Likewise. */
     struct sim_regions *regions;       /* Likewise. */
     struct sim_excuses *excuses;
     struct sim_invariants invariants;

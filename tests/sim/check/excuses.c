@@ -311,6 +311,12 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
      * they cannot refuse a replaced sibling that none of them holds. No read may show one. */
     [EXCUSE_ALL_CORRUPT] = {"all_corrupt", ANOMALY_SIBLING_ACCEPTED, SCOPE_PARTITION, false, NULL,
                             GUARANTEES, DAMAGED_TOGETHER},
+    /* The key has been written since the flush, and the copies that existed at its reply do not
+     * suffice for this undo (check/undo.c). */
+    [EXCUSE_FLUSH_OVERTAKEN] =
+        {"flush_overtaken", ANOMALY_UNDO_OMITS, SCOPE_KEY, true, NULL, "operating/undo-a-flush.md",
+         "If a key was written again before the flush reached one of its replicas, and the copy of "
+         "another replica is unavailable, its old value may be missing without a report."},
 };
 
 const struct excuse_row *excuses_row(enum excuse excuse)

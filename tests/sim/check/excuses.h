@@ -47,6 +47,7 @@ enum excuse {
     EXCUSE_DISKS_LOST_TOGETHER,
     EXCUSE_CORRUPT_TOGETHER,
     EXCUSE_ALL_CORRUPT,
+    EXCUSE_FLUSH_OVERTAKEN,
     EXCUSES_COUNT,
 };
 
@@ -69,6 +70,7 @@ enum anomaly_kind {
     ANOMALY_POLLING = 1 << 14,          /* An idle cluster keeps reading a collection. */
     ANOMALY_LATE_MESSAGE = 1 << 15,     /* A message has been overtaken. */
     ANOMALY_LATE_INVALIDATION = 1 << 16,
+    ANOMALY_UNDO_OMITS = 1 << 17, /* An undo omits a key and does not report it. */
 };
 
 /* What an anomaly or a cause concerns. A zero field stands for any. */

@@ -139,7 +139,8 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
 static bool has_flushes(const struct sim *sim)
 {
     return sim->swarm.flush_percent + sim->collections.flushes_count > 0 ||
-           caches_have_flushes(sim) || scans_have_flushes(sim) || convergent_has_flushes(sim);
+           caches_have_flushes(sim) || scans_have_flushes(sim) || convergent_has_flushes(sim) ||
+           sim->swarm.has_undo;
 }
 
 /* Check that a stored value is removed only if a newer write of the key exists. */

@@ -659,6 +659,13 @@ static void profile_transactions(struct swarm *swarm, struct prng *prng, bool an
     swarm->ttl_percent = 15;
 }
 
+/* The client of check/undo.h does most of the work. Members or replica sets change in some runs. */
+static void profile_undo(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    profile_transactions(swarm, prng, any_shape);
+    swarm->ops_max = 20;
+}
+
 /* Links fail and nodes pause during the rounds of transactions, so that replicas recover them
  * while their coordinators still run. */
 static void profile_recovery(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -1058,6 +1065,7 @@ static const struct {
     [PROFILE_CONVERGENT] = {"convergent", profile_convergent},
     [PROFILE_REGIONS] = {"regions", profile_regions},
     [PROFILE_OUTDATED] = {"outdated", profile_outdated},
+    [PROFILE_UNDO] = {"undo", profile_undo},
     [PROFILE_SCANS] = {"scans", profile_transactions},
     [PROFILE_CHANGES] = {"changes", profile_transactions},
     [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},

@@ -58,6 +58,7 @@ enum profile {
     PROFILE_EVICTIONS,       /* Keys are evicted while they are written. See check/evictions.h. */
     PROFILE_RACKS,           /* Nodes restart with other racks, while others join and leave. */
     PROFILE_TRANSFERS,       /* Siblings are transferred slowly, by replicas that are behind too. */
+    PROFILE_UNDO,            /* The undo of flushes meets the faults that the seed generates. */
     PROFILES_COUNT,
 };
 

@@ -477,6 +477,9 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
         swarm->peer_queue_max_bytes = MAX(swarm->peer_queue_max_bytes, 64U << 10);
     }
     swarm->has_scans |= profile == PROFILE_SCANS || swarm->has_consumer;
+    swarm->has_undo =
+        profile == PROFILE_UNDO || (options->profile == PROFILE_RANDOM && options->seed % 10 == 3 &&
+                                    (profile == PROFILE_RANDOM || profile == PROFILE_MEMBERS));
     limit_silent_loss(swarm);
     draw_leaving(swarm);
     draw_clone(swarm, profile);

@@ -124,6 +124,7 @@ struct swarm {
     bool reverts_records;               /* In place of losing them: faults/outdated.h. */
     bool has_scans;                     /* A further client scans its keys: check/scans.h. */
     bool has_consumer;                  /* That client reads the change stream instead. */
+    bool has_undo;                      /* A further client flushes its keys: check/undo.h. */
     bool has_evictions;                 /* Further clients use caches: check/evictions.h. */
     bool locality;                      /* Each client prefers one node. */
     /* The clients after the first `clients_count`: check/convergent.h, then check/latency.h. */

@@ -9,6 +9,7 @@
 #include "tests/sim/check/latency.h"
 #include "tests/sim/check/messages.h"
 #include "tests/sim/check/scans.h"
+#include "tests/sim/check/undo.h"
 #include "tests/sim/sim.h"
 
 struct sim_client_events {
@@ -177,6 +178,10 @@ static void send_setup(struct sim *sim, struct sim_client *client)
 
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index == UNDO_CLIENT) {
+        undo_on_open(sim);
+        return;
+    }
     if (index >= EVICTIONS_FIRST_CLIENT) {
         evictions_on_open(sim, index);
         return;
@@ -221,6 +226,10 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
 
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes)
 {
+    if (index == UNDO_CLIENT) {
+        undo_on_bytes(sim, bytes);
+        return;
+    }
     if (index >= EVICTIONS_FIRST_CLIENT) {
         evictions_on_bytes(sim, index, bytes);
         return;
@@ -272,6 +281,10 @@ static void reset_client(struct sim *sim, struct sim_client *client)
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index == UNDO_CLIENT) {
+        undo_on_closed(sim);
+        return;
+    }
     if (index >= EVICTIONS_FIRST_CLIENT) {
         evictions_on_closed(sim, index);
         return;

@@ -56,7 +56,7 @@ static void note_wall(struct sim *sim, int64_t wall_ms)
     sim->wall_high_ms = MAX(sim->wall_high_ms, error_ms);
 }
 
-static uint64_t node_mono_ns(const struct sim *sim, const struct sim_node *node)
+uint64_t node_mono_ns(const struct sim *sim, const struct sim_node *node)
 {
     uint64_t elapsed = sim->now_ns - node->boot_at_ns;
     return node->mono_base_ns + elapsed * (uint64_t)(1000000 + node->mono_ppm) / 1000000;

@@ -100,6 +100,8 @@ void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
 bool node_is_up(const struct sim *sim, unsigned index);
 /* Return whether the process of a node, which must exist, has finished its recovery. */
 bool node_has_read_store(const struct sim *sim, unsigned index);
+/* Return the monotonic clock of the node's latest process. */
+uint64_t node_mono_ns(const struct sim *sim, const struct sim_node *node);
 /* Return the virtual time at which the node can handle an event: now, or when its pause ends. */
 uint64_t node_ready_ns(const struct sim *sim, unsigned index);
 
