@@ -385,14 +385,19 @@ static bool store_range_tombstones(const struct receiver *receiver,
     return are_stored;
 }
 
-/* Return true if `object` has a version that neither this vnode nor the sender has applied. */
+/* Return true if `object` has a version that neither this vnode nor the sender has applied. A
+ * corrupt sender may not tell its dots. The object may then be the last readable copy of an
+ * acknowledged write, so the result is false. */
 static bool has_orphan(const struct receiver *receiver, const struct object *object)
 {
     const struct dotset *own = &receiver->vnodes->partitions[receiver->partition].vector;
+    const struct message_chunk *chunk = receiver->merge.chunk;
+    const struct dotset *theirs =
+        chunk->withheld != NULL ? &chunk->withheld->vector : &chunk->vector->vector;
 
-    for (uint32_t i = 0; i < object->versions_count; i++) {
+    for (uint32_t i = 0; i < object->versions_count && theirs->count > 0; i++) {
         struct dot dot = object->versions[i].dot;
-        if (!dotset_has(own, dot) && !dotset_has(&receiver->merge.chunk->vector->vector, dot)) {
+        if (!dotset_has(own, dot) && !dotset_has(theirs, dot)) {
             return true;
         }
     }
@@ -421,7 +426,8 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
                    theirs.residual, theirs.residual_count, &env->step);
     env->stats.sync_keys++;
     struct sender_role role = receiver->hooks->sender_role(receiver->context);
-    if (role.deletes_orphans && !key_is_range_tombstone(key) && has_orphan(receiver, &object)) {
+    if (role.deletes_orphans && role.is_last && !key_is_range_tombstone(key) &&
+        has_orphan(receiver, &object)) {
         object_init(&object);
     }
     bool resolved = role.resolves_orphans &&
@@ -477,6 +483,9 @@ static void sender_done(struct receiver *receiver, bool is_corrupt)
     uint16_t sender = receiver->sender;
 
     ASSERT(receiver->merge.chunk == NULL);
+    /* After any chunk without dots, a later sender would take this one's writes for orphans. */
+    is_corrupt |= receiver->position.vector.count == 0 &&
+                  receiver->hooks->sender_role(receiver->context).deletes_orphans;
     log_archive_note_unlogged(receiver->vnodes, receiver->partition, &receiver->position.vector);
     vnode_join_vector(partition, &receiver->position.vector);
     vnode_checkpoint(receiver->vnodes, receiver->partition);

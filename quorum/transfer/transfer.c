@@ -1316,7 +1316,7 @@ static struct sender_role sender_role(void *context)
         .is_last = is_last,
         .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
                             is_last && !transfer_restores_dots(transfer),
-        .deletes_orphans = is_last && is_stale(transfer->all, transfer),
+        .deletes_orphans = is_stale(transfer->all, transfer),
         .may_have_lost_data = transfer->merges_all,
     };
 }
