@@ -404,6 +404,19 @@ static bool has_orphan(const struct receiver *receiver, const struct object *obj
     return false;
 }
 
+/* Return true if the database of `key` acknowledges a write that only this replica has stored. */
+static bool is_acknowledged_alone(const struct receiver *receiver, struct bytes key)
+{
+    const struct env *env = receiver->env;
+    const struct replica_list *list = &env->replicas[receiver->partition];
+    uint8_t database = key_database(key);
+    bool is_alone = replica_count(list->local & (list->old != 0 ? list->old : list->new)) == 1;
+
+    return database < QUORUM_DATABASES &&
+           (env->config->databases[database].w == 1 ||
+            (is_alone && options_database_regional(env->config, database)));
+}
+
 /* Merge `theirs`, the chunk's state of the current key, into `before`, the local record. Store the
  * result, in the cache too if `before` came from there, and advance to the next key. */
 static void merge_key(struct receiver *receiver, struct message_key theirs,
@@ -427,7 +440,7 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
     env->stats.sync_keys++;
     struct sender_role role = receiver->hooks->sender_role(receiver->context);
     if (role.deletes_orphans && role.is_last && !key_is_range_tombstone(key) &&
-        has_orphan(receiver, &object)) {
+        has_orphan(receiver, &object) && !is_acknowledged_alone(receiver, key)) {
         object_init(&object);
     }
     bool resolved = role.resolves_orphans &&
