@@ -472,6 +472,33 @@ static bool awaits_cleanup(const struct sim *sim, unsigned node, uint16_t partit
            replica_set_index(set, env->options.self) >= 0;
 }
 
+static bool are_all_corrupt(const struct sim *sim, unsigned partition)
+{
+    return (unsigned)__builtin_popcount(sim->excuses->corrupt_nodes[partition]) >=
+           MIN(sim->swarm.shape.n, sim->swarm.shape.nodes);
+}
+
+/* A replica finds its corruption only when it reads the record. Two replicas can therefore turn out
+ * to be damaged at once although neither knew of it at the time of the other's fault. */
+static void observe_joint_damage(struct sim *sim, uint16_t partition)
+{
+    struct sim_excuses *excuses = sim->excuses;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        bool is_damaged = false;
+        count += state_knows(sim, i, partition, &is_damaged) && is_damaged;
+    }
+    if (count < 2) {
+        return;
+    }
+    excuses->together_ns[partition] = sim->now_ns;
+    if (are_all_corrupt(sim, partition)) {
+        excuses_note_lasting(sim, EXCUSE_ALL_CORRUPT,
+                             (struct subject){.partitions = 1U << partition});
+    }
+}
+
 static void observe_partitions(struct sim *sim, unsigned node)
 {
     struct view *view = &sim->excuses->views[node];
@@ -487,6 +514,10 @@ static void observe_partitions(struct sim *sim, unsigned node)
             state_knows(sim, node, p, &is_damaged) && is_damaged) {
             view->rebuilds |= 1U << p;
             excuses_note_lasting(sim, EXCUSE_VECTOR_DISCARDED, subject);
+        }
+        if (has_siblings && sim->excuses->corrupt_nodes[p] != 0 &&
+            sim->excuses->together_ns[p] == 0) {
+            observe_joint_damage(sim, p);
         }
     }
 }
@@ -575,12 +606,6 @@ static void observe_all(struct sim *sim)
 }
 
 /* -- The causes that faults bring about. */
-
-static bool are_all_corrupt(const struct sim *sim, unsigned partition)
-{
-    return (unsigned)__builtin_popcount(sim->excuses->corrupt_nodes[partition]) >=
-           MIN(sim->swarm.shape.n, sim->swarm.shape.nodes);
-}
 
 void excuses_on_corruption(struct sim *sim, unsigned node, struct bytes stored)
 {
