@@ -86,6 +86,8 @@ struct receiver {
     struct chunk_request request;
     bool retry;            /* The next request repeats an earlier one. */
     uint64_t requested_ns; /* When the latest request was sent. */
+    uint64_t
+        deleted_count; /* The records that `deletes_orphans` has removed, until it is logged. */
 
     /* The result of the last comparison with the sender (digest.h). */
     uint32_t slot_end;  /* The keys before this slot must be copied; 0: there was no comparison. */
@@ -442,6 +444,7 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
     if (role.deletes_orphans && role.is_last && !key_is_range_tombstone(key) &&
         has_orphan(receiver, &object) && !is_acknowledged_alone(receiver, key)) {
         object_init(&object);
+        receiver->deleted_count++;
     }
     bool resolved = role.resolves_orphans &&
                     vnode_resolve_orphans(receiver->vnodes, receiver->partition,
@@ -496,6 +499,13 @@ static void sender_done(struct receiver *receiver, bool is_corrupt)
     uint16_t sender = receiver->sender;
 
     ASSERT(receiver->merge.chunk == NULL);
+    if (receiver->deleted_count > 0) {
+        env_log(receiver->env, LOG_WARNING,
+                "partition %u: discarded the writes of %llu keys that reached no other replica, "
+                "because this node has since run with another data directory",
+                receiver->partition, (unsigned long long)receiver->deleted_count);
+        receiver->deleted_count = 0;
+    }
     /* After any chunk without dots, a later sender would take this one's writes for orphans. */
     is_corrupt |= receiver->position.vector.count == 0 &&
                   receiver->hooks->sender_role(receiver->context).deletes_orphans;
