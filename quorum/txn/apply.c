@@ -238,8 +238,10 @@ static bool apply_item(struct txn_voter *voter, struct entry *entry,
     if (applies && voter_load(voter, entry, it->key, &object, &sequence) != VOTER_LOADED) {
         return false;
     }
-    if (applies) {
-        kept_flushes_on_commit(voter->layer->store.kept, it->key, &it->version, &object);
+    /* A node that has left the partition still has its kept flushes, which count toward a quorum.
+     */
+    if (applies || voter->env->replicas[group->partition].self < 0) {
+        kept_flushes_on_commit(voter->layer->store.kept, it->key, &it->version);
     }
     if (item->state == ITEM_NEEDS_OWN_DOT) {
         applies = applies && apply_is_news(it, &object);

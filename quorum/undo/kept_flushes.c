@@ -687,10 +687,9 @@ static void set_aside_after(struct kept_flushes *kept, struct bytes key,
 }
 
 void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
-                            const struct version *version, const struct object *loaded)
+                            const struct version *version)
 {
-    if (kept->count == 0 || key_is_internal(key) ||
-        undo_implied_timestamp(loaded) < version->timestamp || MUTANT(undo_ignores_late_commit)) {
+    if (kept->count == 0 || key_is_internal(key) || MUTANT(undo_ignores_late_commit)) {
         return;
     }
     /* The version may have no dot. No member has the number 0, so no version vector has this one.

@@ -78,9 +78,10 @@ void kept_flushes_on_change(struct kept_flushes *kept, struct bytes key,
                             const struct object *stored, const struct object *after);
 /* The unreadable record of `key` is deleted. An undo must not conclude that the key was absent. */
 void kept_flushes_on_lost(struct kept_flushes *kept, struct bytes key);
-/* Rule 3. A committed `version` is applied to `loaded`, which may have an implied tombstone. */
+/* Rule 3. A committed `version` is applied. Its timestamp alone tells whether it is below a flush,
+ * because a later write may have replaced the implied tombstone. */
 void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
-                            const struct version *version, const struct object *loaded);
+                            const struct version *version);
 /* No stored record of the partition is left to which one of its range tombstones applies. */
 void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition);
 /* Rule 5. Return true if the partition may have pages of a key in another partition, in `database`
