@@ -397,8 +397,8 @@ static bool omits_siblings(const struct message_key *key, const struct object *o
 /* Return the sender's versions, plus the local versions that the sender must have lost. A version
  * that is absent without explanation was not deleted: its tombstone would have reached this node
  * before the sender collected it (record/merge.c). If the sender may have lost data (`lacks`), its
- * siblings do not prove that a local sibling was replaced. A vnode that counts toward no quorum
- * cannot draw these conclusions. */
+ * siblings do not prove that a local sibling was replaced. A vnode that is being rebuilt may have
+ * lost that tombstone, and so cannot draw these conclusions. */
 static struct object effective_versions(struct anti_entropy *anti_entropy,
                                         const struct message *response,
                                         const struct message_key *key, const struct object *own,
@@ -419,12 +419,12 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
     }
     const struct message_key listed = {key->key, held.versions, held.versions_count, key->residual,
                                        key->residual_count};
-    bool excluded = vnode_is_excluded(anti_entropy->vnodes, response->partition);
+    bool is_untrusted = vnode_is_untrusted(anti_entropy->vnodes, response->partition);
     for (uint32_t i = 0; i < own->versions_count; i++) {
         const struct version *version = &own->versions[i];
         bool plain = ((version->flags & VERSION_CAUSAL) == 0 || lacks) &&
                      (version->flags & VERSION_IMPLIED) == 0 && version->kind != VERSION_TOMBSTONE;
-        if (plain && !excluded && version_may_be_lost(version, &listed, lacks, NULL)) {
+        if (plain && !is_untrusted && version_may_be_lost(version, &listed, lacks, NULL)) {
             held.versions[held.versions_count++] = *version;
         }
     }
