@@ -142,6 +142,16 @@ static void inject_lost_write(struct sim *sim, struct sim_key *key, const struct
     check_run(sim);
 }
 
+/* Let a read miss an early write now. */
+static void inject_stale_read(struct sim *sim, struct sim_key *key, const struct example *example)
+{
+    (void)example;
+    key->history.count = 0;
+    add_op(key, 1, NEW, 0);
+    add_op(key, sim->now_ns / NS_PER_SECOND, 0, 0);
+    check_run(sim);
+}
+
 static void inject_late_write(struct sim *sim, struct sim_key *key, const struct example *example)
 {
     (void)example;
@@ -322,7 +332,7 @@ static const struct injection {
     {ANOMALY_CONTEXT_REFUSED, inject_refusal, CHECK_REPLY, KEY_CAUSAL, true},
     {ANOMALY_UNAVAILABLE, inject_outage, CHECK_AVAILABLE, KEY_LIST, true},
     {ANOMALY_SLOW, inject_delay, CHECK_ROUND_TRIPS, KEY_LIST, true},
-    {ANOMALY_DISJOINT_QUORUMS, inject_lost_write, CHECK_LINEARIZABLE, KEY_PLAIN, false},
+    {ANOMALY_DISJOINT_QUORUMS, inject_stale_read, CHECK_QUORUM, KEY_QUORUM, true},
     {ANOMALY_LOST_WRITE, inject_lost_write, CHECK_LINEARIZABLE, KEY_PLAIN, false},
     {ANOMALY_LOST_SLOPPY_WRITE, inject_lost_write, CHECK_HINT, KEY_SLOPPY, false},
     {ANOMALY_UNSETTLED, inject_late_write, CHECK_SETTLING, KEY_PLAIN, false},
@@ -384,7 +394,9 @@ static bool try_variant(struct sim *sim, enum excuse excuse, const struct inject
         subject.partitions = scope == SCOPE_PARTITION ? ~subject.partitions : subject.partitions;
         subject.nodes = scope == SCOPE_NODE ? ~subject.nodes : subject.nodes;
     }
-    excuses_note(sim, excuse, subject, variant == LATER ? UINT64_MAX : 0,
+    /* A history has its own times, so even a cause that precedes the check can be too late. */
+    uint64_t later_ns = injection->check == CHECK_LINEARIZABLE ? sim->now_ns : UINT64_MAX;
+    excuses_note(sim, excuse, subject, variant == LATER ? later_ns : 0,
                  variant == EARLIER ? sim->now_ns - 2 * NS_PER_SECOND : UINT64_MAX);
     injection->inject(sim, key, example);
     return ends_well(sim, excuse, variant == SAME ? CHECK_NONE : injection->check);

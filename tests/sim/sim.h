@@ -12,6 +12,7 @@
 #include "node/node.h"
 #include "tests/sim/check/collections.h"
 #include "tests/sim/check/convergent.h"
+#include "tests/sim/check/damage.h"
 #include "tests/sim/check/evictions.h"
 #include "tests/sim/check/hints.h"
 #include "tests/sim/check/invariants.h"
@@ -128,6 +129,7 @@ struct sim {
     struct sim_regions *regions;       /* Likewise. */
     struct sim_excuses *excuses;
     struct sim_invariants invariants;
+    struct sim_damage damage;
     struct sim_hints hints;
     struct sim_outdated outdated;
     struct {

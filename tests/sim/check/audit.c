@@ -53,21 +53,24 @@ void audit_on_wake(struct sim *sim, struct sim_client *client)
 bool audit_on_size(struct sim *sim, const struct sim_client *client, const struct resp_value *reply)
 {
     unsigned node = client->index - CLIENTS_AUDIT;
-    int64_t expected = 0;
-    bool loose = !sim->converged || sim->swarm.keys[KEY_EXPIRY] > 0;
+    int64_t expected = 0, expiring = 0; /* A key with a TTL can disappear at any time. */
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
-        expected += sim->workload.keys[i].audit_value[node] != 0 &&
-                    sim->workload.keys[i].database == client->database;
+        const struct sim_key *key = &sim->workload.keys[i];
+        if (key->database == client->database) {
+            expiring += key->class == KEY_EXPIRY;
+            expected += key->class != KEY_EXPIRY && key->audit_value[node] != 0;
+        }
     }
     if (reply->type != RESP_INTEGER) {
         return false;
     }
-    for (unsigned i = 0; i < sim->workload.keys_count && !loose && reply->integer != expected;
-         i++) {
+    bool passes =
+        !sim->converged || (reply->integer >= expected && reply->integer <= expected + expiring);
+    for (unsigned i = 0; i < sim->workload.keys_count && !passes; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
-        loose = key->database == client->database && workload_excuses(sim, key, ANOMALY_UNLISTED);
+        passes = key->database == client->database && workload_excuses(sim, key, ANOMALY_UNLISTED);
     }
-    if (loose || reply->integer == expected) {
+    if (passes) {
         sim->workload.counted[node]++;
     } else if (sim->now_ns > sim->converged_ns + (uint64_t)COUNT_MAX_MS * NS_PER_MS) {
         sim_fail(sim, CHECK_CONVERGENCE, "DBSIZE of n%u is %" PRId64 ", expected %" PRId64 " keys",
@@ -122,6 +125,7 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
     unsigned node = client->index - CLIENTS_AUDIT;
     struct sim_key *key = &sim->workload.keys[command->keys[0]];
     if (reply->type == RESP_ERROR) {
+        sim->collections.has_audit_error |= command->kind == COMMAND_COLLECTION_AUDIT;
         client_wake(sim, client->index, (uint64_t)RETRY_MS * NS_PER_MS);
         return;
     }

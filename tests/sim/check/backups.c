@@ -33,6 +33,7 @@ struct image {
 };
 
 struct source {
+    struct storage *storage;
     struct buf records; /* An array of struct quorum_scanned. */
     struct buf replies; /* An array of struct bytes. */
     size_t received, lifetime;
@@ -75,7 +76,17 @@ void backups_on_logged(struct sim *sim, struct bytes segment)
 
 static void add_record(void *context, struct bytes key, struct bytes value)
 {
-    buf_put(context, &(struct quorum_scanned){key, value}, sizeof(struct quorum_scanned));
+    struct source *source = context;
+    struct buf record;
+
+    /* memory_for_each also visits the records that the disk has lost. */
+    buf_init(&record, SIZE_MAX);
+    if (storage_get(source->storage, STORAGE_DATA, key, STORAGE_TIER_ALL, &record) !=
+        ERR_NOT_FOUND) {
+        buf_put(&source->records, &(struct quorum_scanned){key, value},
+                sizeof(struct quorum_scanned));
+    }
+    buf_release(&record);
 }
 
 static void put_batch(const struct sim_backups *backups, const struct source *source,
@@ -297,6 +308,24 @@ static uint64_t digest_of(struct sim_backups *backups, const struct image *image
     return digest;
 }
 
+/* Return whether a source has a corrupt record of `key`. An earlier backup may have read a write
+ * from it that was never acknowledged, and that a whole read of the other copies lacks. */
+static bool is_unreadable(struct sim_backups *backups, struct bytes key)
+{
+    for (unsigned node = 0; node < backups->sim->swarm.shape.nodes; node++) {
+        const struct buf *all = &backups->sources[node].records;
+        const struct quorum_scanned *records = (const void *)all->data;
+        for (size_t i = 0; i < all->size / sizeof(*records); i++) {
+            struct object object;
+            if (bytes_equal(records[i].key, key) &&
+                object_decode(records[i].value, key, &backups->arena, &object) != OK) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 static void compare(struct sim_backups *backups, const struct image *whole)
 {
     const struct image *images[] = {&backups->image, whole};
@@ -307,7 +336,9 @@ static void compare(struct sim_backups *backups, const struct image *whole)
             uint64_t have = digest_of(backups, &backups->image, key);
             uint64_t expected = digest_of(backups, whole, key);
             struct key_parts parts = {0};
-            if (have != expected && key_decode(key, &parts) == OK) {
+            if (have != expected && key_decode(key, &parts) == OK && !is_unreadable(backups, key) &&
+                !excuses_allow_ever(backups->sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
+                                    subject_of_record(backups->sim, key))) {
                 sim_fail(backups->sim, CHECK_BACKUP,
                          "key %.*s of database %u is %s in backup %u, which differs from a whole "
                          "read, where it is %s",
@@ -362,7 +393,7 @@ static void add_source(struct sim_backups *backups, struct snapshot_sources *sou
     buf_init(&description, SIZE_MAX);
     state_describe(backups->sim, index, &description);
     if (snapshot_sources_add(sources, index, buf_bytes(&description)) == NULL) {
-        memory_for_each(node->storage, STORAGE_DATA, add_record, &backups->sources[index].records);
+        memory_for_each(node->storage, STORAGE_DATA, add_record, &backups->sources[index]);
     }
     buf_release(&description);
 }
@@ -415,7 +446,8 @@ static void run_step(struct sim *sim, struct sim_event *event)
 
     snapshot_sources_init(&sources, count);
     for (unsigned i = 0; i < count; i++) {
-        backups->sources[i] = (struct source){.lifetime = SIZE_MAX};
+        backups->sources[i] =
+            (struct source){.storage = sim->nodes[i].storage, .lifetime = SIZE_MAX};
         buf_init(&backups->sources[i].records, SIZE_MAX);
         buf_init(&backups->sources[i].replies, SIZE_MAX);
         if (i != left_out) {
@@ -444,9 +476,7 @@ void backups_begin(struct sim *sim)
     struct prng prng;
 
     prng_init(&prng, swarm->seed ^ 0x4241434bULL);
-    /* These faults change records without a write. */
-    if (swarm->faults[FAULT_CORRUPTION] || swarm->faults[FAULT_SILENT_LOSS] ||
-        swarm->faults[FAULT_CLONE] || swarm->reverts_records || prng_chance(&prng, 2)) {
+    if (prng_chance(&prng, 2)) {
         return;
     }
     struct sim_backups *backups = sim->backups = mem_alloc_zero(1, sizeof(*backups));

@@ -284,8 +284,9 @@ static bool is_excused(struct sim *sim, unsigned key)
     char name[16];
 
     (void)snprintf(name, sizeof(name), "c%u", key);
+    /* An invalidation of any partition can go to the wrong one of two clones. */
     return excuses_allow_ever(sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
-                              subject_of_name(sim, name));
+                              (struct subject){.key = subject_of_name(sim, name).key});
 }
 
 /* Return the time for which an entry may be stale after an acknowledged write. */

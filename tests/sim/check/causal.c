@@ -444,14 +444,6 @@ static void check_ranks(struct sim *sim, unsigned key)
     }
 }
 
-void causal_ignore_reads(struct sim_key *key, uint64_t until)
-{
-    for (size_t i = 0; i < key->causal.reads_count; i++) {
-        struct causal_read *read = &key->causal.reads[i];
-        read->ret = read->invoke <= until ? LIN_NEVER : read->ret;
-    }
-}
-
 void causal_check(struct sim *sim, unsigned key)
 {
     const struct causal *causal = &sim->workload.keys[key].causal;

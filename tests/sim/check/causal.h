@@ -71,5 +71,3 @@ void causal_check(struct sim *sim, unsigned key);
 /* Check that the committed state of `node` covers every sibling of `key` that an acknowledged write
  * in its version vector has replaced. */
 void causal_check_replica(struct sim *sim, unsigned node, unsigned key);
-/* Exclude the reads that began at or before logical time `until` from the check. */
-void causal_ignore_reads(struct sim_key *key, uint64_t until);

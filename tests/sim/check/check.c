@@ -116,7 +116,8 @@ static void check_sloppy(struct sim *sim, const struct sim_key *key)
     bool may = write != NULL && write->kind == LIN_SET;
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->converged; i++) {
         uint64_t shown = key->audit_value[member_has_left(sim, i) ? 0 : i];
-        if ((shown == 0 && must && !workload_excuses(sim, key, ANOMALY_LOST_SLOPPY_WRITE)) ||
+        if ((shown == 0 && must &&
+             !workload_excuses(sim, key, ANOMALY_LOST_SLOPPY_WRITE | ANOMALY_LOST_WRITE)) ||
             (shown != 0 && !may)) {
             sim_fail(sim, CHECK_HINT, "key %s: n%u returned value %" PRIu64 " in the audit, %s",
                      key->name, i + 1, shown,
@@ -126,25 +127,98 @@ static void check_sloppy(struct sim *sim, const struct sim_key *key)
     }
 }
 
-/* Check a key in a run with a clone. Two processes with one node id can form disjoint quorums until
- * the duplicate is detected, so reads before convergence are not checked. Acknowledged writes must
- * still survive. */
-static void check_cloned(struct sim *sim, unsigned index)
+static void check_history(struct sim *sim, unsigned index)
 {
-    struct sim_key *key = &sim->workload.keys[index];
+    const struct sim_key *key = &sim->workload.keys[index];
 
-    for (size_t i = 0; i < key->history.count; i++) {
-        struct history_op *op = &key->history.ops[i];
-        bool early = op->invoke <= sim->converged_stamp;
-        op->result = early && op->kind != LIN_SET && op->kind != LIN_DEL ? LIN_ANY : op->result;
+    switch (key->class) {
+    case KEY_PLAIN:
+    case KEY_EXPIRY:
+        check_register(sim, key, &key->history, "key");
+        check_register(sim, key, &key->expiries, "TTL of key");
+        check_settling(sim, key);
+        break;
+    case KEY_CAUSAL:
+        causal_check(sim, index);
+        break;
+    case KEY_LIST:
+    case KEY_ACCOUNT:
+        break;
+    case KEY_COUNTER:
+    case KEY_SEQUENCE:
+        counter_check(sim, index);
+        break;
+    default:
+        check_quorum(sim, key);
     }
+}
+
+/* Check only that the acknowledged writes of a key have survived. Disjoint quorums leave the order
+ * of the writes open, and a deleted value can return. */
+static void check_survival(struct sim *sim, unsigned index)
+{
+    const struct sim_key *key = &sim->workload.keys[index];
+
     if (key->class == KEY_CAUSAL) {
-        causal_ignore_reads(key, sim->converged_stamp);
         causal_check(sim, index);
     } else if (key->class == KEY_COUNTER && !counter_is_reset(key)) {
         counter_check(sim, index);
     } else if (key->class == KEY_PLAIN || key->class == KEY_QUORUM) {
         check_quorum(sim, key);
+    }
+}
+
+/* Replace the operations by a copy that lacks the results of those which overlap `period`. */
+static void hide_results(struct history *history, struct period period, struct arena *arena)
+{
+    const struct history_op *ops = history->ops;
+
+    history->ops = ARENA_ARRAY(arena, struct history_op, history->count + 1);
+    for (size_t i = 0; i < history->count; i++) {
+        history->ops[i] = ops[i];
+        if (ops[i].ret_ns >= period.from_ns && ops[i].invoke_ns <= period.until_ns) {
+            history->ops[i].result = LIN_ANY;
+        }
+    }
+}
+
+/* Run `check` on a key, without the results that clients have received during `period`. */
+static void check_outside(struct sim *sim, unsigned index, struct period period,
+                          void (*check)(struct sim *sim, unsigned index))
+{
+    struct sim_key *key = &sim->workload.keys[index];
+    const struct sim_key whole = *key;
+    struct arena arena;
+
+    arena_init(&arena, 64 * 1024);
+    hide_results(&key->history, period, &arena);
+    hide_results(&key->expiries, period, &arena);
+    key->causal.reads = ARENA_ARRAY(&arena, struct causal_read, whole.causal.reads_count + 1);
+    for (size_t i = 0; i < whole.causal.reads_count; i++) {
+        struct causal_read *read = &key->causal.reads[i];
+        *read = whole.causal.reads[i];
+        if (read->ret_ns >= period.from_ns && read->ret_ns <= period.until_ns) {
+            read->ret = LIN_NEVER;
+        }
+    }
+    check(sim, index);
+    *key = whole;
+    arena_release(&arena);
+}
+
+/* Check the whole history of a key. If it has an anomaly that a row allows, the part before the
+ * cause must still be correct, and the reads after the cause must show the acknowledged writes. */
+static void check_key(struct sim *sim, unsigned index)
+{
+    const struct anomaly anomaly = {.kinds = ANOMALY_LOST_WRITE | ANOMALY_DISJOINT_QUORUMS,
+                                    .subject =
+                                        subject_of_name(sim, sim->workload.keys[index].name)};
+
+    check_history(sim, index);
+    if (excuses_withdraw_failure(sim, &anomaly)) {
+        const struct period cause = excuses_period(sim, &anomaly);
+        check_outside(sim, index, (struct period){cause.from_ns, UINT64_MAX}, check_history);
+        check_outside(sim, index, (struct period){0, cause.until_ns}, check_survival);
     }
 }
 
@@ -157,35 +231,10 @@ void check_run(struct sim *sim)
     }
     for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
-        if (workload_excuses(sim, key, ANOMALY_LOST_WRITE)) {
-            continue;
-        }
-        if (workload_excuses(sim, key, ANOMALY_DISJOINT_QUORUMS)) {
-            check_cloned(sim, i);
-            continue;
-        }
-        switch (key->class) {
-        case KEY_PLAIN:
-        case KEY_EXPIRY:
-            check_register(sim, key, &key->history, "key");
-            check_register(sim, key, &key->expiries, "TTL of key");
-            check_settling(sim, key);
-            break;
-        case KEY_CAUSAL:
-            causal_check(sim, i);
-            break;
-        case KEY_SLOPPY:
+        if (key->class == KEY_SLOPPY) {
             check_sloppy(sim, key);
-            break;
-        case KEY_LIST:
-        case KEY_ACCOUNT:
-            break;
-        case KEY_COUNTER:
-        case KEY_SEQUENCE:
-            counter_check(sim, i);
-            break;
-        default:
-            check_quorum(sim, key);
+        } else {
+            check_key(sim, i);
         }
     }
 }

@@ -340,11 +340,11 @@ void collections_send(struct sim *sim, struct sim_client *client)
 /* Return 2 * pair + key for the first key that the audit must still read, or -1. */
 static int next_audit(struct sim *sim)
 {
-    for (unsigned i = 0;
-         sim->converged && i < 2 * sim->collections.pairs_count && collections_are_guaranteed(sim);
-         i++) {
+    for (unsigned i = 0; sim->converged && i < 2 * sim->collections.pairs_count; i++) {
         if (!sim->collections.pairs[i / 2]->audited[i % 2]) {
-            return (int)i;
+            /* A damaged collection may never become readable. */
+            return sim->collections.has_audit_error && !collections_are_guaranteed(sim) ? -1
+                                                                                        : (int)i;
         }
     }
     return -1;
@@ -546,13 +546,14 @@ static void add_effects(const struct sim_collections *all, struct collection_his
 
 void collections_check(struct sim *sim)
 {
-    for (unsigned i = 0; i < sim->collections.pairs_count && collections_are_guaranteed(sim); i++) {
+    for (unsigned i = 0; i < sim->collections.pairs_count; i++) {
         struct collection_history *history = &sim->collections.pairs[i]->history;
         struct buf text;
         buf_init(&text, SIZE_MAX);
         add_effects(&sim->collections, history);
         enum collection_verdict verdict = collection_history_check(history, &text);
-        if (verdict != COLLECTION_SERIALIZABLE && sim->failed == CHECK_NONE) {
+        if (verdict != COLLECTION_SERIALIZABLE && sim->failed == CHECK_NONE &&
+            collections_are_guaranteed(sim)) {
             const uint8_t *line_end = memchr(text.data, '\n', text.size);
             sim_fail(sim, verdict == COLLECTION_GAVE_UP ? CHECK_GAVE_UP : CHECK_SERIALIZABLE,
                      "value type %d, keys %ua and %ub: %.*s", (int)history->type, i, i,

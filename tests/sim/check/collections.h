@@ -29,6 +29,7 @@ struct sim_collections {
     unsigned pairs_count;
     struct collection_txn flushes[COLLECTION_FLUSHES_MAX]; /* Only their status and times. */
     unsigned flushes_count;
+    bool has_audit_error; /* A read of the audit has failed. */
 };
 
 /* Initialise without keys. */
@@ -40,7 +41,8 @@ unsigned collections_database(const struct sim *sim);
 /* Return the subject that stands for all collections. A page does not name its key, and RENAME and
  * COPY carry its damage to other keys. */
 struct subject collections_subject(const struct sim *sim);
-/* Return false if the run had a fault after which collections may be damaged. */
+/* Return false if the run had a fault after which collections may be damaged. That counts an
+ * excuse, so call this only for an anomaly. */
 bool collections_are_guaranteed(struct sim *sim);
 /* Send a random command or transaction. The client must not be in cluster mode. */
 void collections_send(struct sim *sim, struct sim_client *client);

@@ -573,11 +573,14 @@ void convergent_check(struct sim *sim)
     }
     sim_until(sim, sim->now_ns + (TTL_MAX_MS + 500) * NS_PER_MS);
     audit(sim);
-    for (unsigned i = 0; i < KEYS_COUNT; i++) {
+    for (unsigned i = 0; i < KEYS_COUNT && sim->failed == CHECK_NONE; i++) {
         /* A record that a disk has silently lost can have been the only copy. */
-        if (sim->convergent->keys[i].style != STYLE_MIXED &&
-            !is_excused(sim, i, ANOMALY_UNLISTED | ANOMALY_DISJOINT_QUORUMS)) {
+        const struct anomaly anomaly = {.kinds = ANOMALY_UNLISTED | ANOMALY_DISJOINT_QUORUMS,
+                                        .subject =
+                                            subject_of_name(sim, convergent_key_name(sim, i))};
+        if (sim->convergent->keys[i].style != STYLE_MIXED) {
             convergent_history_check(sim, &sim->convergent->keys[i].history);
+            (void)excuses_withdraw_failure(sim, &anomaly);
         }
     }
     wait_for_collection(sim);

@@ -72,7 +72,7 @@ static const char *check_fields(struct sim *sim, const struct quorum *quorum, st
     const struct version *top = object_top(object);
     int64_t first_ms = top != NULL ? page_head_ttls(top->type, top->payload).first_ms : 0;
 
-    if (first_ms == 0 || !collections_are_guaranteed(sim)) {
+    if (first_ms == 0) {
         return NULL;
     }
     if (first_ms <= slowest_clock_ms(sim) + FIELD_TTL_MAX_MS) {
@@ -95,7 +95,7 @@ static bool check_node(struct sim *sim, unsigned node, struct arena *arena, char
             continue;
         }
         const char *problem = check_fields(sim, quorum, due, key, &object);
-        if (problem != NULL) {
+        if (problem != NULL && collections_are_guaranteed(sim)) {
             (void)snprintf(detail, detail_size, "n%u %s a hash field of slot %u that expires",
                            node + 1, problem, key_slot(key));
             return false;

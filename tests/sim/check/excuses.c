@@ -264,10 +264,10 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                                   FAILURE_MODES,
                                   "Keys and hash fields that expire because of the jump are hidden "
                                   "at once and **deleted ten minutes later**."},
-    /* A clone has been started. */
+    /* A replica of the partition has a clone, and the two have not been rejected for good. */
     [EXCUSE_CLONE] = {"clone",
                       ANOMALY_DISJOINT_QUORUMS | ANOMALY_SIBLING_ACCEPTED | ANOMALY_SIBLING_STAYS,
-                      SCOPE_CLUSTER, false, NULL, FAILURE_MODES,
+                      SCOPE_PARTITION, false, NULL, FAILURE_MODES,
                       "Until the duplicate is detected, reads can be stale, and a deleted value or "
                       "a replaced sibling can return."},
     /* A disk has silently lost the record. */
@@ -416,6 +416,15 @@ void excuses_note(struct sim *sim, enum excuse excuse, struct subject subject, u
 void excuses_note_lasting(struct sim *sim, enum excuse excuse, struct subject subject)
 {
     excuses_note(sim, excuse, subject, sim->now_ns, UINT64_MAX);
+}
+
+void excuses_end(struct sim *sim, enum excuse excuse)
+{
+    struct causes *causes = &sim->excuses->causes[excuse];
+
+    for (size_t i = 0; i < causes->count; i++) {
+        causes->items[i].until_ns = MIN(causes->items[i].until_ns, sim->now_ns);
+    }
 }
 
 /* Begin or end the cause that concerns exactly `subject`, if the state has changed. */
@@ -676,7 +685,9 @@ static void note_victim(struct sim *sim)
 
 /* -- The interface of the checkers. */
 
-static bool row_allows(const struct sim *sim, enum excuse excuse, const struct anomaly *anomaly)
+/* Return the first cause by which a row allows `anomaly`, or NULL. */
+static const struct cause *find_cause(const struct sim *sim, enum excuse excuse,
+                                      const struct anomaly *anomaly)
 {
     const struct excuse_row *row = &ROWS[excuse];
     const struct causes *causes = &sim->excuses->causes[excuse];
@@ -687,20 +698,18 @@ static bool row_allows(const struct sim *sim, enum excuse excuse, const struct a
         const struct cause *cause = &causes->items[i];
         if (cause->from_ns <= until_ns && from_ns <= cause->until_ns &&
             subjects_meet(row->scope, cause->subject, anomaly->subject)) {
-            return row->has_symptom == NULL || row->has_symptom(sim, anomaly);
+            return row->has_symptom == NULL || row->has_symptom(sim, anomaly) ? cause : NULL;
         }
     }
-    return false;
+    return NULL;
 }
 
 bool excuses_allow(struct sim *sim, const struct anomaly *anomaly)
 {
-    if (anomaly->kinds != ANOMALY_CHANGED_RECORD) { /* That kind is asked for at every write. */
-        observe_all(sim);
-        note_corrupt_keys(sim);
-    }
+    observe_all(sim);
+    note_corrupt_keys(sim);
     for (enum excuse excuse = 0; excuse < EXCUSES_COUNT; excuse++) {
-        if (row_allows(sim, excuse, anomaly)) {
+        if (find_cause(sim, excuse, anomaly) != NULL) {
             sim->marks.excuses[excuse] = 1;
             return true;
         }
@@ -711,6 +720,32 @@ bool excuses_allow(struct sim *sim, const struct anomaly *anomaly)
 bool excuses_allow_ever(struct sim *sim, unsigned kinds, struct subject subject)
 {
     return excuses_allow(sim, &(struct anomaly){.kinds = kinds, .subject = subject});
+}
+
+bool excuses_withdraw_failure(struct sim *sim, const struct anomaly *anomaly)
+{
+    if (sim->failed == CHECK_NONE || !excuses_allow(sim, anomaly)) {
+        return false;
+    }
+    trace_line(&sim->trace, sim->now_ns, "that failure is excused");
+    sim->failed = CHECK_NONE;
+    sim->detail[0] = '\0';
+    return true;
+}
+
+struct period excuses_period(const struct sim *sim, const struct anomaly *anomaly)
+{
+    struct period period = {UINT64_MAX, 0};
+
+    for (enum excuse excuse = 0; excuse < EXCUSES_COUNT; excuse++) {
+        const struct cause *cause = find_cause(sim, excuse, anomaly);
+        if (cause != NULL) {
+            period.from_ns = MIN(period.from_ns, cause->from_ns);
+            period.until_ns = MAX(period.until_ns, cause->until_ns);
+        }
+    }
+    ASSERT(period.from_ns <= period.until_ns);
+    return period;
 }
 
 void excuses_init(struct sim *sim)

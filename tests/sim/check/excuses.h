@@ -57,7 +57,7 @@ enum anomaly_kind {
     ANOMALY_CONTEXT_REFUSED = 1 << 1,   /* A node refuses a valid context. */
     ANOMALY_UNAVAILABLE = 1 << 2,       /* An error in a region that has a quorum. */
     ANOMALY_SLOW = 1 << 3,              /* A request exceeds its WAN round trips. */
-    ANOMALY_DISJOINT_QUORUMS = 1 << 4,  /* A request misses a write until the replicas converge. */
+    ANOMALY_DISJOINT_QUORUMS = 1 << 4,  /* A request misses an acknowledged write. */
     ANOMALY_LOST_WRITE = 1 << 5,        /* A request acts on an earlier state of its key. */
     ANOMALY_LOST_SLOPPY_WRITE = 1 << 6, /* An acknowledged sloppy write is gone. */
     ANOMALY_UNSETTLED = 1 << 7,         /* An uncertain write undoes a much later one. */
@@ -90,6 +90,10 @@ struct anomaly {
     int64_t expiry_ms; /* ANOMALY_EXPIRED_COPY: in Unix ms. */
 };
 
+struct period {
+    uint64_t from_ns, until_ns; /* Inclusive. */
+};
+
 enum excuse_scope { SCOPE_KEY, SCOPE_PARTITION, SCOPE_NODE, SCOPE_CLUSTER };
 
 struct excuse_row {
@@ -120,12 +124,20 @@ struct subject subject_of_command(const struct sim *sim, const struct command *c
 bool excuses_allow(struct sim *sim, const struct anomaly *anomaly);
 /* Call excuses_allow for an anomaly that may have occurred at any time of the run so far. */
 bool excuses_allow_ever(struct sim *sim, unsigned kinds, struct subject subject);
+/* If the run has failed and a row allows `anomaly`, withdraw the failure and return true. This is
+ * for a checker that fails the run itself. The run must not have failed before that checker. */
+bool excuses_withdraw_failure(struct sim *sim, const struct anomaly *anomaly);
+/* Return the virtual times that span the first cause of each row that allows `anomaly`. There must
+ * be such a row. */
+struct period excuses_period(const struct sim *sim, const struct anomaly *anomaly);
 
 /* Record that the cause of a row is in effect between two virtual times, inclusive. */
 void excuses_note(struct sim *sim, enum excuse excuse, struct subject subject, uint64_t from_ns,
                   uint64_t until_ns);
 /* Record a cause that is in effect from now on. */
 void excuses_note_lasting(struct sim *sim, enum excuse excuse, struct subject subject);
+/* Record that all causes of a row end now. */
+void excuses_end(struct sim *sim, enum excuse excuse);
 /* Record the causes that the state of a node shows. Call this after each of its steps. */
 void excuses_observe(struct sim *sim, unsigned node);
 /* Record that the disk of `node` has made the record with storage key `stored` unreadable. */

@@ -1,6 +1,6 @@
 #include "tests/sim/check/idle.h"
 
-#include "quorum/modules.h"
+#include "node/wiring.h"
 #include "quorum/stats.h"
 #include "tests/sim/sim.h"
 
@@ -29,25 +29,23 @@ static uint64_t work_of(const struct sim *sim, bool with_reads)
     return work;
 }
 
-void idle_check(struct sim *sim)
+static void wait_until_idle(struct sim *sim)
 {
     unsigned nodes = sim->swarm.shape.nodes;
     uint64_t until_ns = sim->now_ns + IDLE_WAIT_MAX_MS * 1000000ULL;
     uint64_t most = (uint64_t)(EVENTS_BASE + EVENTS_EACH * nodes) * nodes * WINDOW_MS / 1000;
-    /* The scrub has each large collection checked, and each convergent one with concurrent
-     * versions. Some runs scrub once a second. */
-    bool is_scrubbing =
-        (sim->collections.pairs_count > 0 || sim->swarm.convergent_clients > 0) &&
-        (sim->swarm.faults[FAULT_CORRUPTION] || sim->swarm.faults[FAULT_SILENT_LOSS]);
-    while (sim->failed == CHECK_NONE && sim->swarm.seed % SEEDS == 0 && !is_scrubbing) {
-        /* The page collector polls an expired collection until it is removed. */
-        bool with_reads = sim->collections.pairs_count == 0 ||
-                          !excuses_allow_ever(sim, ANOMALY_POLLING, collections_subject(sim));
-        uint64_t work = work_of(sim, with_reads), events = sim->trace.events;
+
+    while (sim->failed == CHECK_NONE) {
+        const struct anomaly polling = {
+            .kinds = ANOMALY_POLLING, .subject = collections_subject(sim), .until_ns = sim->now_ns};
+        uint64_t work = work_of(sim, true), messages = work_of(sim, false);
+        uint64_t events = sim->trace.events;
         sim_until(sim, sim->now_ns + WINDOW_MS * 1000000ULL);
-        work = work_of(sim, with_reads) - work;
+        work = work_of(sim, true) - work;
         events = sim->trace.events - events;
-        if (work == 0 && events <= most) {
+        /* The page collector polls an expired collection until it is removed. */
+        bool may_poll = sim->collections.pairs_count > 0 && work_of(sim, false) == messages;
+        if (events <= most && (work == 0 || (may_poll && excuses_allow(sim, &polling)))) {
             return;
         }
         if (sim->now_ns >= until_ns) {
@@ -57,4 +55,20 @@ void idle_check(struct sim *sim)
                 IDLE_WAIT_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
         }
     }
+}
+
+void idle_check(struct sim *sim)
+{
+    if (sim->swarm.seed % SEEDS != 0) {
+        return;
+    }
+    /* The scrub has each large collection read, and each convergent one with concurrent versions.
+     * Runs that damage records scrub once a second, so they return to the default period. */
+    bool has_collections = sim->collections.pairs_count > 0 || sim->swarm.convergent_clients > 0;
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && has_collections; i++) {
+        if (sim->nodes[i].core != NULL) {
+            sim->nodes[i].core->env.options.scrub_period_s = sim->options->scrub_period_s;
+        }
+    }
+    wait_until_idle(sim);
 }

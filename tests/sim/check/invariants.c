@@ -23,7 +23,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SLOTS_COUNT = 16384, ACTOR_RANDOM_BITS = 44 };
+enum { ACTOR_RANDOM_BITS = 44 };
 
 void invariants_init(struct sim *sim)
 {
@@ -313,22 +313,10 @@ static bool has_verified_by_transfer(struct sim *sim)
     return sim->invariants.verified_by_transfer;
 }
 
-static bool may_damage_records(const struct sim *sim)
-{
-    const bool *faults = sim->swarm.faults;
-
-    return faults[FAULT_CORRUPTION] || faults[FAULT_SILENT_LOSS] || faults[FAULT_DISK_READ] ||
-           sim->swarm.reverts_records || sim->clone.made;
-}
-
 void invariants_check_transfers(struct sim *sim, unsigned node)
 {
     const struct node *core = sim->nodes[node].core;
     const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
-    if (quorum != NULL && quorum->env.stats.scrub_corrupt_vnodes > 0 && !may_damage_records(sim)) {
-        sim_fail(sim, CHECK_CONVERGENCE, "n%u rebuilds a partition although no record is damaged",
-                 node + 1);
-    }
     if (quorum == NULL || quorum->env.stats.transfers_started == 0) {
         return;
     }
@@ -338,10 +326,8 @@ void invariants_check_transfers(struct sim *sim, unsigned node)
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
         closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
     }
-    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
-                      !sim->swarm.faults[FAULT_CORRUPTION] && !sim->swarm.faults[FAULT_DISK_READ] &&
-                      !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
-                      !members_replicas_change(sim);
+    bool logs_whole = !sim->swarm.log_small && sim->data_losses == 0 && !damage_has_occurred(sim) &&
+                      !sim->clone.made && !closed && !members_replicas_change(sim);
     if (logs_whole && !has_verified_by_transfer(sim)) {
         sim_fail(sim, CHECK_CONVERGENCE,
                  "n%u needed a partition transfer although no log was truncated", node + 1);
@@ -400,11 +386,6 @@ void invariants_on_end(struct sim *sim, unsigned node)
     if (stats.hedges_sent * 100 > stats.hedgeable_requests * 5 + 1000) {
         sim_fail(sim, CHECK_HEDGES, "n%u hedged %" PRIu64 " of %" PRIu64 " requests", node + 1,
                  stats.hedges_sent, stats.hedgeable_requests);
-    }
-    if (stats.scrub_slots_lost > 0 && !sim->swarm.faults[FAULT_CORRUPTION] &&
-        !sim->swarm.faults[FAULT_SILENT_LOSS]) {
-        sim_fail(sim, CHECK_CONVERGENCE, "n%u reports missing records although no disk lost any",
-                 node + 1);
     }
     invariants_check_transfers(sim, node);
 }
@@ -650,19 +631,18 @@ static bool logs_are_empty(const struct sim *sim, char *detail, size_t detail_si
     return true;
 }
 
-/* Return whether no replica was rebuilt without an injected fault. Such a rebuild would hide a
- * replication bug. */
+/* Return whether each node that has rebuilt a replica has found damage on its own disk. Only a
+ * silent loss may need the other replicas to be found. */
 static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t detail_size)
 {
-    for (unsigned i = 0; i < sim->swarm.shape.nodes && !sim->swarm.faults[FAULT_SILENT_LOSS]; i++) {
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         struct quorum_stats stats;
         if (member_has_left(sim, i)) {
             continue;
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
-        bool noticed = stats.corrupt_records > 0 ||
-                       (sim->swarm.faults[FAULT_CORRUPTION] && stats.scrub_slots_lost > 0);
-        if (stats.scrub_corrupt_vnodes > 0 && !noticed) {
+        bool noticed = stats.corrupt_records > 0 || stats.scrub_slots_lost > 0;
+        if (stats.scrub_corrupt_vnodes > 0 && !noticed && !damage_has_rebuilt_loss(sim, i)) {
             (void)snprintf(detail, detail_size,
                            "the replica comparison on n%u found a difference without a fault",
                            i + 1);

@@ -35,6 +35,7 @@ struct sim_invariants {
     struct map keys;       /* Hash of a key -> newest struct sim_dot of the key. */
     struct map issued;     /* Hash of (partition, actor) -> highest stored counter. */
     struct map tombstones; /* See tests/sim/check/tombstones.c. */
+    struct map flushes;    /* Likewise. */
     struct map asked;      /* See tests/sim/check/catch_up.c. */
     struct place *place;
     const struct sim_dot **causal_dots; /* Indexed by value id. */

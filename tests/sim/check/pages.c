@@ -177,7 +177,7 @@ bool pages_are_exact(struct sim *sim, char *detail, size_t detail_size)
 {
     struct census census = {.sim = sim};
 
-    if (sim->collections.pairs_count == 0 || !collections_are_guaranteed(sim)) {
+    if (sim->collections.pairs_count == 0) {
         return true;
     }
     arena_init(&census.arena, 65536);
@@ -194,5 +194,5 @@ bool pages_are_exact(struct sim *sim, char *detail, size_t detail_size)
     map_release(&census.pages);
     map_release(&census.expiring);
     arena_release(&census.arena);
-    return exact;
+    return exact || !collections_are_guaranteed(sim);
 }

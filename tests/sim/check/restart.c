@@ -15,7 +15,9 @@ struct expected {
     struct content *sums;      /* By slot. */
     struct key_counts *counts; /* By partition. */
     size_t unknown_dots_count;
-    bool has_unreadable;
+    /* The checksums and counts describe what was written, so they differ from a damaged disk. */
+    bool is_damaged[SLOTS_COUNT];
+    uint32_t damaged_partitions; /* A bit mask. */
 };
 
 static void add_record(void *context, struct bytes key, struct bytes value)
@@ -27,15 +29,17 @@ static void add_record(void *context, struct bytes key, struct bytes value)
     bool expires = false;
 
     if (object_decode(value, key, &expected->arena, &object) != OK) {
-        expected->has_unreadable = true;
+        expected->is_damaged[key_slot(key)] = true;
+        expected->damaged_partitions |= 1U << partition;
         return;
     }
     content_add(&expected->sums[key_slot(key)], summary_checksum(key, &object), 1);
     for (uint32_t i = 0; i < object.versions_count; i++) {
         const struct version *version = &object.versions[i];
         expires = expires || version->expiry_ms != 0;
-        expected->unknown_dots_count +=
-            !dotset_has(&vnode->vector, version->dot) && !dotset_has(&vnode->stored, version->dot);
+        expected->unknown_dots_count += !expected->is_damaged[key_slot(key)] &&
+                                        !dotset_has(&vnode->vector, version->dot) &&
+                                        !dotset_has(&vnode->stored, version->dot);
     }
     if (summary_is_live(key, &object)) {
         expected->counts[partition].keys[key_database(key)]++;
@@ -50,7 +54,7 @@ static const char *find_difference(const struct expected *expected)
     const struct summary *summary = &expected->layer->summary;
 
     for (uint32_t slot = 0; slot < SLOTS_COUNT; slot++) {
-        if (!summary->unreliable[slot] &&
+        if (!summary->unreliable[slot] && !expected->is_damaged[slot] &&
             memcmp(&summary->sums[slot], &expected->sums[slot], sizeof(struct content)) != 0) {
             return "slot checksums";
         }
@@ -58,6 +62,7 @@ static const char *find_difference(const struct expected *expected)
     for (uint32_t p = 0; p < summary->env->options.partitions_count; p++) {
         const struct key_counts *is = &summary->counts[p], *wanted = &expected->counts[p];
         if (!summary_has_unreliable(summary, (uint16_t)p) &&
+            (expected->damaged_partitions >> p & 1) == 0 &&
             (memcmp(is->keys, wanted->keys, sizeof(is->keys)) != 0 ||
              memcmp(is->bytes, wanted->bytes, sizeof(is->bytes)) != 0 ||
              memcmp(is->expires, wanted->expires, sizeof(is->expires)) != 0)) {
@@ -75,17 +80,21 @@ void restart_check(struct sim *sim, unsigned index)
         return;
     }
     node->has_recovered = true;
-    if (sim->swarm.faults[FAULT_SILENT_LOSS] || memory_keys(node->storage, STORAGE_META) == 0) {
-        return; /* After a loss, the checksums are meant to differ from the disk. */
+    if (memory_keys(node->storage, STORAGE_META) == 0) {
+        return;
     }
     struct expected expected = {
         .layer = &node_quorum(node->core)->vnode,
         .sums = mem_alloc_zero(SLOTS_COUNT, sizeof(struct content)),
         .counts = mem_alloc_zero(sim->swarm.partitions, sizeof(struct key_counts)),
+        .damaged_partitions = sim->damage.lost[index],
     };
+    for (uint32_t slot = 0; slot < SLOTS_COUNT; slot++) {
+        expected.is_damaged[slot] = (sim->damage.lost_slots[slot] >> index & 1) != 0;
+    }
     arena_init(&expected.arena, 4096);
     memory_for_each(node->storage, STORAGE_DATA, add_record, &expected);
-    const char *wrong = expected.has_unreadable ? NULL : find_difference(&expected);
+    const char *wrong = find_difference(&expected);
     if (wrong != NULL) {
         sim_fail(sim, CHECK_CONVERGENCE, "the %s that %s has recovered differ from its records",
                  wrong, node->name);

@@ -397,11 +397,6 @@ bool scans_have_consumer(const struct sim *sim)
     return sim->scans != NULL && sim->scans->has_consumer;
 }
 
-bool scans_have_flushes(const struct sim *sim)
-{
-    return sim->scans != NULL && sim->scans->has_flushes;
-}
-
 void scans_release(struct sim *sim)
 {
     if (sim->scans != NULL) {

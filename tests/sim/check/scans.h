@@ -24,8 +24,6 @@ void scans_begin(struct sim *sim);
 void scans_release(struct sim *sim);
 /* Return true if the client has yet to delete its consumer. */
 bool scans_have_consumer(const struct sim *sim);
-/* Return true if the client may send FLUSHDB. */
-bool scans_have_flushes(const struct sim *sim);
 /* Handle the opening of its connection. */
 void scans_on_open(struct sim *sim);
 /* Handle the bytes that it has received. */

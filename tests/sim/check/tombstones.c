@@ -13,8 +13,6 @@
 #include "quorum/stats.h"
 #include "ring/place.h"
 #include "ring/slot.h"
-#include "tests/sim/check/caches.h"
-#include "tests/sim/check/scans.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
@@ -27,8 +25,14 @@ struct key_record {
     struct rank rank, collected_rank;
     bool shows; /* The node stores the plain value `value`. */
     struct dot value;
-    uint64_t value_timestamp;
+    uint64_t value_timestamp, value_epoch;
     uint64_t committed; /* The last commit before the last change. */
+};
+
+/* What the range tombstones of one database in one partition have deleted. */
+struct flushed {
+    uint64_t timestamp; /* The highest. */
+    struct dotset gone;
 };
 
 void tombstones_init(struct sim *sim)
@@ -39,6 +43,7 @@ void tombstones_init(struct sim *sim)
         node_name(i, members[i].name, sizeof(members[i].name));
         members[i].weight = 1;
     }
+    map_init(&sim->invariants.flushes);
     map_init(&sim->invariants.tombstones);
     sim->invariants.place = mem_alloc_zero(1, sizeof(struct place));
     place_init(sim->invariants.place, members, sim->swarm.shape.nodes, sim->swarm.partitions,
@@ -47,6 +52,10 @@ void tombstones_init(struct sim *sim)
 
 void tombstones_release(struct sim *sim)
 {
+    MAP_FOR (i, &sim->invariants.flushes) {
+        dotset_release(&((struct flushed *)sim->invariants.flushes.slots[i].value)->gone);
+    }
+    map_release(&sim->invariants.flushes);
     map_release(&sim->invariants.tombstones);
     place_release(sim->invariants.place);
     mem_free(sim->invariants.place);
@@ -85,7 +94,15 @@ static bool is_held_by_one_clone(struct sim *sim, unsigned partition, const stru
     }
     coverage_count("write_held_by_one_clone",
                    dot->of_duplicate && !clone_wrote(sim, dot->node, dot->boots, dot->committed));
-    return excuses_allow_ever(sim, ANOMALY_DISJOINT_QUORUMS, (struct subject){0});
+    return true;
+}
+
+/* Return whether an anomaly of `key` is allowed. `of_clone` is a result of is_held_by_one_clone. */
+static bool is_excused(struct sim *sim, struct bytes key, bool of_clone)
+{
+    return excuses_allow_ever(sim,
+                              ANOMALY_CHANGED_RECORD | (of_clone ? ANOMALY_DISJOINT_QUORUMS : 0),
+                              subject_of_record(sim, key));
 }
 
 /* Record which older dots a node has when `tombstone` arrives. `before` is its previous state. */
@@ -102,7 +119,7 @@ static void note_known(struct sim *sim, unsigned node, unsigned partition, uint6
     }
 }
 
-static void check_collection(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
+static void check_collection(struct sim *sim, unsigned node, unsigned partition, struct bytes key,
                              const struct key_record *state, const struct object *object)
 {
     const struct replica_sets *replicas =
@@ -115,19 +132,23 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
         const struct dotset *vector = is_replica ? vector_of(sim, i, partition) : NULL;
         if (vector != NULL && !dotset_has(vector, state->dot) &&
             quorum_replica_sets(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
-                replicas->epoch) {
+                replicas->epoch &&
+            !is_excused(sim, key, false /* of_clone */)) {
             sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
                      node + 1, i + 1U);
         }
     }
     const struct dotset *own = vector_of(sim, node, partition);
-    for (const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
+    for (const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(key));
          own != NULL && dot != NULL; dot = dot->next_of_key) {
         bool same_boot = sim->nodes[dot->node].boots == dot->boots;
         const struct dotset *issuer = vector_of(sim, dot->node, partition);
-        if ((dot->flags & VERSION_CAUSAL) == 0 && same_boot && issuer != NULL &&
-            !is_held_by_one_clone(sim, partition, dot) && is_below(dot->rank, state->rank) &&
-            dotset_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
+        if ((dot->flags & VERSION_CAUSAL) != 0 || !same_boot || issuer == NULL) {
+            continue;
+        }
+        bool of_clone = is_held_by_one_clone(sim, partition, dot);
+        if (is_below(dot->rank, state->rank) && dotset_has(issuer, dot->dot) &&
+            !object_covers(object, own, dot->dot) && !is_excused(sim, key, of_clone)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u collects a tombstone newer than (%" PRIx64 ", %" PRIu64
                      "), which has not yet arrived from n%u",
@@ -136,28 +157,68 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
     }
 }
 
-static bool has_flushes(const struct sim *sim)
+static struct flushed *flushed_of(struct sim *sim, struct bytes key, uint8_t database)
 {
-    return sim->swarm.flush_percent + sim->collections.flushes_count > 0 ||
-           caches_have_flushes(sim) || scans_have_flushes(sim) || convergent_has_flushes(sim) ||
-           sim->swarm.has_undo;
+    uint64_t id = (invariants_partition(sim, key) + 1ULL) << 8 | database;
+    struct flushed *flushed = map_get(&sim->invariants.flushes, id);
+
+    if (flushed == NULL) {
+        flushed = arena_alloc_zero(&sim->invariants.arena, sizeof(*flushed));
+        (void)map_set(&sim->invariants.flushes, id, flushed);
+    }
+    return flushed;
 }
 
-/* Check that a stored value is removed only if a newer write of the key exists. */
-static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct key_record *state,
-                       const struct object *object)
+static void note_flushes(struct sim *sim, struct bytes key, const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind != VERSION_RANGE_TOMBSTONE) {
+            continue;
+        }
+        struct flushed *flushed = flushed_of(sim, key, key_database(key));
+        struct reader in = reader_of(version->payload);
+        struct dotset gone = {0};
+        enum err err = dotset_decode(&gone, &in, UINT32_MAX);
+        ASSERT(err == OK);
+        flushed->timestamp = MAX(flushed->timestamp, version->timestamp);
+        dotset_join(&flushed->gone, &gone);
+        dotset_release(&gone);
+    }
+}
+
+/* Return whether a flush has deleted a version of `key`. That leaves no newer version of the key.
+ */
+static bool is_flushed(struct sim *sim, struct bytes key, struct dot dot, uint64_t timestamp)
+{
+    const uint8_t databases[] = {key_database(key), KEY_DATABASE_ALL};
+
+    for (unsigned i = 0; i < ARRAY_COUNT(databases) && !key_is_internal(key); i++) {
+        const struct flushed *flushed = flushed_of(sim, key, databases[i]);
+        if (timestamp <= flushed->timestamp || dotset_has(&flushed->gone, dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Check that a stored value is removed only if a newer write of the key exists, or a newer flush.
+ */
+static void check_kept(struct sim *sim, unsigned node, struct bytes key, uint64_t epoch,
+                       struct key_record *state, const struct object *object)
 {
     /* A node that becomes a replica again starts empty. */
-    bool moves = members_replicas_change(sim);
-    const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
-    bool kept = !state->shows || (moves && object->versions_count == 0);
+    bool has_moved = members_replicas_change(sim) && epoch != state->value_epoch;
+    const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(key));
+    bool kept = !state->shows || (has_moved && object->versions_count == 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         kept = kept || dot_equal(object->versions[i].dot, state->value);
     }
     for (; dot != NULL && !kept; dot = dot->next_of_key) {
         kept = dot->timestamp >= state->value_timestamp && !dot_equal(dot->dot, state->value);
     }
-    if (!kept) {
+    if (!kept && !is_flushed(sim, key, state->value, state->value_timestamp) &&
+        !is_excused(sim, key, false /* of_clone */)) {
         sim_fail(sim, CHECK_VERSION_LOST,
                  "n%u drops (%" PRIx64 ", %" PRIu64 "), which nothing has replaced", node + 1,
                  state->value.actor, state->value.counter);
@@ -168,6 +229,7 @@ static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct
         if (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) == 0 &&
             version->expiry_ms == 0) {
             state->shows = true;
+            state->value_epoch = epoch;
             state->value = version->dot;
             state->value_timestamp = version->timestamp;
         }
@@ -206,20 +268,19 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
     uint64_t epoch = quorum_replica_sets(quorum, partition)->epoch;
     state->committed = sim->nodes[node].committed;
-    if (quorum_transfer_reason(quorum, partition) == TRANSFER_DROPPING ||
-        excuses_allow_ever(sim, ANOMALY_CHANGED_RECORD, subject_of_record(sim, key))) {
-        state->held = state->collected = state->shows =
-            false; /* The node dropped or lost the key. */
+    note_flushes(sim, key, object);
+    if (quorum_transfer_reason(quorum, partition) == TRANSFER_DROPPING) {
+        state->held = state->collected = state->shows = false;
         return;
     }
     /* A rebuild discards the version vector, so late writes are stored until the rebuild ends. */
     enum transfer_reason reason = quorum_transfer_reason(quorum, partition);
     bool keeps_store = sim->swarm.faults[FAULT_CORRUPTION] || clone_is_duplicated(sim, node);
     bool rebuilds = reason == TRANSFER_CORRUPT || (reason == TRANSFER_DATA_LOSS && keeps_store);
-    if (rebuilds || has_flushes(sim)) { /* FLUSHDB deletes keys without a dot per key. */
+    if (rebuilds) {
         state->shows = false;
     }
-    check_kept(sim, node, key_hash, state, object);
+    check_kept(sim, node, key, epoch, state, object);
     bool collected = was_collected(sim, node), still = false, outranked = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
@@ -229,19 +290,20 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
             outranked || is_below(state->rank, rank_of(version)) ||
             (version->kind == VERSION_TOMBSTONE && !is_below(rank_of(version), state->rank));
         if (state->collected && !rebuilds && state->epoch == epoch &&
-            (version->flags & VERSION_CAUSAL) == 0 &&
-            !is_held_by_one_clone(sim, partition, invariants_dot(sim, partition, version->dot)) &&
-            is_below(rank_of(version), state->collected_rank)) {
+            (version->flags & (VERSION_CAUSAL | VERSION_IMPLIED)) == 0 &&
+            is_below(rank_of(version), state->collected_rank) &&
+            !is_excused(sim, key,
+                        is_held_by_one_clone(sim, partition,
+                                             invariants_dot(sim, partition, version->dot)))) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u stores (%" PRIx64 ", %" PRIu64
                      "), which is older than a tombstone that it collected",
                      node + 1, version->dot.actor, version->dot.counter);
         }
     }
-    /* FLUSHDB also removes tombstones, without leaving a version of this key. */
-    bool cleared = has_flushes(sim);
-    if (state->held && !still && !outranked && collected && !cleared) {
-        check_collection(sim, node, partition, key_hash, state, object);
+    if (state->held && !still && !outranked && collected &&
+        !is_flushed(sim, key, state->dot, state->rank.timestamp)) {
+        check_collection(sim, node, partition, key, state, object);
         state->collected = true;
         state->epoch = epoch;
         state->collected_rank = state->rank;

@@ -523,32 +523,40 @@ uint64_t transactions_audit_value(const struct resp_value *reply)
     return reply->text.size; /* The history check compares the contents of lists. */
 }
 
+/* A transaction carries an anomaly of one key to the other keys of its class. */
+static bool is_excused(struct sim *sim, enum key_class class)
+{
+    for (unsigned i = 0; i < sim->workload.keys_count; i++) {
+        const struct sim_key *key = &sim->workload.keys[i];
+        if (key->class == class &&
+            workload_excuses(sim, key, ANOMALY_LOST_WRITE | ANOMALY_DISJOINT_QUORUMS)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void transactions_check(struct sim *sim)
 {
     int64_t total = 0;
-    bool lists_whole = true, accounts_whole = true;
     struct buf text;
 
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
-        if (key->class >= KEY_LIST &&
-            workload_excuses(sim, key, ANOMALY_LOST_WRITE | ANOMALY_DISJOINT_QUORUMS)) {
-            lists_whole &= key->class != KEY_LIST;
-            accounts_whole &= key->class != KEY_ACCOUNT;
-        }
         if (key->class == KEY_ACCOUNT && key->audit_value[0] != 0) {
             total += (int64_t)key->audit_value[0] - BALANCE_BIAS;
         }
     }
     buf_init(&text, SIZE_MAX);
-    if (lists_whole && serial_check(&sim->transactions.history, &text) != SERIAL_OK) {
+    if (serial_check(&sim->transactions.history, &text) != SERIAL_OK &&
+        !is_excused(sim, KEY_LIST)) {
         sim_fail(sim, CHECK_SERIALIZABLE, "%.*s", (int)text.size - 1, (const char *)text.data);
         sim_explain(sim, (const char *)text.data, text.size);
     }
     buf_release(&text);
-    if (accounts_whole && sim->transactions.unbalanced[0] != '\0') {
+    if (sim->transactions.unbalanced[0] != '\0' && !is_excused(sim, KEY_ACCOUNT)) {
         sim_fail(sim, CHECK_BANK, "%s", sim->transactions.unbalanced);
-    } else if (accounts_whole && total != 0) {
+    } else if (total != 0 && !is_excused(sim, KEY_ACCOUNT)) {
         sim_fail(sim, CHECK_BANK, "the final total of the accounts is %" PRId64, total);
     }
 }

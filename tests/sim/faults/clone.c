@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "node/wiring.h"
+#include "quorum/membership.h"
 #include "tests/sim/sim.h"
 
 enum { CUT_ONE_IN = 3, CLIENTS_ONE_IN = 3 };
@@ -57,6 +58,16 @@ static void cut_some(struct sim *sim, unsigned copy)
     }
 }
 
+static void note_partitions(struct sim *sim, unsigned of)
+{
+    for (uint16_t p = 0; p < sim->swarm.partitions; p++) {
+        const struct replica_sets *sets = quorum_replica_sets(node_quorum(sim->nodes[of].core), p);
+        if (replica_set_index(&sets->new, (uint16_t)of) >= 0 || members_replicas_change(sim)) {
+            excuses_note_lasting(sim, EXCUSE_CLONE, (struct subject){.partitions = 1U << p});
+        }
+    }
+}
+
 static void make(struct sim *sim)
 {
     unsigned of = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
@@ -68,7 +79,7 @@ static void make(struct sim *sim)
         return;
     }
     sim->clone.made = true;
-    excuses_note_lasting(sim, EXCUSE_CLONE, (struct subject){0});
+    note_partitions(sim, of);
     sim->clone.of = of;
     sim->clone.boots = original->boots;
     sim->clone.committed = original->committed;
@@ -134,6 +145,7 @@ static void check_both_are_refused(struct sim *sim, unsigned copy)
         sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
         met = is_rejected(sim, of) && is_rejected(sim, copy);
     }
+    excuses_end(sim, EXCUSE_CLONE);
     if (!met) {
         sim_fail(sim, CHECK_DUPLICATE_ID,
                  "n%u and its clone ran for %u s without both being rejected", of + 1,

@@ -129,6 +129,7 @@ static void fail_reads(struct sim *sim)
         node->read_corrupt_until_ns = outage_end(sim);
     }
     node->reads_failed = true;
+    sim->damage.failing_nodes |= 1U << node->index;
 }
 
 /* Flip a bit in a stored record, or silently remove the record. Each key is corrupted on only one
@@ -160,9 +161,10 @@ static void damage_record(struct sim *sim, bool silent)
     if (silent) {
         workload_on_silent_loss(sim, node->index, key);
         tombstones_on_silent_loss(sim, node->index, key);
-        node->silently_lost = true;
+        damage_on_loss(sim, node->index, key);
     } else {
         data_loss_update(sim);
+        damage_on_corruption(sim, node->index, key);
         excuses_on_corruption(sim, node->index, key);
     }
     node->reads_failed = true;

@@ -69,6 +69,7 @@ void outdated_inject(struct sim *sim)
         if ((chosen >> i & 1) != 0) {
             storage_put(node->storage, STORAGE_DATA, outdated->earlier[i].key,
                         outdated->earlier[i].record);
+            damage_on_loss(sim, victim, outdated->earlier[i].key);
             excuses_note_lasting(sim, EXCUSE_RECORD_OUTDATED,
                                  subject_of_record(sim, outdated->earlier[i].key));
         }

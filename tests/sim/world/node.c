@@ -410,6 +410,7 @@ static void after_step(struct sim *sim, unsigned index, const struct event *even
         }
     }
     data_loss_check(sim, index);
+    damage_check(sim, index);
     excuses_observe(sim, index);
     set_deadline(sim, node, deadline_ns);
     if (event->type == EVENT_TIMER) {
@@ -519,7 +520,6 @@ void node_start(struct sim *sim, unsigned index)
     }
     disk_start(sim, index);
     node->collected = 0;
-    node->silently_lost = false;
     node->reads_failed = node->reads_failed && !sim->faults_ended;
     struct options *options = mem_alloc(sizeof(*options));
     options_of(sim, node, options);

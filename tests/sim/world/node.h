@@ -56,7 +56,6 @@ struct sim_node {
     uint64_t read_error_until_ns, read_corrupt_until_ns;
     bool reads_failed;  /* A disk read has failed or may have failed. */
     bool has_recovered; /* The running process has read its store. */
-    bool silently_lost; /* A record was silently lost since the last start. */
     bool damaged;       /* The disk lost synced data, and the rebuild has not finished. */
     bool rebuilding;    /* The node reported data loss in its last step. */
     uint32_t damaged_epoch;
