@@ -8,6 +8,7 @@
 #include "node/wiring.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
 #include "quorum/membership.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
@@ -481,10 +482,18 @@ static bool awaits_cleanup(const struct sim *sim, unsigned node, uint16_t partit
            replica_set_index(set, env->options.self) >= 0;
 }
 
+/* A cluster that grows or shrinks can have fewer than N replicas. */
 static bool are_all_corrupt(const struct sim *sim, unsigned partition)
 {
-    return (unsigned)__builtin_popcount(sim->excuses->corrupt_nodes[partition]) >=
-           MIN(sim->swarm.shape.n, sim->swarm.shape.nodes);
+    unsigned count = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes);
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct env *env = state_env(sim, i);
+        if (env != NULL && env->serving) {
+            count = MIN(count, placement_authoritative_set(env, (uint16_t)partition)->count);
+        }
+    }
+    return (unsigned)__builtin_popcount(sim->excuses->corrupt_nodes[partition]) >= count;
 }
 
 /* A replica finds its corruption only when it reads the record. Two replicas can therefore turn out
