@@ -459,6 +459,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     }
     profile_apply(profile, swarm, &prng, options->shape.nodes == 0);
     add_faults(swarm, options->with);
+    swarm->layout.is_calm &= options->with == 0;
     profile = options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS
                   ? PROFILE_RANDOM
                   : profile; /* --aim members uses all key classes. */
