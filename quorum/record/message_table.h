@@ -436,7 +436,9 @@ MESSAGE(27, SCAN, scan, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(7, uint32_t, skipped_types) /* A bit for each enum value_type to leave out. */
     /* If false, deleted keys and those of skipped types are listed as not live. */
     FIELD_NUMBER(8, bool, omits_absent)
-    FIELD_NUMBER(9, bool, continues) /* A request for the next page is likely. */)
+    FIELD_NUMBER(9, bool, continues) /* A request for the next page is likely. */
+    /* If not empty, only these partitions of the range are needed. They are in ascending order. */
+    FIELD_NUMBERS(10, uint16_t, partitions))
 
 /* SCAN: one page of keys. */
 MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,

@@ -15,6 +15,7 @@
 #include "quorum/record/multikey_op.h"
 #include "quorum/record/replicas.h"
 #include "quorum/scan/listing.h"
+#include "quorum/scan/scan_batch.h"
 #include "quorum/scan/scan_replica.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
@@ -53,13 +54,16 @@ struct scan_candidate {
     bool accepted;        /* The key belongs in the result. */
 };
 
-/* A range of positions that has the same replicas, and its page in flight. */
+/* A range of positions, usually with the same replicas, and its page in flight. */
 struct scan_part {
     struct pending_request pending; /* Each attempt has its own id. The request has the deadline. */
     struct scan_request *request;
     struct list link;
     struct arena arena; /* Reset for each page. */
     uint64_t position, limit;
+    /* If not NULL, the replicas differ. Each partition has `targets_count` of them, none of which
+     * is joining, and the first of `pages` gets the keys of all. */
+    struct scan_batch *batch;
 
     /* The current page. */
     uint64_t position_end;
@@ -90,6 +94,7 @@ struct scan_request {
     uint64_t start_ns;
     uint64_t enough_ns;   /* After this time, a partial result is returned. */
     uint16_t slow_member; /* That of the latest part that had one. New parts inherit it. */
+    bool avoids_batches;
 
     /* The result so far. */
     uint64_t position; /* All keys before this position are in `keys`. */
@@ -113,7 +118,7 @@ struct scan_request {
     uint32_t verify_next; /* The index of the next candidate to verify. */
 };
 
-static const struct pending_kind REQUEST, PART;
+static const struct pending_kind REQUEST, PART, BATCH;
 
 static void advance(struct key_scans *scans, struct scan_request *request);
 static void page_verify(struct key_scans *scans, struct scan_request *request);
@@ -285,15 +290,24 @@ static void part_free(struct key_scans *scans, struct scan_part *part)
     scans->parts_ahead -= --part->request->parts_count > 0;
     pending_remove(scans->env, &part->pending);
     list_remove(&part->link);
+    scan_batch_free(part->batch);
     arena_release(&part->arena);
     mem_free(part);
 }
 
-static void scan_request_free(struct key_scans *scans, struct scan_request *request)
+/* Discard all parts, so that the request plans again from its position, without batches. */
+static void drop_parts(struct key_scans *scans, struct scan_request *request)
 {
     LIST_FOR_SAFE (link, next, &request->parts) {
         part_free(scans, CONTAINER_OF(link, struct scan_part, link));
     }
+    request->planned = request->position;
+    request->avoids_batches = true;
+}
+
+static void scan_request_free(struct key_scans *scans, struct scan_request *request)
+{
+    drop_parts(scans, request);
     scans->requests_count--;
     pending_remove(scans->env, &request->pending);
     arena_release(&request->arena);
@@ -362,12 +376,18 @@ static void send_to_targets(struct key_scans *scans, struct scan_part *part)
     ASSERT(part->position < part->position_end);
     trace_scope_stage(&part->pending.trace, "scan round");
     uint64_t outer = tracer_enter(&scans->env->tracer, trace_scope_span(&part->pending.trace));
-    for (unsigned i = 0; i < part->targets_count; i++) {
-        message.scan.omits_absent = (part->joining >> i & 1) == 0;
-        if (part->targets[i] == scans->env->options.self) {
-            key_scan_read_page(scans, QUORUM_MEMBER_NONE, &message);
-        } else {
-            send_message(scans->env, part->targets[i], &message);
+    if (part->batch != NULL) {
+        /* The keys may be denser than expected. The members then list no more than separate parts
+         * would, apart from their minimum. */
+        uint32_t total = message.scan.count_max * PARTS_MAX * part->targets_count;
+        message.scan.count_max =
+            MIN(message.scan.count_max, total / scan_batch_awaited_count(part->batch));
+        message.scan.omits_absent = true;
+        scan_batch_send(part->batch, &message);
+    } else {
+        for (unsigned i = 0; i < part->targets_count; i++) {
+            message.scan.omits_absent = (part->joining >> i & 1) == 0;
+            key_scan_request_page(scans, part->targets[i], &message);
         }
     }
     tracer_leave(&scans->env->tracer, outer);
@@ -429,7 +449,67 @@ static void page_start(struct key_scans *scans, struct scan_part *part)
     }
 }
 
-/* Append a part for the longest range that has the same replicas, and request its first page. */
+/* Return the position before which the request probably finds enough keys, at the density so far.
+ */
+static uint64_t expected_end(const struct scan_request *request)
+{
+    uint64_t examined = request->query.count_max - keys_left(request);
+    uint64_t slots_done = (request->position - request->query.position) >> 32;
+    uint64_t slots = (keys_left(request) * slots_done + examined) / (examined + 1);
+
+    return MIN(request->position + (slots << 32), request->query.position_end);
+}
+
+/* Give a new part a batch for the partitions before the position `end`, if that saves messages. The
+ * batch stops at a partition that needs a joining replica or another number of replicas. */
+static void plan_batch(struct key_scans *scans, struct scan_part *part, uint64_t end)
+{
+    uint32_t partitions = scans->env->options.partitions_count;
+    uint16_t partition = slot_partition((uint16_t)(part->position >> 32), partitions);
+    uint16_t last = slot_partition((uint16_t)((end - 1) >> 32), partitions);
+    struct scan_batch *batch = scan_batch_new(scans);
+    unsigned separate_count = 0; /* The requests that separate parts would send. */
+
+    for (; partition <= last; partition++) {
+        if (separate_count == 0 || !targets_cover(scans, part, partition)) {
+            if (choose_targets(scans, part, partition) > 0 || part->joining != 0 ||
+                (separate_count > 0 && part->targets_count != part->needed)) {
+                break;
+            }
+            part->needed = part->targets_count;
+            separate_count += part->targets_count;
+        }
+        for (unsigned i = 0; i < part->targets_count; i++) {
+            scan_batch_add(batch, part->targets[i], partition);
+        }
+    }
+    part->position_end = MIN((uint64_t)partition * (SLOTS_COUNT / partitions) << 32, part->limit);
+    if (scan_batch_awaited_count(batch) == separate_count) {
+        scan_batch_free(batch);
+    } else if (key_scan_is_blocked(scans, part->request->query.database, part->position,
+                                   part->position_end)) {
+        part->request->avoids_batches = true;
+        scan_batch_free(batch);
+    } else {
+        part->batch = batch;
+        part->targets_count = part->needed;
+        part->joining = 0;
+    }
+}
+
+/* A batch gets only a quarter of the time, so that separate parts can still avoid a slow member. */
+static void batch_start(struct key_scans *scans, struct scan_part *part)
+{
+    struct env *env = scans->env;
+
+    part->sent_ns = env->now.ns;
+    part->late_ns = env->now.ns + time_left_ns(env, part->request) / 4;
+    pending_wake_at(env, &part->pending, snitch_next_probe_ns(env, part->sent_ns));
+    send_to_targets(scans, part);
+}
+
+/* Append a part for a batch, or else for the longest range that has the same replicas, and request
+ * its first page. */
 static void part_start(struct key_scans *scans, struct scan_request *request)
 {
     struct scan_part *part = mem_alloc_zero(1, sizeof(*part));
@@ -443,24 +523,27 @@ static void part_start(struct key_scans *scans, struct scan_request *request)
     arena_init(&part->arena, 4096);
     list_push_back(&request->parts, &part->link);
     scans->parts_ahead += request->parts_count++ > 0;
+    if (!request->avoids_batches && expected_end(request) > part->position) {
+        plan_batch(scans, part, expected_end(request));
+    }
     uint64_t outer = tracer_enter(&scans->env->tracer, request->pending.trace.span);
-    pending_add(scans->env, &part->pending, &PART, scans, UINT64_MAX);
+    pending_add(scans->env, &part->pending, part->batch != NULL ? &BATCH : &PART, scans,
+                UINT64_MAX);
     tracer_leave(&scans->env->tracer, outer);
-    page_start(scans, part);
+    if (part->batch != NULL) {
+        batch_start(scans, part);
+    } else {
+        page_start(scans, part);
+    }
     request->planned = part->limit = part->position_end;
 }
 
 /* Return true if the parts in flight probably have too few keys, at the density seen so far. */
 static bool wants_part(const struct key_scans *scans, const struct scan_request *request)
 {
-    uint64_t examined = request->query.count_max - keys_left(request);
-    uint64_t slots_done = (request->position - request->query.position) >> 32;
-    uint64_t slots_planned = (request->planned - request->position) >> 32;
-
     return request->parts_count == 0 ||
-           (request->planned < request->query.position_end && request->parts_count < PARTS_MAX &&
-            scans->parts_ahead < PARTS_AHEAD_MAX &&
-            (examined + 1) * slots_planned < keys_left(request) * slots_done);
+           (request->planned < expected_end(request) && request->parts_count < PARTS_MAX &&
+            scans->parts_ahead < PARTS_AHEAD_MAX);
 }
 
 /* Return true if the result is large enough. A slow request, such as one over many deleted keys,
@@ -541,7 +624,9 @@ static void page_end(struct key_scans *scans, struct scan_request *request)
     }
     struct scan_part *part = first_part(request);
     part->position = request->position;
-    if (part->position < part->limit) {
+    if (part->position < part->limit && part->batch != NULL) {
+        drop_parts(scans, request);
+    } else if (part->position < part->limit) {
         page_start(scans, part);
     } else {
         part_free(scans, part);
@@ -739,7 +824,10 @@ static void advance(struct key_scans *scans, struct scan_request *request)
         part_start(scans, request);
     }
     struct scan_part *part = first_part(request);
-    if (part->outcome != OUTCOME_DONE) {
+    if (part->outcome != OUTCOME_DONE && part->batch != NULL) {
+        drop_parts(scans, request);
+        advance(scans, request);
+    } else if (part->outcome != OUTCOME_DONE) {
         finish(scans, request, part->outcome, part->needed, part->targets_count);
     } else if (part->is_complete) {
         page_merge(scans, request);
@@ -924,6 +1012,65 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 {
     request_of(pending)->enough_ns += paused_ns;
 }
+
+/* -- The events of a batch. */
+
+/* The part may be freed. */
+static void batch_end(struct key_scans *scans, struct scan_part *part, enum outcome outcome)
+{
+    pending_remove(scans->env, &part->pending);
+    part->outcome = outcome;
+    part->is_complete = true;
+    part_changed(scans, part);
+}
+
+static void on_batch_page(struct pending_request *pending, uint16_t from,
+                          const struct message *response)
+{
+    struct scan_part *part = part_of(pending);
+
+    if (!scan_batch_on_page(part->batch, from, &response->scan_page)) {
+        batch_end(pending->context, part, OUTCOME_NO_QUORUM);
+    } else if (scan_batch_awaited_count(part->batch) == 0) {
+        const struct message_scan_page all = scan_batch_page(part->batch);
+        for (unsigned i = 0; i < part->targets_count; i++) {
+            part->pages[i] = (struct scan_page){.received = true,
+                                                .position_end = all.position_end,
+                                                .skipped = all.skipped / part->targets_count};
+        }
+        part->pages[0].listed = all.listed;
+        part->pages[0].count = all.listed_count;
+        batch_end(pending->context, part, OUTCOME_DONE);
+    }
+}
+
+static void on_batch_wake(struct pending_request *pending)
+{
+    struct key_scans *scans = pending->context;
+    struct scan_part *part = part_of(pending);
+    struct env *env = scans->env;
+
+    if (env->now.ns >= part->late_ns || scan_batch_probe(part->batch)) {
+        batch_end(scans, part, OUTCOME_SLOW_QUORUM);
+    } else {
+        uint64_t next_ns = snitch_next_probe_ns(env, part->sent_ns);
+        pending_wake_at(env, pending, MIN(part->late_ns, next_ns));
+    }
+}
+
+static void on_batch_member(struct pending_request *pending, struct member_change change)
+{
+    if (change.was_live && scan_batch_awaits(part_of(pending)->batch, change.member)) {
+        batch_end(pending->context, part_of(pending), OUTCOME_NO_QUORUM);
+    }
+}
+
+static const struct pending_kind BATCH = {
+    .responses = PENDING_RESPONSE(MESSAGE_SCAN_PAGE),
+    .on_response = on_batch_page,
+    .on_wake = on_batch_wake,
+    .on_member = on_batch_member,
+};
 
 static const struct pending_kind REQUEST = {
     .holds_trace = true,

@@ -6,6 +6,9 @@
  * it and a missed delete does not show it. Pages from different replicas are requested in parallel,
  * as far ahead as the keys seen so far suggest, and are merged in order.
  *
+ * If those pages would ask a member more than once, they are requested as one batch (scan_batch.h).
+ * After a batch that fails or ends early, the request goes on with separate pages.
+ *
  * While a partition moves, R old and R new replicas are queried. A joining replica may lack most
  * keys, so a key that is missing from its page means nothing, and it lists absent keys too. A
  * replica refuses while it catches up, or if its placement differs. Other replicas are then tried,

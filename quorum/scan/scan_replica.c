@@ -8,6 +8,7 @@
  * RocksDB iterates over deleted keys until compaction removes them. Long runs of partitions that
  * have no key in the database are therefore skipped, so that a SCAN after many deletes stays fast.
  * Each skip costs a round, so longer runs are read for as long as such reads turn out to be fast.
+ * A round of a batch (scan_batch.h) involves many members, so its page goes on after a skip.
  */
 #include "quorum/scan/scan_replica.h"
 
@@ -29,6 +30,7 @@
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -60,6 +62,7 @@ struct local_scan {
     bool omits_absent;
     uint32_t skipped_types;
     struct bytes pattern;
+    struct scan_partitions partitions; /* Owned. A scan that has some is not kept. */
 
     /* The latest request. */
     bool is_waiting;  /* It has no response yet. */
@@ -90,7 +93,40 @@ static void scan_free(struct key_scans *scans, struct local_scan *scan)
     timer_cancel(scans->env->timers, &scan->timer);
     list_remove(&scan->link);
     listing_release(&scan->listing);
+    mem_free((void *)(uintptr_t)scan->partitions.items);
     mem_free(scan);
+}
+
+/* -- Requested partitions. */
+
+static int partition_compare(const void *a, const void *b)
+{
+    return *(const uint16_t *)a - *(const uint16_t *)b;
+}
+
+static bool includes(struct scan_partitions partitions, uint16_t partition)
+{
+    return partitions.count == 0 || bsearch(&partition, partitions.items, partitions.count,
+                                            sizeof(partition), partition_compare) != NULL;
+}
+
+bool key_scan_includes(const struct key_scans *scans, struct scan_partitions partitions,
+                       uint64_t position)
+{
+    return partitions.count == 0 ||
+           includes(partitions, slot_partition((uint16_t)(position >> 32),
+                                               scans->env->options.partitions_count));
+}
+
+/* Return why this node cannot list a partition, or 0 if it can. */
+static enum refuse_reason check_partition(const struct key_scans *scans, uint16_t partition)
+{
+    if (scans->env->replicas[partition].self < 0) {
+        return REFUSE_NOT_REPLICA;
+    }
+    return vnode_is_excluded(scans->vnodes, partition) && !MUTANT(catch_up_serves_reads)
+               ? REFUSE_CATCHING_UP
+               : 0;
 }
 
 /* -- Empty partitions. */
@@ -104,15 +140,17 @@ static uint64_t partition_end(const struct key_scans *scans, uint64_t position)
     return (uint64_t)(partition + 1) * (SLOTS_COUNT / partitions) << 32;
 }
 
-/* Return the first position at or after `position` whose partition may hold a key, or the end. */
+/* Return the first position at or after `position` whose partition may hold a requested key, or the
+ * end. */
 static uint64_t skip_empty(const struct key_scans *scans, const struct local_scan *scan,
                            uint64_t position)
 {
     uint32_t partitions = scans->env->options.partitions_count;
 
     while (position < scan->read_end &&
-           summary_is_empty(scans->summary, slot_partition((uint16_t)(position >> 32), partitions),
-                            scan->database)) {
+           (summary_is_empty(scans->summary, slot_partition((uint16_t)(position >> 32), partitions),
+                             scan->database) ||
+            !key_scan_includes(scans, scan->partitions, position))) {
         position = partition_end(scans, position);
     }
     return MIN(position, scan->read_end);
@@ -219,7 +257,8 @@ static void list_records(struct key_scans *scans, struct local_scan *scan,
 
     for (size_t i = 0; i < count; i++) {
         if (key_decode(entries[i].key, &parts) == OK && parts.database == scan->database &&
-            parts.tag == KEY_TAG_STRING && key_position(entries[i].key) < end) {
+            parts.tag == KEY_TAG_STRING && key_position(entries[i].key) < end &&
+            key_scan_includes(scans, scan->partitions, key_position(entries[i].key))) {
             list_record(scans, scan, &entries[i], parts.user);
         }
     }
@@ -373,6 +412,20 @@ static void resume(struct key_scans *scans, struct local_scan *scan)
 
 /* -- Reading. */
 
+/* Return true if a page of a batch takes another read, after one of `count` records that has ended
+ * at a gap. This node may have lost a partition since the request arrived. */
+static bool reads_on(const struct key_scans *scans, const struct local_scan *scan, size_t count)
+{
+    for (uint32_t i = 0; i < scan->partitions.count; i++) {
+        if (check_partition(scans, scan->partitions.items[i]) != 0) {
+            return false;
+        }
+    }
+    return scan->partitions.count > 0 && scan->listing.end < scan->page.position_end &&
+           count + LISTING_SLACK / 2 < scan->records_max &&
+           scan->listing.keys.size < LISTING_PAGE_SIZE;
+}
+
 static void on_read(void *context, uint64_t id, enum err err, const struct quorum_scanned *entries,
                     size_t count, bool more)
 {
@@ -402,7 +455,10 @@ static void on_read(void *context, uint64_t id, enum err err, const struct quoru
     } else {
         end = collides ? scan->page.position + 1 : end;
         list_records(scans, scan, entries, end > scan->listing.end ? count : 0, end);
-        if (is_fresh) {
+        if (is_fresh && !more && reads_on(scans, scan, count)) {
+            scan->records_max -= (uint32_t)count;
+            read_start(scans, scan, READ_SIZE_MIN);
+        } else if (is_fresh) {
             respond(scans, scan, collides ? last : (struct bytes){0});
         } else if (scan->is_waiting) {
             resume(scans, scan);
@@ -455,6 +511,11 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
+static bool may_read_ahead(const struct message *message)
+{
+    return message->scan.after.size == 0 && message->scan.partitions_count == 0;
+}
+
 /* Return a kept scan that has read ahead for this request, or NULL. */
 static struct local_scan *find_kept(struct key_scans *scans, const struct message *message)
 {
@@ -493,11 +554,17 @@ static struct local_scan *scan_new(struct key_scans *scans, const struct message
         scan->first.data = memcpy(scan->storage + pattern.size, after.data, after.size);
         scan->first.size = after.size + 1;
     }
+    if (message->scan.partitions_count > 0) {
+        size_t size = message->scan.partitions_count * sizeof(uint16_t);
+        scan->partitions.items = memcpy(mem_alloc(size), message->scan.partitions, size);
+        scan->partitions.count = message->scan.partitions_count;
+    }
     scan->database = message->scan.database;
     scan->skipped_types = message->scan.skipped_types;
     scan->omits_absent = message->scan.omits_absent;
     scan->timer = (struct timer){.fire = on_timer, .context = scans};
-    scan->is_kept = message->scan.continues && after.size == 0 && scans->kept_count < KEPT_MAX;
+    scan->is_kept =
+        message->scan.continues && may_read_ahead(message) && scans->kept_count < KEPT_MAX;
     scans->kept_count += scan->is_kept;
     list_push_back(scan->is_kept ? &scans->kept : &scans->unkept, &scan->link);
     listing_init(&scan->listing);
@@ -506,7 +573,7 @@ static struct local_scan *scan_new(struct key_scans *scans, const struct message
 
 static void read_page(struct key_scans *scans, uint16_t from, const struct message *message)
 {
-    struct local_scan *kept = message->scan.after.size == 0 ? find_kept(scans, message) : NULL;
+    struct local_scan *kept = may_read_ahead(message) ? find_kept(scans, message) : NULL;
     struct local_scan *scan = kept != NULL ? kept : scan_new(scans, message);
 
     ASSERT(message->type == MESSAGE_SCAN);
@@ -574,7 +641,8 @@ bool key_scan_is_blocked(const struct key_scans *scans, uint8_t database, uint64
     return locks_are_blocked(scans->locks, &filter, &(uint16_t){0});
 }
 
-void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message)
+static void read_when_unlocked(struct key_scans *scans, uint16_t from,
+                               const struct message *message)
 {
     const struct lock_filter filter =
         awaited_locks(message->scan.database, message->scan.position, message->scan.position_end);
@@ -583,6 +651,15 @@ void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct mes
 
     if (MUTANT(txn_scan_no_wait) || !locks_wait(scans->locks, &filter, waiter)) {
         read_page(scans, from, message);
+    }
+}
+
+void key_scan_request_page(struct key_scans *scans, uint16_t member, struct message *message)
+{
+    if (member == scans->env->options.self) {
+        read_when_unlocked(scans, QUORUM_MEMBER_NONE, message);
+    } else {
+        send_message(scans->env, member, message);
     }
 }
 
@@ -668,6 +745,8 @@ static enum refuse_reason check_range(struct key_scans *scans, uint16_t from,
     uint32_t partitions = env->options.partitions_count;
     uint32_t first = slot_partition((uint16_t)(message->scan.position >> 32), partitions);
     uint32_t last = slot_partition((uint16_t)((message->scan.position_end - 1) >> 32), partitions);
+    const struct scan_partitions requested = {message->scan.partitions,
+                                              message->scan.partitions_count};
 
     ASSERT(last < partitions);
     *partition =
@@ -682,11 +761,10 @@ static enum refuse_reason check_range(struct key_scans *scans, uint16_t from,
     }
     for (uint32_t p = first; p <= last; p++) {
         *partition = (uint16_t)p;
-        if (env->replicas[p].self < 0) {
-            return REFUSE_NOT_REPLICA;
-        }
-        if (vnode_is_excluded(scans->vnodes, (uint16_t)p) && !MUTANT(catch_up_serves_reads)) {
-            return REFUSE_CATCHING_UP;
+        enum refuse_reason reason =
+            includes(requested, *partition) ? check_partition(scans, *partition) : 0;
+        if (reason != 0) {
+            return reason;
         }
     }
     *partition = (uint16_t)first;
@@ -704,7 +782,14 @@ void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct me
         message->scan.position_end > limit) {
         return;
     }
+    for (uint32_t i = 0; i < message->scan.partitions_count; i++) {
+        const uint16_t *partitions = message->scan.partitions;
+        if (partitions[i] >= scans->env->options.partitions_count ||
+            (i > 0 && partitions[i] <= partitions[i - 1])) {
+            return;
+        }
+    }
     if (!refuses(scans, from, message)) {
-        key_scan_read_page(scans, from, message);
+        read_when_unlocked(scans, from, message);
     }
 }

@@ -68,6 +68,7 @@
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \
     X(scan_ahead_ignores_expiry, 5, "a key that a scan has read ahead is checked for expiry")      \
+    X(scan_batch_ignores_end, 5, "a batch of a scan ends with its shortest page")                  \
     X(scan_trusts_one_replica, 5, "a key that only some replicas list is read with a quorum")      \
     /* The change stream. */                                                                       \
     X(changes_gap_ignored, 0, "a consumer whose writes are in no log gets the partition whole")    \

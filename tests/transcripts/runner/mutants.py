@@ -44,6 +44,7 @@ KILLED_BY = {
     "scan_ahead_ignores_writes": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_flush": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_expiry": "a_write_outdates_the_keys_read_ahead",
+    "scan_batch_ignores_end": "a_batch_ends_with_its_shortest_page",
     "scan_trusts_one_replica": "a_filter_when_the_replicas_disagree",
     "region_counts_any_replica": "a_region_without_a_majority_does_not_fall_back",
     "region_of_coordinator": "a_region_without_replicas_uses_the_global_quorum",

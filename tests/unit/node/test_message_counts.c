@@ -1,0 +1,128 @@
+/* tests/unit/node/test_message_counts.c - the messages that commands cost among many members. */
+#include "base/time_units.h"
+#include "node/peer/wire.h"
+
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum { NODES = 24, TYPES_COUNT = 256 };
+
+static unsigned frames[TYPES_COUNT]; /* Sent by all nodes, by type. */
+
+static bool observe(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    struct bytes rest =
+        effect->type == EFFECT_PEER_SEND ? effect->peer_send.bytes : (struct bytes){0};
+    struct frame frame;
+    size_t size;
+
+    (void)cluster, (void)index;
+    while (rest.size > 0 && wire_next(rest, SIZE_MAX, &frame, &size) == OK) {
+        frames[frame.type]++;
+        rest = (struct bytes){rest.data + size, rest.size - size};
+    }
+    return true;
+}
+
+static void reset_counts(void)
+{
+    memset(frames, 0, sizeof(frames));
+}
+
+static void start(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count)
+{
+    cluster_init(cluster, nodes_count);
+    cluster_set_members(cluster, nodes_count);
+    cluster->options->partitions = partitions_count;
+    cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
+    for (unsigned i = 0; i < nodes_count; i++) {
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, 2 * NS_PER_SECOND);
+    cluster->hooks.effect = observe;
+    reset_counts();
+}
+
+static void stop(struct cluster *cluster)
+{
+    cluster_release(cluster);
+}
+
+/* Send a command on a new connection, which stays open. */
+static void send_line(struct cluster *cluster, unsigned index, const char *line)
+{
+    cluster_send(cluster, index, cluster_connect(cluster, index, LISTENER_STANDALONE),
+                 bytes_of(line));
+}
+
+/* -- SCAN. */
+
+enum { KEYS_COUNT = 80 };
+
+static void write_keys(struct cluster *cluster, const char *prefix, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        send_line(cluster, 0, arena_printf(&cluster->arena, "SET %s%u v\r\n", prefix, i));
+    }
+    cluster_run(cluster, 200 * NS_PER_MS);
+}
+
+/* Return the number of keys of a complete scan, and count its frames. */
+static unsigned scan_all(struct cluster *cluster, unsigned count)
+{
+    unsigned keys_count = 0;
+    int64_t cursor = 0;
+
+    reset_counts();
+    do {
+        struct resp_value reply =
+            cluster_call(cluster, 0, 0, "SCAN %lld COUNT %u", (long long)cursor, count);
+        ck_assert_uint_eq(reply.items_count, 2);
+        ck_assert(bytes_to_i64(reply.items[0].text, &cursor));
+        keys_count += reply.items[1].items_count;
+    } while (cursor != 0);
+    return keys_count;
+}
+
+TEST(a_scan_of_few_keys_asks_each_member_at_most_three_times)
+{
+    for (uint32_t partitions = 1024; partitions <= 4096; partitions *= 4) {
+        struct cluster cluster;
+        start(&cluster, NODES, partitions);
+        write_keys(&cluster, "key", KEYS_COUNT);
+        ck_assert_uint_eq(scan_all(&cluster, 1000), KEYS_COUNT);
+        ck_assert_uint_le(frames[MESSAGE_SCAN], 3 * NODES);
+        ck_assert_uint_eq(frames[MESSAGE_READ], 0);
+
+        cluster_kill(&cluster, NODES - 1, false /* power */);
+        cluster_run(&cluster, 100 * NS_PER_MS);
+        ck_assert_uint_eq(scan_all(&cluster, 1000), KEYS_COUNT);
+        ck_assert_uint_le(frames[MESSAGE_SCAN], 3 * NODES);
+        stop(&cluster);
+    }
+}
+END_TEST
+
+TEST(a_scan_is_complete_when_a_batch_ends_early_or_fails)
+{
+    enum { CROWD = 300 };
+    struct cluster cluster;
+
+    start(&cluster, 6, 64);
+    write_keys(&cluster, "key", KEYS_COUNT);
+    write_keys(&cluster, "{c}", CROWD);
+    ck_assert_uint_eq(scan_all(&cluster, 10), KEYS_COUNT + CROWD);
+    ck_assert_uint_eq(scan_all(&cluster, 100), KEYS_COUNT + CROWD);
+    for (unsigned i = 1; i < 6; i++) {
+        cluster_pause(&cluster, i, cluster.now_ns + 3 * NS_PER_SECOND);
+        ck_assert_uint_eq(scan_all(&cluster, 1000), KEYS_COUNT + CROWD);
+        ck_assert_uint_lt(cluster.now_ns, cluster.hosts[i].paused_until_ns);
+        cluster_run(&cluster, 5 * NS_PER_SECOND);
+    }
+    stop(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(a_scan_of_few_keys_asks_each_member_at_most_three_times,
+          a_scan_is_complete_when_a_batch_ends_early_or_fails)
