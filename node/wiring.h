@@ -14,6 +14,7 @@
 #include "node/frames.h"
 #include "node/peer/barrier.h"
 #include "node/peer/server_query.h"
+#include "node/peer/shared_query.h"
 #include "node/shutdown.h"
 #include "node/snapshot/snapshot_peers.h"
 #include "node/snapshot/snapshots.h"
@@ -35,6 +36,7 @@ struct node {
     struct barriers barriers;
     struct peer_queries queries;
     struct server_query server_query;
+    struct shared_query client_counts, key_counts; /* For INFO. */
 
     /* node/identity */
     struct identity identity;

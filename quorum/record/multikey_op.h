@@ -46,6 +46,7 @@ struct count_query {
      * for transactions, which need other regions. */
     bool regional;
     bool takes_global; /* With `regional`: a global quorum suffices too. */
+    bool is_shared;    /* The query may wait for, and take the result of, another with this flag. */
 };
 
 /* The result of DBSIZE, per database: all keys, and keys with a TTL. */

@@ -44,7 +44,8 @@ static void count_keys(struct call *call)
     /* Many clients send INFO when they connect, before they select a regional database. */
     const struct count_query count = {.timeout_ms = call->clients->options->request_timeout_ms,
                                       .regional = view->is_regional,
-                                      .takes_global = true};
+                                      .takes_global = true,
+                                      .is_shared = true};
 
     if ((info->sections & INFO_KEYSPACE) != 0 && view->serving && call->session != NULL) {
         operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},

@@ -9,6 +9,7 @@
 enum { NODES = 24, TYPES_COUNT = 256 };
 
 static unsigned frames[TYPES_COUNT]; /* Sent by all nodes, by type. */
+static struct buf output;            /* Sent to all clients. */
 
 static bool observe(struct cluster *cluster, unsigned index, struct effect *effect)
 {
@@ -22,12 +23,27 @@ static bool observe(struct cluster *cluster, unsigned index, struct effect *effe
         frames[frame.type]++;
         rest = (struct bytes){rest.data + size, rest.size - size};
     }
+    if (effect->type == EFFECT_CLIENT_SEND) {
+        buf_put_bytes(&output, effect->client_send.bytes);
+    }
     return true;
 }
 
 static void reset_counts(void)
 {
     memset(frames, 0, sizeof(frames));
+    buf_clear(&output);
+}
+
+static unsigned count_in_output(const char *text)
+{
+    size_t size = strlen(text);
+    unsigned count = 0;
+
+    for (size_t at = 0; at + size <= output.size; at++) {
+        count += output.data[at] == text[0] && memcmp(output.data + at, text, size) == 0;
+    }
+    return count;
 }
 
 static void start(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count)
@@ -41,12 +57,14 @@ static void start(struct cluster *cluster, unsigned nodes_count, uint32_t partit
     }
     cluster_run(cluster, 2 * NS_PER_SECOND);
     cluster->hooks.effect = observe;
+    buf_init(&output, SIZE_MAX);
     reset_counts();
 }
 
 static void stop(struct cluster *cluster)
 {
     cluster_release(cluster);
+    buf_release(&output);
 }
 
 /* Send a command on a new connection, which stays open. */
@@ -124,5 +142,49 @@ TEST(a_scan_is_complete_when_a_batch_ends_early_or_fails)
 }
 END_TEST
 
-UNIT_MAIN(a_scan_of_few_keys_asks_each_member_at_most_three_times,
+/* -- INFO. */
+
+TEST(a_burst_of_clients_shares_the_rounds_of_info)
+{
+    enum { CLIENTS = 500 };
+    struct cluster cluster;
+
+    start(&cluster, NODES, 256);
+    write_keys(&cluster, "key", KEYS_COUNT);
+    send_line(&cluster, 1, "SUBSCRIBE news\r\n");
+    cluster_run(&cluster, 10 * NS_PER_MS);
+    reset_counts();
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        send_line(&cluster, 0, "INFO clients keyspace\r\n");
+    }
+    cluster_run(&cluster, 200 * NS_PER_MS);
+    ck_assert_uint_eq(count_in_output("db0:keys=80,"), CLIENTS);
+    ck_assert_uint_eq(count_in_output("pubsub_clients:1\r"), CLIENTS);
+    /* A client that finds no round in flight has one of its own. */
+    ck_assert_uint_le(frames[WIRE_BARRIER], 2 * (NODES - 1));
+    ck_assert_uint_le(frames[MESSAGE_COUNT], 3 * (NODES - 1));
+    stop(&cluster);
+}
+END_TEST
+
+TEST(info_takes_no_counts_from_a_round_that_began_before_it)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    cluster_pause(&cluster, 2, cluster.now_ns + 100 * NS_PER_MS);
+    send_line(&cluster, 0, "INFO clients\r\n");
+    cluster_run(&cluster, 10 * NS_PER_MS);
+    send_line(&cluster, 1, "SUBSCRIBE news\r\n");
+    send_line(&cluster, 0, "INFO clients\r\n");
+    cluster_run(&cluster, 200 * NS_PER_MS);
+    ck_assert_uint_eq(count_in_output("pubsub_clients:0\r"), 1);
+    ck_assert_uint_eq(count_in_output("pubsub_clients:1\r"), 1);
+    stop(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(a_burst_of_clients_shares_the_rounds_of_info,
+          info_takes_no_counts_from_a_round_that_began_before_it,
+          a_scan_of_few_keys_asks_each_member_at_most_three_times,
           a_scan_is_complete_when_a_batch_ends_early_or_fails)
