@@ -92,9 +92,9 @@ struct scan_request {
     struct list_query query;
     struct arena arena; /* Freed when the request ends. */
     uint64_t start_ns;
-    uint64_t enough_ns;   /* After this time, a partial result is returned. */
-    uint16_t slow_member; /* That of the latest part that had one. New parts inherit it. */
-    bool avoids_batches;
+    uint64_t enough_ns;    /* After this time, a partial result is returned. */
+    uint16_t slow_member;  /* That of the latest part that had one. New parts inherit it. */
+    uint64_t batches_from; /* No batch begins before this position. */
 
     /* The result so far. */
     uint64_t position; /* All keys before this position are in `keys`. */
@@ -302,7 +302,7 @@ static void drop_parts(struct key_scans *scans, struct scan_request *request)
         part_free(scans, CONTAINER_OF(link, struct scan_part, link));
     }
     request->planned = request->position;
-    request->avoids_batches = true;
+    request->batches_from = UINT64_MAX;
 }
 
 static void scan_request_free(struct key_scans *scans, struct scan_request *request)
@@ -449,13 +449,12 @@ static void page_start(struct key_scans *scans, struct scan_part *part)
     }
 }
 
-/* Return the position before which the request probably finds enough keys, at the density so far.
- */
-static uint64_t expected_end(const struct scan_request *request)
+/* Return the position before which the request finds `count` more keys, at the density so far. */
+static uint64_t expected_end(const struct scan_request *request, uint32_t count)
 {
     uint64_t examined = request->query.count_max - keys_left(request);
     uint64_t slots_done = (request->position - request->query.position) >> 32;
-    uint64_t slots = (keys_left(request) * slots_done + examined) / (examined + 1);
+    uint64_t slots = (count * slots_done + examined) / (examined + 1);
 
     return MIN(request->position + (slots << 32), request->query.position_end);
 }
@@ -485,10 +484,11 @@ static void plan_batch(struct key_scans *scans, struct scan_part *part, uint64_t
     }
     part->position_end = MIN((uint64_t)partition * (SLOTS_COUNT / partitions) << 32, part->limit);
     if (scan_batch_awaited_count(batch) == separate_count) {
+        part->request->batches_from = part->position_end;
         scan_batch_free(batch);
     } else if (key_scan_is_blocked(scans, part->request->query.database, part->position,
                                    part->position_end)) {
-        part->request->avoids_batches = true;
+        part->request->batches_from = UINT64_MAX;
         scan_batch_free(batch);
     } else {
         part->batch = batch;
@@ -523,8 +523,10 @@ static void part_start(struct key_scans *scans, struct scan_request *request)
     arena_init(&part->arena, 4096);
     list_push_back(&request->parts, &part->link);
     scans->parts_ahead += request->parts_count++ > 0;
-    if (!request->avoids_batches && expected_end(request) > part->position) {
-        plan_batch(scans, part, expected_end(request));
+    /* A batch has the same minimum size as any other page. */
+    uint64_t batch_limit = expected_end(request, MAX(keys_left(request), (uint32_t)SCAN_COUNT_MIN));
+    if (part->position >= request->batches_from && part->position < batch_limit) {
+        plan_batch(scans, part, batch_limit);
     }
     uint64_t outer = tracer_enter(&scans->env->tracer, request->pending.trace.span);
     pending_add(scans->env, &part->pending, part->batch != NULL ? &BATCH : &PART, scans,
@@ -542,8 +544,8 @@ static void part_start(struct key_scans *scans, struct scan_request *request)
 static bool wants_part(const struct key_scans *scans, const struct scan_request *request)
 {
     return request->parts_count == 0 ||
-           (request->planned < expected_end(request) && request->parts_count < PARTS_MAX &&
-            scans->parts_ahead < PARTS_AHEAD_MAX);
+           (request->planned < expected_end(request, keys_left(request)) &&
+            request->parts_count < PARTS_MAX && scans->parts_ahead < PARTS_AHEAD_MAX);
 }
 
 /* Return true if the result is large enough. A slow request, such as one over many deleted keys,
@@ -1015,11 +1017,21 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 
 /* -- The events of a batch. */
 
-/* The part may be freed. */
-static void batch_end(struct key_scans *scans, struct scan_part *part, enum outcome outcome)
+/* End a batch with the responses so far. It fails if they make no progress. The part may be freed.
+ */
+static void batch_end(struct key_scans *scans, struct scan_part *part)
 {
+    const struct message_scan_page all = scan_batch_page(part->batch);
+
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        part->pages[i] = (struct scan_page){.received = true,
+                                            .position_end = all.position_end,
+                                            .skipped = all.skipped / part->targets_count};
+    }
+    part->pages[0].listed = all.listed;
+    part->pages[0].count = all.listed_count;
     pending_remove(scans->env, &part->pending);
-    part->outcome = outcome;
+    part->outcome = all.position_end > part->position ? OUTCOME_DONE : OUTCOME_NO_QUORUM;
     part->is_complete = true;
     part_changed(scans, part);
 }
@@ -1029,18 +1041,9 @@ static void on_batch_page(struct pending_request *pending, uint16_t from,
 {
     struct scan_part *part = part_of(pending);
 
-    if (!scan_batch_on_page(part->batch, from, &response->scan_page)) {
-        batch_end(pending->context, part, OUTCOME_NO_QUORUM);
-    } else if (scan_batch_awaited_count(part->batch) == 0) {
-        const struct message_scan_page all = scan_batch_page(part->batch);
-        for (unsigned i = 0; i < part->targets_count; i++) {
-            part->pages[i] = (struct scan_page){.received = true,
-                                                .position_end = all.position_end,
-                                                .skipped = all.skipped / part->targets_count};
-        }
-        part->pages[0].listed = all.listed;
-        part->pages[0].count = all.listed_count;
-        batch_end(pending->context, part, OUTCOME_DONE);
+    if (!scan_batch_on_page(part->batch, from, &response->scan_page) ||
+        scan_batch_awaited_count(part->batch) == 0) {
+        batch_end(pending->context, part);
     }
 }
 
@@ -1051,7 +1054,7 @@ static void on_batch_wake(struct pending_request *pending)
     struct env *env = scans->env;
 
     if (env->now.ns >= part->late_ns || scan_batch_probe(part->batch)) {
-        batch_end(scans, part, OUTCOME_SLOW_QUORUM);
+        batch_end(scans, part);
     } else {
         uint64_t next_ns = snitch_next_probe_ns(env, part->sent_ns);
         pending_wake_at(env, pending, MIN(part->late_ns, next_ns));
@@ -1061,7 +1064,7 @@ static void on_batch_wake(struct pending_request *pending)
 static void on_batch_member(struct pending_request *pending, struct member_change change)
 {
     if (change.was_live && scan_batch_awaits(part_of(pending)->batch, change.member)) {
-        batch_end(pending->context, part_of(pending), OUTCOME_NO_QUORUM);
+        batch_end(pending->context, part_of(pending));
     }
 }
 

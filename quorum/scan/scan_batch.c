@@ -6,6 +6,7 @@
 #include "quorum/env/snitch.h"
 #include "quorum/scan/scan.h"
 #include "quorum/scan/scan_replica.h"
+#include "ring/slot.h"
 
 enum { PAGE_SIZE_MAX = 8 * 1024 * 1024 };
 
@@ -17,8 +18,8 @@ struct scan_batch {
     uint64_t position, position_end;
     uint32_t skipped;
     unsigned members_count, awaited_count;
-    struct buf
-        partitions[]; /* By member: an array of uint16_t, which is empty after its response. */
+    /* By member: an array of uint16_t, which is empty after its response. */
+    struct buf partitions[];
 };
 
 struct scan_batch *scan_batch_new(struct key_scans *scans)
@@ -135,9 +136,18 @@ bool scan_batch_probe(struct scan_batch *batch)
 
 struct message_scan_page scan_batch_page(const struct scan_batch *batch)
 {
-    ASSERT(batch->awaited_count == 0);
+    uint32_t partitions_count = batch->scans->env->options.partitions_count;
+    uint64_t end = batch->position_end;
+
+    for (uint16_t member = 0; member < batch->members_count; member++) {
+        if (scan_batch_awaits(batch, member)) {
+            uint64_t slot =
+                slot_partition_first(partitions_of(batch, member).items[0], partitions_count);
+            end = MIN(end, slot << 32);
+        }
+    }
     return (struct message_scan_page){
-        .position_end = batch->position_end,
+        .position_end = end,
         .listed = (const void *)batch->listed.data,
         .listed_count = (uint32_t)(batch->listed.size / sizeof(struct message_listed)),
         .skipped = batch->skipped,

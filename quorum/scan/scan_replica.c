@@ -47,6 +47,7 @@ enum {
     GAP_SLOTS_MIN = 256, /* A shorter run of empty slots is always read. */
     GAP_FAST_MS = 2,
     GAP_SLOW_MS = 20,
+    BATCH_READS_MS = 50, /* A page of a batch goes on for this long: half of a call of SCAN. */
     GAP_REMOVALS = 4096, /* After so many records were removed, earlier timings mean nothing. */
 };
 
@@ -65,10 +66,11 @@ struct local_scan {
     struct scan_partitions partitions; /* Owned. A scan that has some is not kept. */
 
     /* The latest request. */
-    bool is_waiting;  /* It has no response yet. */
-    uint16_t from;    /* The requesting member; QUORUM_MEMBER_NONE for this node. */
-    uint64_t request; /* The id that the response repeats. */
-    uint64_t span;    /* Of its wait for keys that are read ahead, or 0. */
+    bool is_waiting;         /* It has no response yet. */
+    uint16_t from;           /* The requesting member; QUORUM_MEMBER_NONE for this node. */
+    uint64_t request;        /* The id that the response repeats. */
+    uint64_t span;           /* Of its wait for keys that are read ahead, or 0. */
+    uint64_t reads_until_ns; /* After this time, a page of a batch ends at the next gap. */
     struct listing_request page;
     struct bytes first; /* If not empty, the page begins inside its position, at this key. */
 
@@ -422,6 +424,7 @@ static bool reads_on(const struct key_scans *scans, const struct local_scan *sca
         }
     }
     return scan->partitions.count > 0 && scan->listing.end < scan->page.position_end &&
+           scans->env->now.ns < scan->reads_until_ns &&
            count + LISTING_SLACK / 2 < scan->records_max &&
            scan->listing.keys.size < LISTING_PAGE_SIZE;
 }
@@ -440,7 +443,7 @@ static void on_read(void *context, uint64_t id, enum err err, const struct quoru
     bool is_fresh = scan->page.is_fresh;
     struct bytes last = err == OK && count > 0 ? entries[count - 1].key : (struct bytes){0};
     uint64_t end = err != OK ? 0 : covered_until(scan, last, more && count > 0);
-    bool collides = is_fresh && end <= scan->page.position;
+    bool collides = is_fresh && MAX(end, scan->listing.end) <= scan->page.position;
     if (err != OK && is_fresh) {
         struct message refusal = {.type = MESSAGE_SCAN_PAGE,
                                   .request = scan->request,
@@ -581,6 +584,7 @@ static void read_page(struct key_scans *scans, uint16_t from, const struct messa
     timer_cancel(scans->env->timers, &scan->timer);
     scan->is_waiting = true;
     scan->from = from;
+    scan->reads_until_ns = scans->env->now.ns + BATCH_READS_MS * NS_PER_MS;
     scan->request = message->request;
     scan->page = (struct listing_request){
         .position = message->scan.position,

@@ -86,6 +86,9 @@ static void write_keys(struct cluster *cluster, const char *prefix, unsigned cou
     cluster_run(cluster, 200 * NS_PER_MS);
 }
 
+static unsigned calls_count;     /* Of the latest scan. */
+static uint64_t longest_call_ns; /* In virtual time. */
+
 /* Return the number of keys of a complete scan, and count its frames. */
 static unsigned scan_all(struct cluster *cluster, unsigned count)
 {
@@ -93,12 +96,16 @@ static unsigned scan_all(struct cluster *cluster, unsigned count)
     int64_t cursor = 0;
 
     reset_counts();
+    longest_call_ns = calls_count = 0;
     do {
+        uint64_t begin_ns = cluster->now_ns;
         struct resp_value reply =
             cluster_call(cluster, 0, 0, "SCAN %lld COUNT %u", (long long)cursor, count);
         ck_assert_uint_eq(reply.items_count, 2);
         ck_assert(bytes_to_i64(reply.items[0].text, &cursor));
         keys_count += reply.items[1].items_count;
+        calls_count++;
+        longest_call_ns = MAX(longest_call_ns, cluster->now_ns - begin_ns);
     } while (cursor != 0);
     return keys_count;
 }
@@ -138,6 +145,49 @@ TEST(a_scan_is_complete_when_a_batch_ends_early_or_fails)
         ck_assert_uint_lt(cluster.now_ns, cluster.hosts[i].paused_until_ns);
         cluster_run(&cluster, 5 * NS_PER_SECOND);
     }
+    stop(&cluster);
+}
+END_TEST
+
+TEST(a_small_count_does_not_make_batches_small)
+{
+    struct cluster cluster;
+
+    start(&cluster, NODES, 1024);
+    write_keys(&cluster, "key", KEYS_COUNT);
+    ck_assert_uint_eq(scan_all(&cluster, 10), KEYS_COUNT);
+    ck_assert_uint_le(frames[MESSAGE_SCAN], 5 * NODES);
+    stop(&cluster);
+}
+END_TEST
+
+TEST(a_batch_on_slow_disks_ends_in_time)
+{
+    struct cluster cluster;
+
+    start(&cluster, 8, 1024);
+    write_keys(&cluster, "key", KEYS_COUNT);
+    for (unsigned i = 0; i < cluster.hosts_count; i++) {
+        cluster.hosts[i].scan_ns = 40 * NS_PER_MS;
+    }
+    ck_assert_uint_eq(scan_all(&cluster, 1000), KEYS_COUNT);
+    ck_assert_uint_le(longest_call_ns, 200 * NS_PER_MS);
+    ck_assert_uint_le(calls_count, 40);
+    stop(&cluster);
+}
+END_TEST
+
+TEST(a_batch_keeps_the_partitions_before_those_of_a_slow_member)
+{
+    enum { PARTITIONS = 256 };
+    struct cluster cluster;
+
+    start(&cluster, NODES, PARTITIONS);
+    write_keys(&cluster, "key", KEYS_COUNT);
+    cluster.hosts[NODES / 2].scan_ns = 2 * NS_PER_SECOND;
+    ck_assert_uint_eq(scan_all(&cluster, 1000), KEYS_COUNT);
+    /* At most one call ends before each of the member's partitions, and one after it. */
+    ck_assert_uint_le(calls_count, 2 * (3 * PARTITIONS / NODES));
     stop(&cluster);
 }
 END_TEST
@@ -184,7 +234,9 @@ TEST(info_takes_no_counts_from_a_round_that_began_before_it)
 }
 END_TEST
 
-UNIT_MAIN(a_burst_of_clients_shares_the_rounds_of_info,
+UNIT_MAIN(a_small_count_does_not_make_batches_small, a_batch_on_slow_disks_ends_in_time,
+          a_batch_keeps_the_partitions_before_those_of_a_slow_member,
+          a_burst_of_clients_shares_the_rounds_of_info,
           info_takes_no_counts_from_a_round_that_began_before_it,
           a_scan_of_few_keys_asks_each_member_at_most_three_times,
           a_scan_is_complete_when_a_batch_ends_early_or_fails)
