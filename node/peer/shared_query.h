@@ -1,7 +1,8 @@
 /* node/peer/shared_query.h - lets many clients share the rounds of one query to all members.
  *
  * At most one round is in flight. Its result may be older than a query that arrives meanwhile, so
- * all such queries share the next round. The table of client operations bounds their number. */
+ * all such queries share the next round, and may wait for two timeouts. The table of client
+ * operations bounds their number. */
 #pragma once
 
 #include "node/env/env.h"

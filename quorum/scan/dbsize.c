@@ -26,7 +26,6 @@ struct count_request {
     uint64_t lock_deadline_ns; /* The count does not wait for locks beyond this time. */
     uint64_t sent_ns;
     bool awaits_retry;
-    bool has_left_slow; /* A very slow member is left once, because the next attempt may need it. */
     uint16_t partitions[CONFIGURATION_MEMBERS_MAX]; /* By awaited member: one that it counts. */
     bool awaited[CONFIGURATION_MEMBERS_MAX];        /* By member: a response is outstanding. */
     unsigned awaited_count;                         /* The number of those members. */
@@ -221,6 +220,18 @@ static void on_timeout(struct pending_request *pending)
     finish(pending->context, request_of(pending), OUTCOME_SLOW_QUORUM);
 }
 
+/* Return true if an awaited member is very slow, and another attempt would give its partition to a
+ * replica that is not. */
+static bool should_replace(struct dbsize *dbsize, const struct count_request *request,
+                           uint16_t member)
+{
+    uint16_t partition = request->partitions[member];
+    uint32_t able = counting_replicas(dbsize, partition, request->query.regional);
+
+    return snitch_avoids(dbsize->env, member, partition) &&
+           snitch_avoided_replicas(dbsize->env, partition, able) != able;
+}
+
 static void on_wake(struct pending_request *pending)
 {
     struct dbsize *dbsize = pending->context;
@@ -228,10 +239,9 @@ static void on_wake(struct pending_request *pending)
     struct env *env = dbsize->env;
 
     for (uint16_t m = 0; m < env->options.members_count; m++) {
-        if (request->awaited[m] && !request->awaits_retry && !request->has_left_slow) {
+        if (request->awaited[m] && !request->awaits_retry) {
             snitch_probe(env, m, request->partitions[m]);
-            request->has_left_slow = snitch_avoids(env, m, request->partitions[m]);
-            request->awaits_retry = request->has_left_slow;
+            request->awaits_retry = should_replace(dbsize, request, m);
         }
     }
     if (request->awaits_retry) {

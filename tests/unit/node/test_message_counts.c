@@ -234,7 +234,32 @@ TEST(info_takes_no_counts_from_a_round_that_began_before_it)
 }
 END_TEST
 
-UNIT_MAIN(a_small_count_does_not_make_batches_small, a_batch_on_slow_disks_ends_in_time,
+TEST(a_round_of_info_survives_a_hung_member_and_clients_that_leave)
+{
+    enum { CLIENTS = 100 };
+    struct cluster cluster;
+
+    start(&cluster, 6, 64);
+    write_keys(&cluster, "key", KEYS_COUNT);
+    cluster_pause(&cluster, 5, cluster.now_ns + 10 * NS_PER_SECOND);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        send_line(&cluster, 0, i % 4 < 2 ? "INFO keyspace\r\n" : "INFO\r\n");
+        if (i % 2 == 0) {
+            cluster_disconnect(&cluster, 0, cluster.client_last);
+        }
+    }
+    cluster_run(&cluster, 500 * NS_PER_MS);
+    ck_assert_uint_eq(count_in_output("db0:keys=80,"), CLIENTS / 2);
+    /* The node stops while clients wait for the current round and for the next. */
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        send_line(&cluster, 0, i % 2 == 0 ? "INFO keyspace\r\n" : "INFO\r\n");
+    }
+    stop(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(a_round_of_info_survives_a_hung_member_and_clients_that_leave,
+          a_small_count_does_not_make_batches_small, a_batch_on_slow_disks_ends_in_time,
           a_batch_keeps_the_partitions_before_those_of_a_slow_member,
           a_burst_of_clients_shares_the_rounds_of_info,
           info_takes_no_counts_from_a_round_that_began_before_it,
