@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { DIAL_TIMEOUT_MS = 1000, CALL_MAX_S = 20 };
+enum { DIAL_TIMEOUT_MS = 1000, CALL_MAX_S = 20, PEER_PORT = 8379 };
 
 /* One end of a connection between two hosts. The other end of `id` is `id ^ 1`, and the even one
  * has dialed. */
@@ -116,13 +116,15 @@ static void set_timer(struct cluster *cluster, unsigned index, uint64_t at_ns)
 
 /* -- The network. */
 
-/* Return the host of an address "10.0.HIGH.LOW:PORT". */
+/* Return the host of an address "10.0.HIGH.LOW:PORT". A port above PEER_PORT is that of a further
+ * member on the same machine (ring/host.h), for which one of the following hosts stands. */
 static unsigned host_at(const struct cluster *cluster, const char *address)
 {
     char *end;
     unsigned long high = strtoul(address + strlen("10.0."), &end, 10);
-    unsigned index = (unsigned)(high << 8 | strtoul(end + 1, NULL, 10)) - 1;
+    unsigned index = (unsigned)(high << 8 | strtoul(end + 1, &end, 10)) - 1;
 
+    index += (unsigned)strtoul(end + 1, NULL, 10) - PEER_PORT;
     ASSERT(index < cluster->hosts_count);
     return index;
 }
@@ -771,8 +773,8 @@ void cluster_init(struct cluster *cluster, unsigned hosts_count)
     for (unsigned i = 0; i < hosts_count; i++) {
         struct host *host = &cluster->hosts[i];
         (void)snprintf(host->name, sizeof(host->name), "n%0*u", hosts_count > 9 ? 4 : 1, i + 1);
-        (void)snprintf(host->address, sizeof(host->address), "10.0.%u.%u:8379", (i + 1) >> 8 & 255,
-                       (i + 1) & 255);
+        (void)snprintf(host->address, sizeof(host->address), "10.0.%u.%u:%d", (i + 1) >> 8 & 255,
+                       (i + 1) & 255, PEER_PORT);
         host->directory.storage = memory_new();
         host->feature_level = feature_level_supported();
         host->deadline_ns = UINT64_MAX;

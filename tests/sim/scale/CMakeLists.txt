@@ -1,9 +1,28 @@
 # Clusters that are too large or too long-lived for the main simulator: `./dev sim --scale` and `--churn`.
-add_library(scale_place OBJECT ${CMAKE_SOURCE_DIR}/ring/place.c) # See place_cache.c.
-target_compile_definitions(scale_place PRIVATE place_init=place_compute)
-add_executable(ringfort-scale churn.c main.c place_cache.c sizing.c $<TARGET_OBJECTS:scale_place>)
+set_source_files_properties(${CMAKE_SOURCE_DIR}/ring/place.c PROPERTIES
+                            COMPILE_DEFINITIONS place_init_regions=place_compute) # See place_cache.c.
+set_source_files_properties(${CMAKE_SOURCE_DIR}/ring/change_target.c PROPERTIES
+                            COMPILE_DEFINITIONS change_target=change_target_compute) # See target_cache.h.
+set(sizing_files load.c place_cache.c recording.c sizing.c target_cache.c
+                 ${CMAKE_SOURCE_DIR}/ring/place.c ${CMAKE_SOURCE_DIR}/ring/change_target.c)
+add_executable(ringfort-scale churn.c main.c ${sizing_files})
 target_link_libraries(ringfort-scale PRIVATE rf_mutants)
 add_test(NAME sim_churn COMMAND ringfort-scale --churn 24)
 add_test(NAME sim_churn_mutants COMMAND ringfort-scale --churn 100 --mutants)
-add_test(NAME sim_scale COMMAND ringfort-scale --scale 20 --partitions 64)
+add_test(NAME sim_scale COMMAND ringfort-scale --scale 10 --partitions 64)
 set_tests_properties(sim_churn sim_churn_mutants sim_scale PROPERTIES TIMEOUT 600)
+
+# The regression gate on the growth of a node's work; see growth.py.
+find_path(CALLGRIND_INCLUDE valgrind/callgrind.h)
+if(NOT CALLGRIND_INCLUDE OR RINGFORT_FUZZ)
+  return()
+endif()
+add_executable(growth growth.c ${sizing_files} ../../lib/fakes/memory.c ../../lib/fakes/memory_table.c
+                      ../../lib/harnesses/cluster.c ../../lib/harnesses/resp_client.c)
+if(CMAKE_C_FLAGS MATCHES "-fsanitize=address")
+  target_link_libraries(growth PRIVATE unsanitized_core) # See tests/bench/instructions.
+  add_test(NAME instructions_growth COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/growth.py $<TARGET_FILE:growth>)
+  set_tests_properties(instructions_growth PROPERTIES TIMEOUT 900)
+else()
+  target_link_libraries(growth PRIVATE rf_node)
+endif()

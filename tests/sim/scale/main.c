@@ -16,7 +16,7 @@ enum mutant mutant_on = MUTANT_none;
 static const char USAGE[] =
     "usage: ringfort-scale --scale NODES [--partitions P] [--full-mesh] [--minutes M] [--verbose]\n"
     "       ringfort-scale --churn JOINS [--seed S] [--mutants] [--minutes M] [--verbose]\n"
-    "NODES is from 3 to 1023, and P is a power of two up to 16384 (default: 1024).\n"
+    "NODES is from 3 to 1022, and P is a power of two up to 16384 (default: 1024).\n"
     "M limits the real time (default: 10).\n";
 
 struct arguments {
@@ -49,8 +49,9 @@ static bool parse(int count, char **words, struct arguments *out)
         }
     }
     return slot_partitions_count_valid((uint32_t)out->partitions) &&
-           (out->joins > 0 ? out->nodes == 0
-                           : out->nodes >= 3 && out->nodes < CONFIGURATION_MEMBERS_MAX);
+           (out->joins > 0
+                ? out->nodes == 0
+                : out->nodes >= 3 && out->nodes + SIZING_JOINERS <= CONFIGURATION_MEMBERS_MAX);
 }
 
 /* Return whether the run fails with each mutant. */
@@ -86,9 +87,10 @@ int main(int count, char **words)
     uint64_t deadline_ns =
         clock_ns(CLOCK_MONOTONIC) + (uint64_t)arguments.minutes * 60 * NS_PER_SECOND;
     if (arguments.joins == 0) {
-        const struct sizing_options options = {(unsigned)arguments.nodes,
-                                               (unsigned)arguments.partitions, arguments.full_mesh,
-                                               deadline_ns, arguments.verbose};
+        const struct sizing_options options = {
+            (unsigned)arguments.nodes, (unsigned)arguments.partitions,
+            arguments.full_mesh,       deadline_ns,
+            arguments.verbose,         NULL /* recording */};
         return sizing_run(&options) ? 0 : 1;
     }
     const struct churn_options options = {(unsigned)arguments.joins, (uint64_t)arguments.seed,

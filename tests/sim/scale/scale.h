@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/time_units.h"
+#include "ring/place.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 
@@ -23,3 +24,6 @@ static inline void scale_init(struct cluster *cluster, unsigned hosts_count, uns
     cluster_set_members(cluster, members_count);
     cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
 }
+
+/* Initialize `place` as a copy of `table`. The caller releases it. */
+void scale_copy_place(struct place *place, const struct place *table);
