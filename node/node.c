@@ -212,7 +212,7 @@ static void on_peer_blocked(struct node *node, const struct event_peer_blocked *
     if (connection == NULL) {
         return;
     }
-    connection_set_blocked(connection, event->blocked);
+    link_on_blocked(&node->links, connection, event->blocked);
     if (!connection->blocked) {
         pubsub_bus_on_unblocked(&node->bus, connection);
     }

@@ -22,6 +22,7 @@ enum connection_state {
 
 struct connection {
     uint64_t id;
+    size_t index; /* In links.connections. */
     enum connection_state state;
     uint16_t member; /* MEMBER_NONE on an accepted connection until a HELLO names a member. */
     bool dialed;
