@@ -297,6 +297,19 @@ static void choose_map_region(struct view_cache *cache)
     }
 }
 
+/* A node that is cut off searches a live member for nearly every partition. */
+static void fill_skipped(struct view_cache *cache, bool in_any_region)
+{
+    uint16_t skipped = 0;
+
+    for (unsigned i = cache->members->count; i-- > 0;) {
+        cache->entries[i].skipped[in_any_region] = skipped;
+        skipped = view_member_takes_slots(&cache->entries[i], in_any_region)
+                      ? 0
+                      : (uint16_t)(skipped + 1);
+    }
+}
+
 static void fill_small_share(struct view_cache *cache)
 {
     const struct configuration *latest = &cache->topology->latest;
@@ -328,6 +341,8 @@ static void rebuild(struct view_cache *cache)
         view->present_count += !member_table_has_left(cache->members, i);
     }
     choose_map_region(cache);
+    fill_skipped(cache, false /* in_any_region */);
+    fill_skipped(cache, true /* in_any_region */);
     view->members = cache->entries;
     view->members_count = cache->members->count;
     view->self = cache->members->self;

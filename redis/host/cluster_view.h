@@ -43,7 +43,10 @@ struct view_member {
     unsigned weight;
     enum member_status status; /* A MEMBER_GONE member keeps its index but is not displayed. */
     bool self, live, connected;
-    bool is_off_map;        /* The member is outside the region that this node's slot map covers. */
+    bool is_off_map; /* The member is outside the region that this node's slot map covers. */
+    /* A search for a member that can take slots may skip this many members after this one: [0] in
+     * the region of the slot map, [1] in any region. */
+    uint16_t skipped[2];
     bool bootstrapping;     /* The member is reachable but has no cluster id yet. */
     bool exited;            /* The process has exited, as opposed to being partitioned away. */
     bool duplicated;        /* Two processes use the member's node id, and both are refused. */
@@ -327,3 +330,11 @@ struct clients_io {
     struct tls_loader tls_loader;
     uint64_t session_number; /* The sessions get the numbers after this one. */
 };
+
+/* Return whether cluster-mode clients can be sent to a member. Unless `in_any_region`, it must be
+ * in the region of the slot map. */
+static inline bool view_member_takes_slots(const struct view_member *member, bool in_any_region)
+{
+    return member->live && !member->stopping && !member->rebuilding && member->cluster_port != 0 &&
+           (in_any_region || !member->is_off_map);
+}

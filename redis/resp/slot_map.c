@@ -2,11 +2,6 @@
 
 #include "ring/slot.h"
 
-static bool is_available(const struct view_member *member)
-{
-    return member->live && !member->stopping && !member->rebuilding && member->cluster_port != 0;
-}
-
 static const uint16_t *replicas_of(const struct place *place, unsigned slot)
 {
     return place_replicas(place, slot_partition((uint16_t)slot, place->partitions_count));
@@ -22,9 +17,10 @@ static int first_available(const struct cluster_view *view, unsigned slot, bool 
     for (unsigned i = 0; i < count + view->members_count; i++) {
         unsigned index = i < count ? replicas[i] : (replicas[0] + i - count) % view->members_count;
         const struct view_member *member = &view->members[index];
-        if (is_available(member) && (in_any_region || !member->is_off_map)) {
+        if (view_member_takes_slots(member, in_any_region)) {
             return (int)index;
         }
+        i += i < count ? 0 : member->skipped[in_any_region];
     }
     return -1;
 }
@@ -98,7 +94,8 @@ int slot_map_successor(const struct cluster_view *view, unsigned slot)
     for (unsigned i = 0; i < replicas_count + view->members_count; i++) {
         unsigned index = i < replicas_count ? replicas[i] : i - replicas_count;
         const struct view_member *member = &view->members[index];
-        if (!member->self && is_available(member) && member->status != MEMBER_GONE) {
+        if (!member->self && view_member_takes_slots(member, true /* in_any_region */) &&
+            member->status != MEMBER_GONE) {
             if (!member->is_off_map) {
                 return (int)index;
             }

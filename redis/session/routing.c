@@ -10,6 +10,7 @@
 #include "ring/slot.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 enum {
     CHECK_MS = 100,
@@ -95,22 +96,6 @@ static bool went_down(const struct routing *routing, const struct cluster_view *
                       unsigned member)
 {
     return routing->was_up[member] && !is_up(view, member);
-}
-
-/* Return true if a client may take `member` for the primary of a partition. A client may have
- * fetched its map at another time or from another node, so any replica that went down qualifies. */
-static bool may_be_primary(const struct routing *routing, const struct cluster_view *view,
-                           uint32_t partition, unsigned member)
-{
-    if (routing->primaries[partition] == member) {
-        return true;
-    }
-    const uint16_t *replicas = place_replicas(view->place, partition);
-    bool is_replica = false;
-    for (unsigned i = 0; i < place_replicas_count(view->place); i++) {
-        is_replica = is_replica || replicas[i] == member;
-    }
-    return is_replica && went_down(routing, view, member);
 }
 
 /* Return the primary to announce for a partition. node-redis 6.3.1 waits forever for a connection
@@ -206,24 +191,54 @@ struct slot_moves {
     uint64_t incarnations; /* The sum over the members that went down or returned. */
 };
 
-/* Write the slots that moved between two members, as in "0-511,600". */
-static void put_slot_ranges(struct buf *text, const struct routing *routing,
-                            const struct cluster_view *view, unsigned from, unsigned to)
-{
-    uint32_t count = routing->partitions_count;
+struct move {
+    uint16_t from, to, partition;
+};
 
-    for (uint32_t i = 0; i < count; i++) {
-        uint32_t first = i;
-        while (i < count && may_be_primary(routing, view, i, from) &&
-               next_primary(routing, view, i) == to) {
+static int compare_moves(const void *a, const void *b)
+{
+    const struct move *left = a, *right = b;
+
+    return left->from != right->from ? left->from - right->from
+           : left->to != right->to   ? left->to - right->to
+                                     : left->partition - right->partition;
+}
+
+/* Write a move for each member that a client may wrongly take for the primary of a partition, and
+ * return their number. A client may have fetched its map at another time or from another node, so
+ * any replica that went down qualifies. */
+static size_t list_moves(const struct routing *routing, const struct cluster_view *view,
+                         uint16_t partition, struct move *moves)
+{
+    const uint16_t *replicas = place_replicas(view->place, partition);
+    uint16_t from = routing->primaries[partition], to = next_primary(routing, view, partition);
+    size_t count = 0;
+
+    if (!is_up(view, to)) {
+        return 0;
+    }
+    if (from != to && from < view->members_count) {
+        moves[count++] = (struct move){from, to, partition};
+    }
+    for (unsigned i = 0; i < place_replicas_count(view->place); i++) {
+        if (replicas[i] != from && went_down(routing, view, replicas[i])) {
+            moves[count++] = (struct move){replicas[i], to, partition};
+        }
+    }
+    return count;
+}
+
+/* Write the slots of `count` sorted moves, as in "0-511,600". */
+static void put_slot_ranges(struct buf *text, const struct move *moves, size_t count,
+                            uint32_t partitions_count)
+{
+    for (size_t i = 0; i < count; i++) {
+        unsigned low = slot_partition_first(moves[i].partition, partitions_count);
+        while (i + 1 < count && moves[i + 1].partition == moves[i].partition + 1) {
             i++;
         }
-        if (i > first) {
-            unsigned low = slot_partition_first(first, count);
-            unsigned high = (i < count ? slot_partition_first(i, count) : SLOTS_COUNT) - 1;
-            buf_printf(text, low == high ? "%s%u" : "%s%u-%u", text->size == 0 ? "" : ",", low,
-                       high);
-        }
+        unsigned high = slot_partition_first(moves[i].partition + 1U, partitions_count) - 1U;
+        buf_printf(text, low == high ? "%s%u" : "%s%u-%u", text->size == 0 ? "" : ",", low, high);
     }
 }
 
@@ -239,26 +254,31 @@ static void collect_moves(struct slot_moves *moves, const struct routing *routin
                           const struct cluster_view *view)
 {
     struct reply reply = {.buf = &moves->encoded, .resp = 3};
+    struct move *list = mem_alloc(sizeof(*list) * routing->partitions_count *
+                                  (1 + place_replicas_count(view->place)));
+    size_t count = 0;
     struct buf slots;
 
-    buf_init(&slots, 1024 * 1024);
-    for (unsigned from = 0; from < view->members_count; from++) {
-        for (unsigned to = 0; to < view->members_count; to++) {
-            buf_clear(&slots);
-            if (from != to && is_up(view, to)) {
-                put_slot_ranges(&slots, routing, view, from, to);
-            }
-            if (slots.size > 0) {
-                unsigned changed = is_up(view, from) ? to : from;
-                moves->count++;
-                moves->incarnations += view->members[changed].verdict.incarnation;
-                reply_array(&reply, 3);
-                reply_address(&reply, view->members + from);
-                reply_address(&reply, view->members + to);
-                reply_bulk(&reply, buf_bytes(&slots));
-            }
-        }
+    for (uint16_t p = 0; p < routing->partitions_count; p++) {
+        count += list_moves(routing, view, p, list + count);
     }
+    qsort(list, count, sizeof(*list), compare_moves);
+    buf_init(&slots, 1024 * 1024);
+    for (size_t first = 0, end = 0; first < count; first = end) {
+        unsigned from = list[first].from, to = list[first].to;
+        while (end < count && list[end].from == from && list[end].to == to) {
+            end++;
+        }
+        buf_clear(&slots);
+        put_slot_ranges(&slots, list + first, end - first, routing->partitions_count);
+        moves->count++;
+        moves->incarnations += view->members[is_up(view, from) ? to : from].verdict.incarnation;
+        reply_array(&reply, 3);
+        reply_address(&reply, view->members + from);
+        reply_address(&reply, view->members + to);
+        reply_bulk(&reply, buf_bytes(&slots));
+    }
+    mem_free(list);
     buf_release(&slots);
 }
 

@@ -24,26 +24,51 @@ static unsigned range_end(const struct cluster_view *view, unsigned first)
     return slot_partition_first(partition, partitions_count) - 1U;
 }
 
-/* Return whether clients are told of a member. Some clients send KEYS or DBSIZE to every node that
- * they know, and would get each key once per region. */
-static bool is_listed(const struct cluster_view *view, unsigned index)
-{
-    const struct view_member *member = &view->members[index];
-    bool listed = member->self || !member->is_off_map;
+struct slot_range {
+    unsigned first, last;
+    struct slot_range *next;
+};
 
-    for (unsigned slot = 0; !listed && view->place != NULL && slot < SLOTS_COUNT;
-         slot += SLOTS_COUNT / view->place->partitions_count) {
-        listed = slot_map_advertised(view, slot) == index;
+/* The ranges that are advertised at one member, in ascending order. */
+struct shard {
+    struct slot_range *first, *last;
+    size_t count;
+};
+
+/* Return the shard of each member, in the arena of the command. */
+static const struct shard *list_shards(struct invocation *in, const struct cluster_view *view)
+{
+    struct arena *arena = &in->clients->arena;
+    struct shard *shards = arena_alloc_zero(arena, view->members_count * sizeof(*shards));
+
+    for (unsigned slot = 0; view->place != NULL && slot < SLOTS_COUNT;) {
+        struct shard *shard = &shards[slot_map_advertised(view, slot)];
+        struct slot_range *range = arena_alloc(arena, sizeof(*range));
+        *range = (struct slot_range){.first = slot, .last = range_end(view, slot)};
+        *(shard->count == 0 ? &shard->first : &shard->last->next) = range;
+        shard->last = range;
+        shard->count++;
+        slot = range->last + 1;
     }
-    return listed && member->status != MEMBER_GONE;
+    return shards;
 }
 
-static unsigned count_listed(const struct cluster_view *view, bool must_be_live)
+/* Return whether clients are told of a member. Some clients send KEYS or DBSIZE to every node that
+ * they know, and would get each key once per region. */
+static bool is_listed(const struct view_member *member, const struct shard *shard)
+{
+    return (member->self || !member->is_off_map || shard->count > 0) &&
+           member->status != MEMBER_GONE;
+}
+
+static unsigned count_listed(const struct cluster_view *view, const struct shard *shards,
+                             bool must_be_live)
 {
     unsigned count = 0;
 
     for (unsigned i = 0; i < view->members_count; i++) {
-        count += (view->members[i].live || !must_be_live) && is_listed(view, i);
+        count +=
+            (view->members[i].live || !must_be_live) && is_listed(&view->members[i], &shards[i]);
     }
     return count;
 }
@@ -123,6 +148,7 @@ enum run run_cluster_info(struct invocation *in)
     if (!invocation_require_cluster_mode(in)) {
         return RUN_REPLIED;
     }
+    const struct shard *shards = list_shards(in, view);
     buf_init(&text, 4096);
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
     unsigned lost = slots == 0 ? 0 : slots / view->place->partitions_count * view->unserved;
@@ -130,8 +156,8 @@ enum run run_cluster_info(struct invocation *in)
     buf_printf(&text, "cluster_state:%s\r\n", ok ? "ok" : "fail");
     buf_printf(&text, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", slots, slots - lost);
     buf_printf(&text, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", lost);
-    buf_printf(&text, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", count_listed(view, false),
-               count_listed(view, true));
+    buf_printf(&text, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n",
+               count_listed(view, shards, false), count_listed(view, shards, true));
     buf_printf(&text, "cluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n",
                (unsigned long long)view->configuration, (unsigned long long)view->configuration);
     buf_printf(&text, "cluster_stats_messages_sent:%llu\r\n",
@@ -180,28 +206,6 @@ enum run run_cluster_slots(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Append the first and last slot of each range advertised at `member`, unless `reply` is NULL.
- * Return the number of ranges. */
-static size_t reply_member_ranges(const struct cluster_view *view, unsigned member,
-                                  struct reply *reply)
-{
-    size_t count = 0;
-    unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
-
-    for (unsigned slot = 0; slot < slots;) {
-        unsigned last = range_end(view, slot);
-        if (slot_map_advertised(view, slot) == member) {
-            count++;
-            if (reply != NULL) {
-                reply_integer(reply, slot);
-                reply_integer(reply, last);
-            }
-        }
-        slot = last + 1;
-    }
-    return count;
-}
-
 enum run run_cluster_shards(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
@@ -210,16 +214,20 @@ enum run run_cluster_shards(struct invocation *in)
     if (!invocation_require_cluster_mode(in) || slot_map_reply_if_down(&in->reply, view)) {
         return RUN_REPLIED;
     }
-    reply_array(reply, count_listed(view, false));
+    const struct shard *shards = list_shards(in, view);
+    reply_array(reply, count_listed(view, shards, false));
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = view->members + i;
-        if (!is_listed(view, i)) {
+        if (!is_listed(&view->members[i], &shards[i])) {
             continue;
         }
         reply_map(reply, 2);
         reply_bulk_text(reply, "slots");
-        reply_array(reply, reply_member_ranges(view, i, NULL) * 2);
-        reply_member_ranges(view, i, reply);
+        reply_array(reply, shards[i].count * 2);
+        for (const struct slot_range *range = shards[i].first; range != NULL; range = range->next) {
+            reply_integer(reply, range->first);
+            reply_integer(reply, range->last);
+        }
         reply_bulk_text(reply, "nodes");
         reply_array(reply, 1);
         bool named = address_is_hostname(member->cluster_host);
@@ -247,7 +255,7 @@ enum run run_cluster_shards(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Append one line of CLUSTER NODES. The ping time is 0 unless a ping is outstanding.
+/* Begin a line of CLUSTER NODES. The ping time is 0 unless a ping is outstanding.
  *
  *     <id> <ip>:<port>@<cport>[,<name>] <flags> - <ping> <pong> <epoch> <link> <slots...> */
 static void put_node(struct buf *text, const struct clients *clients,
@@ -257,7 +265,6 @@ static void put_node(struct buf *text, const struct clients *clients,
     int64_t wall_ms = clients->now.wall_ms;
     int64_t ping_ms = member->waits_for_pong ? wall_ms - (int64_t)member->ping_ms_ago : 0;
     int64_t pong_ms = member->has_pong ? wall_ms - (int64_t)member->pong_ms_ago : 0;
-    unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
 
     bool named = address_is_hostname(member->cluster_host);
     bool known = member->cluster_port != 0; /* False while joining, or without cluster-listen. */
@@ -268,12 +275,13 @@ static void put_node(struct buf *text, const struct clients *clients,
                known ? "" : ",noaddr", /* Clients skip such a node, but fail on port 0. */
                (long long)ping_ms, (long long)pong_ms, (unsigned long long)view->configuration,
                member->connected || member->self ? "connected" : "disconnected");
-    for (unsigned slot = 0; slot < slots;) {
-        unsigned last = range_end(view, slot);
-        if (slot_map_advertised(view, slot) == index) {
-            buf_printf(text, slot == last ? " %u" : " %u-%u", slot, last);
-        }
-        slot = last + 1;
+}
+
+/* End a line of CLUSTER NODES. */
+static void put_slots(struct buf *text, const struct shard *shard)
+{
+    for (const struct slot_range *range = shard->first; range != NULL; range = range->next) {
+        buf_printf(text, range->first == range->last ? " %u" : " %u-%u", range->first, range->last);
     }
     buf_printf(text, "\n");
 }
@@ -286,10 +294,12 @@ enum run run_cluster_nodes(struct invocation *in)
     if (!invocation_require_cluster_mode(in)) {
         return RUN_REPLIED;
     }
+    const struct shard *shards = list_shards(in, view);
     buf_init(&text, 64 * 1024 * 1024);
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (is_listed(view, i)) {
+        if (is_listed(&view->members[i], &shards[i])) {
             put_node(&text, in->clients, view, i);
+            put_slots(&text, &shards[i]);
         }
     }
     reply_verbatim(&in->reply, buf_bytes(&text));
