@@ -711,18 +711,24 @@ uint32_t change_moving(const struct configuration *configuration)
     return moving;
 }
 
-bool change_awaits(const struct configuration *configuration, uint16_t member)
+void change_find_awaited(const struct configuration *configuration, bool *awaited)
 {
-    bool awaits = false;
-
-    for (uint32_t p = 0; p < configuration->partitions_count && !awaits; p++) {
+    memset(awaited, 0, configuration->members_count * sizeof(*awaited));
+    for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
-        awaits = partition->old.count > 0
-                     ? configured_set_has(&partition->new, member) &&
-                           must_catch_up(configuration, partition, member)
-                     : partition->leaving_count > 0 && configured_partition_has(partition, member);
+        for (unsigned i = 0; i < partition->new.count; i++) {
+            uint16_t member = partition->new.members[i];
+            awaited[member] |= partition->old.count > 0
+                                   ? must_catch_up(configuration, partition, member)
+                                   : partition->leaving_count > 0;
+        }
+        for (unsigned i = 0; i < partition->leaving_count && partition->old.count == 0; i++) {
+            awaited[partition->leaving[i]] = true;
+        }
     }
-    return awaits && configuration->members[member].status < MEMBER_REMOVED;
+    for (unsigned i = 0; i < configuration->members_count; i++) {
+        awaited[i] &= configuration->members[i].status < MEMBER_REMOVED;
+    }
 }
 
 uint32_t change_replication_copies_left(const struct configuration *configuration)

@@ -65,8 +65,9 @@ bool change_has_no_data(const struct configuration *configuration, uint16_t memb
 /* Return whether `member` is leaving because an active member replaces it. If such a member dies,
  * it is removed automatically, because the new replicas hold every acknowledged write. */
 bool change_is_replaced(const struct configuration *configuration, uint16_t member);
-/* Return whether some move waits for `member` to catch up, hand off or accept a handoff. */
-bool change_awaits(const struct configuration *configuration, uint16_t member);
+/* Set `awaited`, which has an entry for each member, to whether some move waits for that member to
+ * catch up, hand off or accept a handoff. */
+void change_find_awaited(const struct configuration *configuration, bool *awaited);
 /* Return whether every replica that must copy `partition`, which is in a joint epoch, has done so.
  */
 bool change_is_caught_up(const struct configuration *configuration,

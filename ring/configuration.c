@@ -1,5 +1,6 @@
 #include "ring/configuration.h"
 
+#include "base/groups.h"
 #include "ring/host.h"
 #include "ring/slot.h"
 
@@ -577,12 +578,13 @@ static bool get_tail(struct reader *in, struct configuration *head)
 
 static bool names_are_unique(const struct configuration *configuration)
 {
+    struct bytes names[CONFIGURATION_MEMBERS_MAX] = {{0}};
+    uint16_t firsts[CONFIGURATION_MEMBERS_MAX];
+
     for (unsigned i = 0; i < configuration->members_count; i++) {
-        if (configuration_find(configuration, configuration->members[i].ring.name) != (int)i) {
-            return false;
-        }
+        names[i] = bytes_of(configuration->members[i].ring.name);
     }
-    return true;
+    return groups_find(names, configuration->members_count, firsts) == configuration->members_count;
 }
 
 static bool replication_is_valid(struct configured_replication replication)

@@ -1,5 +1,6 @@
 #include "ring/fair_share.h"
 
+#include "base/groups.h"
 #include "ring/host.h"
 
 #include <string.h>
@@ -19,9 +20,17 @@ static bool in_same_domain(const struct ring_member *a, const struct ring_member
 static void number_domains(struct domains *domains, const struct ring_member *const *members,
                            unsigned members_count, enum domain_level level)
 {
+    struct bytes names[RING_MEMBERS_MAX] = {{0}};
+    uint16_t firsts[RING_MEMBERS_MAX];
+
+    for (unsigned m = 0; m < members_count; m++) {
+        names[m] =
+            level == DOMAIN_RACK ? bytes_of(members[m]->rack) : host_name_of(members[m]->name);
+    }
+    (void)groups_find(names, members_count, firsts);
     *domains = (struct domains){.of = mem_alloc_zero(members_count, sizeof(uint16_t))};
     for (unsigned m = 0; m < members_count; m++) {
-        unsigned same = level == DOMAIN_MEMBER ? m : 0;
+        unsigned same = level == DOMAIN_MEMBER ? m : firsts[m];
         while (!in_same_domain(members[same], members[m], level)) {
             same++;
         }

@@ -1,13 +1,16 @@
 #include "ring/host.h"
 
-#include "base/bytes.h"
-
 #include <stdio.h>
 #include <string.h>
 
 bool host_is_first(const char *name)
 {
     return strchr(name, '+') == NULL;
+}
+
+struct bytes host_name_of(const char *name)
+{
+    return (struct bytes){(const uint8_t *)name, strcspn(name, "+")};
 }
 
 bool host_is_same(const char *a, const char *b)

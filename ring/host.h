@@ -6,12 +6,14 @@
  * that runs by itself is a host with one member. Pure. */
 #pragma once
 
-#include "base/base.h"
+#include "base/bytes.h"
 
 enum { HOST_MEMBERS_MAX = 64 };
 
 /* Return whether `name` is that of a host, and so of its first member. */
 bool host_is_first(const char *name);
+/* Return the part of the member name `name` that names its host. */
+struct bytes host_name_of(const char *name);
 /* Return whether the members named `a` and `b` are on the same host. */
 bool host_is_same(const char *a, const char *b);
 /* Return whether an operator means `member` by `name`: that is its name or its host's. */

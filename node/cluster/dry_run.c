@@ -19,17 +19,9 @@ struct forecast {
     unsigned active_count;
 };
 
-/* Identify a rack by the index of its first member. */
-static uint16_t rack_of(const struct configuration *configuration, unsigned member)
+static bool share_rack(const struct configuration *configuration, unsigned a, unsigned b)
 {
-    uint16_t first = 0;
-
-    ASSERT(member < configuration->members_count);
-    while (strcmp(configuration->members[first].ring.rack,
-                  configuration->members[member].ring.rack) != 0) {
-        first++;
-    }
-    return first;
+    return strcmp(configuration->members[a].ring.rack, configuration->members[b].ring.rack) == 0;
 }
 
 static void forecast_init(struct forecast *forecast, const struct configuration *latest,
@@ -104,7 +96,7 @@ static uint32_t count_rack_conflicts(const struct forecast *forecast)
         bool conflicts = false;
         for (unsigned i = 1; i < place_replicas_count(&forecast->target); i++) {
             for (unsigned j = 0; j < i; j++) {
-                conflicts = conflicts || rack_of(next, replicas[i]) == rack_of(next, replicas[j]);
+                conflicts = conflicts || share_rack(next, replicas[i], replicas[j]);
             }
         }
         count += conflicts;
@@ -181,8 +173,7 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
     bool has_racks = false;
 
     for (unsigned i = 0; i < next->members_count; i++) {
-        has_racks =
-            has_racks || (forecast->fair_after[i] > 0 && rack_of(next, i) != rack_of(next, 0));
+        has_racks = has_racks || (forecast->fair_after[i] > 0 && !share_rack(next, i, 0));
     }
     unsigned copies = place_replicas_count(&forecast->target);
     put_redundancy(&dry_run->topology->latest, next, request, copies, out);

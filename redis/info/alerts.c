@@ -47,7 +47,8 @@ struct collector {
     const struct cluster_view *view;
     struct arena *arena;
     struct alert **tail;
-    unsigned live_regions; /* Bit i: item i of the counts per region has a live member. */
+    unsigned live_regions;  /* Bit i: item i of the counts per region has a live member. */
+    unsigned advised_count; /* The members that are down and have got advice. */
 };
 
 static void add(struct collector *to, enum alert_kind kind, const char *text)
@@ -363,13 +364,17 @@ static void check_backup(struct collector *to)
 }
 
 /* Return what to do about a member that is down. The advice names only a subcommand that the
- * cluster would accept. */
+ * cluster would accept. Finding that out visits all members, so only the first ones get it. */
 static const char *advice_for_down(struct collector *to, const char *name)
 {
+    enum { ADVISED_MAX = 4 };
     struct change_request request = {.kind = CHANGE_REMOVE};
 
     if (!to->view->can_agree) {
         return "start it; too few members can vote to remove it";
+    }
+    if (to->advised_count++ >= ADVISED_MAX) {
+        return "start it";
     }
     snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", name);
     return arena_printf(to->arena,
@@ -380,19 +385,9 @@ static const char *advice_for_down(struct collector *to, const char *name)
                         name);
 }
 
-static bool host_is_live(const struct cluster_view *view, const char *name)
-{
-    for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].live && host_is_same(view->members[i].name, name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* `awaited` means that a handoff cannot finish without this member. A host or a region that is
- * down has one alert, under its own name. */
-static void check_down(struct collector *to, uint16_t index, bool awaited)
+/* `awaited` means that a handoff cannot finish without this member, and `is_partial` that its host
+ * has a live one. A host or a region that is down has one alert, under its own name. */
+static void check_down(struct collector *to, uint16_t index, bool awaited, bool is_partial)
 {
     const struct view_member *member = &to->view->members[index];
 
@@ -404,7 +399,9 @@ static void check_down(struct collector *to, uint16_t index, bool awaited)
     }
     char host[64];
     host_member_name(member->name, 0, host);
-    bool is_partial = host_is_live(to->view, host);
+    if (!is_partial && !host_is_first(member->name) && !awaited) {
+        return;
+    }
     const char *advice = is_partial
                              ? "other members of its host are live, so see the log of its service"
                              : advice_for_down(to, host);
@@ -487,18 +484,16 @@ static void check_space(struct collector *to, const struct view_member *member, 
     }
 }
 
-static void check_member(struct collector *to, uint16_t index)
+static void check_member(struct collector *to, uint16_t index, bool awaited, bool host_is_live)
 {
     const struct cluster_view *view = to->view;
     const struct view_member *member = &view->members[index];
     const struct quorum *quorum = clients_quorum(to->clients);
-    bool awaited = (!member->live || member->disk_space != DISK_SPACE_OK) &&
-                   index < view->agreed->members_count && change_awaits(view->agreed, index);
 
     if (member->live) {
         check_space(to, member, awaited);
     } else {
-        check_down(to, index, awaited);
+        check_down(to, index, awaited, host_is_live);
     }
     if (member->live && quorum != NULL && quorum_evicts_for_disk(quorum, index)) {
         add(to, ALERT_DISK_EVICTION,
@@ -518,10 +513,29 @@ static void check_member(struct collector *to, uint16_t index)
     }
 }
 
+static void check_members(struct collector *to)
+{
+    const struct cluster_view *view = to->view;
+    bool awaited[CONFIGURATION_MEMBERS_MAX] = {false}, is_live[CONFIGURATION_MEMBERS_MAX] = {false};
+    uint16_t hosts[CONFIGURATION_MEMBERS_MAX];
+
+    change_find_awaited(view->agreed, awaited);
+    format_find_hosts(view, hosts);
+    for (unsigned i = 0; i < view->members_count; i++) {
+        is_live[hosts[i]] |= view->members[i].live;
+    }
+    for (uint16_t i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        if (member->status < MEMBER_REMOVED && (member->live || member->weight > 0)) {
+            check_member(to, i, awaited[i], is_live[hosts[i]]);
+        }
+    }
+}
+
 const struct alert *alerts_list(struct clients *clients)
 {
     struct alert *first = NULL;
-    struct collector to = {clients, clients_view(clients), &clients->arena, &first, 0};
+    struct collector to = {clients, clients_view(clients), &clients->arena, &first, 0, 0};
 
     check_quorum(&to);
     check_split(&to);
@@ -530,12 +544,7 @@ const struct alert *alerts_list(struct clients *clients)
     check_copies(&to);
     check_options(&to);
     check_region_reach(&to);
-    for (uint16_t i = 0; i < to.view->members_count; i++) {
-        const struct view_member *member = &to.view->members[i];
-        if (member->status < MEMBER_REMOVED && (member->live || member->weight > 0)) {
-            check_member(&to, i);
-        }
-    }
+    check_members(&to);
     check_certificate(&to);
     check_backup(&to);
     return first;

@@ -1,4 +1,5 @@
 #include "redis/info/format.h"
+#include "base/groups.h"
 
 #include <stdio.h>
 
@@ -60,4 +61,15 @@ const char *format_gossip_state(const struct verdict *verdict)
     };
 
     return verdict->is_known ? NAMES[verdict->state] : "unknown";
+}
+
+void format_find_hosts(const struct cluster_view *view, uint16_t *hosts)
+{
+    struct bytes *names = mem_alloc_zero(view->members_count, sizeof(*names));
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        names[i] = host_name_of(view->members[i].name);
+    }
+    (void)groups_find(names, view->members_count, hosts);
+    mem_free(names);
 }

@@ -17,3 +17,5 @@ const char *format_gossip_state(const struct verdict *verdict);
 unsigned format_live_count(const struct cluster_view *view);
 /* Write a duration, rounded down to one unit: "12s", "5m", "3h" or "2d". */
 void format_duration(uint64_t ms, char text[FORMAT_DURATION_SIZE]);
+/* Set `hosts`, which has an entry for each member, to the lowest index on that member's host. */
+void format_find_hosts(const struct cluster_view *view, uint16_t *hosts);

@@ -45,7 +45,7 @@ static char letter_of(const struct cluster_view *view, unsigned member)
 {
     unsigned before = 0;
 
-    for (unsigned i = 0; i < member; i++) {
+    for (unsigned i = 0; i < member && before < sizeof(LETTERS); i++) {
         before += ring_view_shows(view, i);
     }
     return LETTERS[MIN(before, (unsigned)sizeof(LETTERS) - 2)];

@@ -8,6 +8,7 @@
 #include "ring/host.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 typedef unsigned long long ull;
@@ -291,27 +292,35 @@ static void put_table(const struct row *rows, unsigned count, unsigned columns_c
     }
 }
 
+struct listed_member {
+    int host, number;
+    uint16_t index;
+};
+
+static int compare_listed(const void *a, const void *b)
+{
+    const struct listed_member *left = a, *right = b;
+
+    return left->host != right->host ? left->host - right->host : left->number - right->number;
+}
+
 /* List the members that have not left, host by host and then by number. Return their number. */
 static unsigned order_by_host(const struct cluster_view *view, uint16_t *order)
 {
-    bool is_listed[CONFIGURATION_MEMBERS_MAX] = {false};
+    struct listed_member listed[CONFIGURATION_MEMBERS_MAX];
+    uint16_t hosts[CONFIGURATION_MEMBERS_MAX];
     unsigned count = 0;
 
-    for (uint16_t first = 0; first < view->members_count; first++) {
-        unsigned start = count;
-        for (uint16_t i = first; i < view->members_count; i++) {
-            if (!is_listed[i] && view->members[i].status != MEMBER_GONE &&
-                host_is_same(view->members[first].name, view->members[i].name)) {
-                unsigned at = count++;
-                for (; at > start && host_member_index(view->members[order[at - 1]].name) >
-                                         host_member_index(view->members[i].name);
-                     at--) {
-                    order[at] = order[at - 1];
-                }
-                order[at] = i;
-                is_listed[i] = true;
-            }
+    format_find_hosts(view, hosts);
+    for (uint16_t i = 0; i < view->members_count; i++) {
+        if (view->members[i].status != MEMBER_GONE) {
+            listed[count++] =
+                (struct listed_member){hosts[i], host_member_index(view->members[i].name), i};
         }
+    }
+    qsort(listed, count, sizeof(listed[0]), compare_listed);
+    for (unsigned i = 0; i < count; i++) {
+        order[i] = listed[i].index;
     }
     return count;
 }

@@ -8,6 +8,14 @@
 
 #include <string.h>
 
+static bool awaits(const struct configuration *configuration, uint16_t member)
+{
+    bool awaited[CONFIGURATION_MEMBERS_MAX];
+
+    change_find_awaited(configuration, awaited);
+    return awaited[member];
+}
+
 /* Step until nothing changes or the step limit is reached. Members catch up and hand off at random.
  * Return the number of copies started. */
 static unsigned go_on(struct configuration *now, struct change_request request, struct prng *prng,
@@ -338,7 +346,7 @@ TEST(a_joiner_that_leaves_receives_no_more_partitions)
     memset(members.live, true, sizeof(members.live));
     first(&now, 3, 3);
     (void)go_on(&now, wish_of(CHANGE_JOIN, 4), &prng, 3);
-    ck_assert(change_awaits(&now, 3));
+    ck_assert(awaits(&now, 3));
     ck_assert(change_next(&now, &facts, &leave, &next));
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         const struct configured_partition *partition = &next.partitions[p];
@@ -433,11 +441,11 @@ static void check_removal(unsigned members_count, uint8_t n, enum change_kind ki
     request.replication = (struct configured_replication){.n = 5, .r = 3, .w = 3};
     go_on_without(&now, request, 0);
     ck_assert_uint_gt(change_moving(&now), 0);
-    ck_assert(change_awaits(&now, 0));
+    ck_assert(awaits(&now, 0));
     go_on_without(&now, wish_of(end, 1), 0);
     ck_assert_int_eq((int)now.members[0].status, MEMBER_GONE);
     ck_assert_uint_eq(change_moving(&now), 0);
-    ck_assert(!change_awaits(&now, 0));
+    ck_assert(!awaits(&now, 0));
     check_loads(&now, left, MIN(now.n, left));
     configuration_release(&now);
 }
