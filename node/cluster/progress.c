@@ -52,13 +52,14 @@ void progress_on_configuration(struct progress_tracker *progress,
 static void check_effective(struct progress_tracker *progress)
 {
     struct topology *topology = progress->topology;
-    uint16_t voters[CONFIGURATION_VOTERS_MAX], self = progress->members->self;
+    const uint16_t *voters = topology->voters;
+    uint16_t self = progress->members->self;
     unsigned stored_count = 0;
 
     if (topology_is_effective(topology)) {
         return;
     }
-    unsigned count = configuration_voters(&topology->latest, voters);
+    unsigned count = topology->voters_count;
     for (unsigned i = 0; i < count; i++) {
         uint64_t stored = voters[i] == self ? topology->stored : progress->stored[voters[i]];
         stored_count += stored >= topology->latest.number;

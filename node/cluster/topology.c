@@ -9,7 +9,7 @@
 
 enum {
     REQUEST_MS = 100,    /* The minimum interval between requests for a configuration. */
-    FORWARD_MEMBERS = 8, /* A node that is not a voter forwards to this many following members. */
+    FORWARD_MEMBERS = 8, /* A node forwards a configuration to this many following members. */
 };
 
 const struct configured_set *topology_complete_replicas(const struct topology *topology,
@@ -85,6 +85,7 @@ void topology_init(struct topology *topology)
         memcpy(set->members, place_replicas(&topology->place, p), set->count * sizeof(uint16_t));
     }
     configuration_set_baseline(first);
+    topology->voters_count = configuration_voters(first, topology->voters);
     buf_init(&topology->encoded, SIZE_MAX);
 }
 
@@ -275,12 +276,12 @@ static bool has_kept_votes(const struct topology *topology, uint16_t member)
 
 bool topology_trusts_voter(const struct topology *topology, uint16_t voter)
 {
-    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+    const uint16_t *voters = topology->voters;
 
     if (has_kept_votes(topology, voter)) {
         return true;
     }
-    if (configuration_voters(&topology->latest, voters) != 2) {
+    if (topology->voters_count != 2) {
         return false;
     }
     uint16_t other = voters[voters[0] == voter];
@@ -417,6 +418,7 @@ static void replace(struct topology *topology, const struct configuration *next,
     struct configuration previous = topology->latest;
 
     topology->latest = *next;
+    topology->voters_count = configuration_voters(next, topology->voters);
     buf_clear(&topology->encoded);
     buf_put_bytes(&topology->encoded, encoded);
     topology->events.replaced(topology->events.context, at_startup ? NULL : &previous);
@@ -462,19 +464,21 @@ static bool is_voter(const uint16_t *voters, unsigned count, uint16_t member)
     return found;
 }
 
-/* Pass on a new configuration. If every node sent it to every other, the traffic of one change
- * would grow with the cube of the cluster's size. */
-static void forward(struct topology *topology)
+/* Pass on a new configuration. Its size grows with the cluster, so no node sends it to all others.
+ * It goes to the following members and to those whose distance is a power of two, and so reaches
+ * all in a logarithmic number of hops. The voters make it effective, so they get it directly from
+ * the node that `has_decided` it. A member that is missed asks for it after the next PING. */
+static void forward(struct topology *topology, bool has_decided)
 {
-    uint16_t voters[CONFIGURATION_VOTERS_MAX], self = topology->members->self;
-    unsigned voters_count = configuration_voters(&topology->latest, voters), sent = 0;
     unsigned count = topology->members->count;
-    unsigned most = is_voter(voters, voters_count, self) ? count : FORWARD_MEMBERS;
 
-    for (unsigned i = 1; i < count; i++) {
-        uint16_t member = (uint16_t)((self + i) % count);
+    for (unsigned distance = 1; distance < count; distance++) {
+        uint16_t member = (uint16_t)((topology->members->self + distance) % count);
         struct connection *connection = topology->links->peers[member].connection;
-        if (connection != NULL && (sent++ < most || is_voter(voters, voters_count, member))) {
+        bool is_wanted =
+            distance <= FORWARD_MEMBERS || (distance & (distance - 1)) == 0 ||
+            (has_decided && is_voter(topology->voters, topology->voters_count, member));
+        if (connection != NULL && is_wanted) {
             topology_send(topology, connection);
         }
     }
@@ -515,13 +519,13 @@ static bool drops_member(const struct topology *topology, const struct configura
 static bool reject_if_forced(struct topology *topology, const struct configuration *next,
                              struct connection *from)
 {
-    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+    const uint16_t *voters = topology->voters;
     unsigned running = 0;
 
     if (!forced_reconfig_is_later_series(next->number, topology->latest.number)) {
         return false;
     }
-    unsigned count = configuration_voters(&topology->latest, voters);
+    unsigned count = topology->voters_count;
     for (unsigned i = 0; i < count; i++) {
         running +=
             link_is_up(topology->links, voters[i]) && drops_member(topology, next, voters[i]);
@@ -578,7 +582,7 @@ static bool learn(struct topology *topology, struct bytes encoded, struct connec
         topology_apply(topology); /* The replica sets in use may still mean the former member. */
     }
     feature_levels_require(topology->levels, topology->latest.required_level);
-    forward(topology);
+    forward(topology, from == NULL /* has_decided */);
     node_env_mark(topology->env, DIRTY_VIEW);
     return true;
 }

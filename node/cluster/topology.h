@@ -10,9 +10,9 @@
  *     applied     The quorum layer uses its replica sets. That happens when it is effective here,
  *                 or when another member is seen to use it.
  *
- * Configuration 1 is derived from `initial-members` and is never stored. A voter that learns a
- * configuration sends it to every connected member. Any other node sends it to the voters and to a
- * few more members, and a node that sees a higher number in a PING requests that configuration. */
+ * Configuration 1 is derived from `initial-members` and is never stored. A node that learns a
+ * configuration sends it to a few members, and a node that sees a higher number in a PING requests
+ * that configuration. */
 #pragma once
 
 #include "node/cluster/feature_levels.h"
@@ -47,6 +47,8 @@ struct topology {
     struct topology_events events;
 
     struct configuration latest;
+    uint16_t voters[CONFIGURATION_VOTERS_MAX]; /* Those of `latest`. */
+    unsigned voters_count;
     struct buf encoded;                  /* `latest`, encoded; empty for configuration 1. */
     uint64_t stored, effective, applied; /* Configuration numbers. */
     uint64_t storing;                    /* The number that is being written. */
