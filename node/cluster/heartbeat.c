@@ -113,7 +113,7 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
     last_backup_learn_damage(heartbeat->last_backup, ping->backup_damage);
     if (heartbeat->peers[member].named_master != ping->named_master) {
         heartbeat->peers[member].named_master = ping->named_master;
-        node_env_mark(heartbeat->env, DIRTY_VIEW);
+        node_env_mark(heartbeat->env, DIRTY_MASTER);
     }
     if (ping->progress != NULL) {
         progress_on_stored(heartbeat->progress, member, ping->progress->stored);

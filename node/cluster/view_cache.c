@@ -134,7 +134,6 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     out->wall_ahead_ms = cache->clock_skew->clocks[member].ahead_ms;
     out->clock_skewed = cache->clock_skew->clocks[member].skewed;
     out->feature_level = feature_levels_of(cache->topology->levels, member);
-    out->named_master = cache->heartbeat->peers[member].named_master;
     out->has_configuration = progress_has_stored(cache->progress, member);
     out->differing = cache->handshake->peers[member].differing;
     out->disk_space = disk_space_of(cache->disk_space, member);
@@ -413,6 +412,9 @@ static bool first_member_is_up(const struct cluster_view *view)
  * no choice is kept against it. */
 static void name_master(struct view_cache *cache)
 {
+    for (uint16_t i = 0; i < cache->view.members_count; i++) {
+        cache->entries[i].named_master = cache->heartbeat->peers[i].named_master;
+    }
     cache->keeps_master =
         cache->keeps_master || cache->identity->boot > 1 || first_member_is_up(&cache->view);
     const struct view_member *master = cache->keeps_master ? master_choose(&cache->view) : NULL;
@@ -460,7 +462,7 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     view->r = r;
     view->w = w;
     fill_statistics(cache);
-    if (is_outdated) {
+    if (node_env_take(env, DIRTY_MASTER) || is_outdated) {
         name_master(cache);
     }
     return view;
@@ -468,7 +470,7 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
 
 void view_cache_on_tick(struct view_cache *cache)
 {
-    if ((cache->env->dirty & DIRTY_VIEW) != 0) {
+    if ((cache->env->dirty & (DIRTY_VIEW | DIRTY_MASTER)) != 0) {
         (void)view_cache_get(cache);
     }
 }

@@ -49,8 +49,8 @@ struct view_cache {
 
 /* Free the snapshot. */
 void view_cache_release(struct view_cache *cache);
-/* Rebuild the snapshot if DIRTY_VIEW is set. The choice of the master for Sentinel clients then
- * follows each failure, whether or not a client asks. */
+/* Update the snapshot if DIRTY_VIEW or DIRTY_MASTER is set. The choice of the master for Sentinel
+ * clients then follows each failure, whether or not a client asks. */
 void view_cache_on_tick(struct view_cache *cache);
 /* Return the current snapshot. The next call may overwrite it. */
 const struct cluster_view *view_cache_get(struct view_cache *cache);

@@ -38,6 +38,7 @@ enum node_dirty {
     DIRTY_VIEW = 1,      /* The view of the cluster for clients is out of date. */
     DIRTY_PROPOSAL = 2,  /* There may be a new configuration to propose. */
     DIRTY_HEARTBEAT = 4, /* The content of PING has changed and should be sent to all peers. */
+    DIRTY_MASTER = 8,    /* A member has chosen another master for Sentinel clients. */
 };
 
 /* The three addresses that a node advertises. */
