@@ -3,6 +3,7 @@
 #include "base/eta.h"
 #include "base/time_units.h"
 #include "quorum/membership.h"
+#include "ring/feature_level.h"
 
 #include <string.h>
 
@@ -16,6 +17,7 @@ void progress_init(struct progress_tracker *progress)
     ASSERT(progress->reports == NULL);
     progress->reports =
         mem_alloc_zero(progress->topology->latest.partitions_count, sizeof(progress->reports[0]));
+    progress->member_counts.own = progress->topology->latest.members_count;
     buf_init(&progress->own_reports, SIZE_MAX);
 }
 
@@ -30,6 +32,7 @@ void progress_on_configuration(struct progress_tracker *progress,
 {
     const struct configuration *latest = &progress->topology->latest;
 
+    progress->member_counts.own = latest->members_count;
     if (previous == NULL) {
         mem_free(progress->reports);
         progress->reports = mem_alloc_zero(latest->partitions_count, sizeof(progress->reports[0]));
@@ -107,6 +110,33 @@ unsigned progress_count_unstored(const struct progress_tracker *progress, bool o
                  !progress_has_stored(progress, i);
     }
     return count;
+}
+
+/* Count the entries of the oldest configuration that any member may still use. A member knows at
+ * least the one that has admitted it. */
+static void count_common_members(struct progress_tracker *progress)
+{
+    const struct configuration *latest = &progress->topology->latest;
+    struct member_counts *counts = &progress->member_counts;
+    uint64_t oldest = progress->topology->stored;
+    unsigned count = 0;
+
+    if (counts->common == counts->own || latest->feature_level < FEATURE_LEVEL_2_1) {
+        return;
+    }
+    for (uint16_t i = 0; i < latest->members_count; i++) {
+        if (i != progress->members->self && latest->members[i].status != MEMBER_GONE) {
+            uint64_t known = MAX(progress->stored[i], latest->members[i].admitted);
+            oldest = MIN(oldest, known);
+        }
+    }
+    for (uint16_t i = 0; i < latest->members_count; i++) {
+        count += latest->members[i].admitted <= oldest;
+    }
+    if (count > counts->common) {
+        counts->common = (uint16_t)count;
+        counts->common_ns = progress->env->now.ns;
+    }
 }
 
 /* -- Handoff reports. */
@@ -217,6 +247,7 @@ void progress_on_tick(struct progress_tracker *progress)
 
     ASSERT(env->state == NODE_BOOTSTRAPPING || env->state == NODE_SERVING);
     check_effective(progress);
+    count_common_members(progress);
     buf_init(&reports, SIZE_MAX);
     put_own_reports(progress, &reports);
     if (!bytes_equal(buf_bytes(&reports), buf_bytes(&progress->own_reports))) {

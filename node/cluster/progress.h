@@ -8,6 +8,7 @@
 #pragma once
 
 #include "node/cluster/removed.h"
+#include "redis/host/member_counts.h"
 #include "ring/change.h"
 
 struct progress_tracker {
@@ -24,6 +25,7 @@ struct progress_tracker {
     uint64_t ends_ns[CONFIGURATION_MEMBERS_MAX];
     uint64_t recount_ns;   /* When the partitions that will move here are next counted. */
     uint64_t rechecked_ns; /* When the moves that have not begun were last considered. */
+    struct member_counts member_counts;
 };
 
 /* Initialize the tracker. The caller has set the first five fields and zeroed the rest. */

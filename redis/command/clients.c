@@ -130,7 +130,8 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->scripts = scripts_new(&(struct scripts_io){.vm = {io->clock_ns, io->watch_script},
                                                         .log = log_for_script,
                                                         .context = clients,
-                                                        .now_ns = &io->now->ns},
+                                                        .now_ns = &io->now->ns,
+                                                        .member_counts = io->member_counts},
                                    hash_seeded(BYTES_LITERAL("math.random"), seed));
     map_init(&clients->ended_scripts);
     clients->runners = runners_new();

@@ -11,6 +11,7 @@
 #include "gossip/gossip.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
+#include "redis/host/member_counts.h"
 #include "redis/host/process.h"
 #include "ring/change.h"
 #include "ring/host.h"
@@ -248,6 +249,7 @@ struct server_request {
 /* What the client side can ask of its node. */
 struct clients_io {
     void *context;
+    const struct member_counts *member_counts;
     const struct now *now;    /* The time of the current step. */
     const uint32_t *spare_us; /* The idle time that the node has to spare; 0: it is saturated. */
     /* No node still holds or awaits a message that was published before this monotonic time. */

@@ -1,6 +1,7 @@
 #include "redis/script/cache.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 
 /* The name and the value follow this struct. */
 struct entry {
@@ -85,4 +86,25 @@ bool script_cache_put(struct script_cache *cache, struct bytes name, const struc
     list_push_back(&cache->entries, &entry->link);
     cache->size += size;
     return true;
+}
+
+/* Each member that uses a script reads it once per lease. With a millisecond for each member, its
+ * replicas serve at most 1,000 reads per second. */
+static uint64_t lease_ns(unsigned members_count)
+{
+    enum { LEASE_MIN_MS = 100 };
+
+    return MAX(members_count, (unsigned)LEASE_MIN_MS) * NS_PER_MS;
+}
+
+uint64_t script_lease_end_ns(const struct member_counts *counts, uint64_t began_ns)
+{
+    return began_ns + lease_ns(counts != NULL && began_ns > counts->common_ns ? counts->common : 0);
+}
+
+uint64_t script_lease_wait_ns(const struct member_counts *counts)
+{
+    uint64_t longest_ns = lease_ns(counts != NULL ? counts->own : 0);
+
+    return longest_ns + longest_ns / 10; /* The clocks may run at different rates. */
 }

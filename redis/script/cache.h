@@ -8,14 +8,10 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "base/time_units.h"
 #include "quorum/record/rank.h"
+#include "redis/host/member_counts.h"
 
 enum {
-    /* Each script that is in use costs a node one read per lease, and each removal takes one. */
-    SCRIPT_LEASE_NS = 100 * NS_PER_MS,
-    /* The delay of a removal. The margin allows for clocks that run at different rates. */
-    SCRIPT_DELAY_NS = SCRIPT_LEASE_NS + SCRIPT_LEASE_NS / 10,
     SCRIPT_CACHE_SIZE = 8 * 1024 * 1024, /* All copies together, with their names. */
 };
 
@@ -45,3 +41,10 @@ bool script_cache_put(struct script_cache *cache, struct bytes name,
                       const struct script_copy *copy);
 /* Remove the copy of `name`, if there is one. */
 void script_cache_remove(struct script_cache *cache, struct bytes name);
+
+/* Return when the lease of a copy ends whose quorum read began at `began_ns`. `counts` may be NULL
+ * for a single node. */
+uint64_t script_lease_end_ns(const struct member_counts *counts, uint64_t began_ns);
+/* Return the nanoseconds after which all leases of earlier reads have ended, on every member.
+ * `counts` may be NULL for a single node. */
+uint64_t script_lease_wait_ns(const struct member_counts *counts);

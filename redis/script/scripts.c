@@ -527,8 +527,10 @@ bool script_record_lookup(struct lua_State *lua, const char *kind, const char *n
     if (!is_confirmed && copy != NULL && rank_compare(copy->rank, rank) >= 0) {
         return use_copy(lua, copy, value);
     }
+    const struct scripts_io *io = &script_run_of(lua)->context->host.scripts->io;
     const struct script_copy latest = {
-        read.value.bytes, rank, is_confirmed ? txn_view_began_ns(view) + SCRIPT_LEASE_NS : 0};
+        read.value.bytes, rank,
+        is_confirmed ? script_lease_end_ns(io->member_counts, txn_view_began_ns(view)) : 0};
     if (is_found) {
         (void)script_cache_put(cache_of(lua), bytes_of(full.text), &latest);
     } else {
@@ -580,7 +582,8 @@ void script_note_replacement(struct lua_State *lua, const char *kind, const char
         scripts->unchanged_since_ns = *scripts->io.now_ns;
     }
     scripts->replacements_count +=
-        *scripts->io.now_ns < scripts->unchanged_since_ns + SCRIPT_DELAY_NS;
+        *scripts->io.now_ns <
+        scripts->unchanged_since_ns + script_lease_wait_ns(scripts->io.member_counts);
 }
 
 bool script_local_put(struct lua_State *lua, const char *kind, const char *name, struct bytes value)

@@ -29,6 +29,7 @@ struct scripts_io {
     void (*log)(void *context, enum script_log_level level, const char *text);
     void *context;
     const uint64_t *now_ns; /* The monotonic time of the current step. May be NULL. */
+    const struct member_counts *member_counts; /* May be NULL. */
 };
 
 /* The state of one command that its task may use. */

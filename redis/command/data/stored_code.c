@@ -29,8 +29,9 @@ uint64_t stored_code_delay_ns(const struct code_change *change, const struct cli
                                                 change->replacements_count !=
                                                     scripts_replacements_count(clients->scripts));
 
-    return (change->removes || has_replaced) && !MUTANT(script_change_not_delayed) ? SCRIPT_DELAY_NS
-                                                                                   : 0;
+    return (change->removes || has_replaced) && !MUTANT(script_change_not_delayed)
+               ? script_lease_wait_ns(clients->io.member_counts)
+               : 0;
 }
 
 static void ignore_result(void *context, uint64_t token, const void *result)
