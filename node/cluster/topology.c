@@ -152,7 +152,8 @@ static uint8_t largest_set_size(const struct configuration *latest)
     return max;
 }
 
-static void get_replicas(const struct topology *topology, uint32_t p, struct replica_sets *out)
+static void get_replicas(const struct topology *topology, const struct fallback_index *index,
+                         uint32_t p, struct replica_sets *out)
 {
     const struct configuration *latest = &topology->latest;
     const struct configured_partition *partition = &latest->partitions[p];
@@ -168,7 +169,7 @@ static void get_replicas(const struct topology *topology, uint32_t p, struct rep
         out->lost = (uint16_t)(out->lost | (unsigned)is_removed << i);
     }
     out->fallbacks_count =
-        (uint8_t)configuration_fallbacks(latest, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
+        (uint8_t)configuration_fallbacks(index, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
 }
 
 void topology_apply_racks(struct topology *topology)
@@ -196,12 +197,14 @@ static void set_quorum_members(struct topology *topology)
 void topology_seed_quorum(struct topology *topology)
 {
     struct replica_sets replicas;
+    struct fallback_index index;
 
+    configuration_index_fallbacks(&topology->latest, &index);
     ASSERT(topology->applied == 0);
     set_quorum_members(topology);
     for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
         if (topology->latest.partitions[p].epoch == 1) {
-            get_replicas(topology, p, &replicas);
+            get_replicas(topology, &index, p, &replicas);
             quorum_set_initial_replicas(topology->env->quorum, (uint16_t)p, &replicas);
         }
     }
@@ -249,7 +252,9 @@ void topology_apply(struct topology *topology)
     const struct configuration *latest = &topology->latest;
     struct node_env *env = topology->env;
     struct replica_sets replicas;
+    struct fallback_index index;
 
+    configuration_index_fallbacks(&topology->latest, &index);
     ASSERT(topology->applied < latest->number);
     set_quorum_options(topology);
     quorum_set_replication(env->quorum, largest_set_size(latest));
@@ -261,7 +266,7 @@ void topology_apply(struct topology *topology)
                            latest->members[i].status == MEMBER_GONE);
     }
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
-        get_replicas(topology, p, &replicas);
+        get_replicas(topology, &index, p, &replicas);
         quorum_set_replicas(env->quorum, env->now, (uint16_t)p, &replicas);
     }
     topology->applied = latest->number;

@@ -335,12 +335,15 @@ TEST(a_fallback_for_hints_has_a_host_to_itself)
 
     first(&now, 3, 3);
     settle(&now, request_for(CHANGE_JOIN, "n1+1", 3));
-    ck_assert_uint_eq(configuration_fallbacks(&now, 0, chosen, ARRAY_COUNT(chosen)), 0);
+    struct fallback_index index;
+    configuration_index_fallbacks(&now, &index);
+    ck_assert_uint_eq(configuration_fallbacks(&index, 0, chosen, ARRAY_COUNT(chosen)), 0);
     settle(&now, request_for(CHANGE_JOIN, "n4", 3));
     settle(&now, request_for(CHANGE_JOIN, "n5", 2));
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         unsigned hosts = 0;
-        ck_assert_uint_eq(configuration_fallbacks(&now, p, chosen + 3, 4), 2);
+        configuration_index_fallbacks(&now, &index);
+        ck_assert_uint_eq(configuration_fallbacks(&index, p, chosen + 3, 4), 2);
         memcpy(chosen, now.partitions[p].new.members, 3 * sizeof(chosen[0]));
         for (unsigned i = 0; i < 5; i++) {
             hosts |= 1U << (now.members[chosen[i]].ring.name[1] - '1');
