@@ -34,12 +34,25 @@ bool json_is_utf8(struct bytes text)
     return size > 0;
 }
 
+/* Return how many ASCII characters from text[at] on need no escape. */
+static size_t plain_size(struct bytes text, size_t at)
+{
+    size_t end = at;
+
+    while (end < text.size && text.data[end] >= ' ' && text.data[end] < 0x80 &&
+           text.data[end] != '"' && text.data[end] != '\\') {
+        end++;
+    }
+    return end - at;
+}
+
 static void put_escaped(struct buf *out, struct bytes text)
 {
     static const char HEX[] = "0123456789abcdef";
 
     for (size_t at = 0; at < text.size;) {
-        size_t size = sequence_size(text, at);
+        size_t size = plain_size(text, at);
+        size = size > 0 ? size : sequence_size(text, at);
         char byte = (char)text.data[at];
         if (size == 0) {
             buf_put_bytes(out, BYTES_LITERAL("\\ufffd"));
@@ -70,7 +83,8 @@ static void put_name(struct buf *out, const char *name, const char *suffix)
     if (name != NULL) {
         buf_put_u8(out, '"');
         put_escaped(out, bytes_of(name));
-        buf_printf(out, "%s\":", suffix);
+        buf_put_bytes(out, bytes_of(suffix));
+        buf_put_bytes(out, BYTES_LITERAL("\":"));
     }
 }
 
