@@ -13,6 +13,7 @@ struct share {
     struct list link;
     struct callback waiter;
     uint64_t version, deadline_ns;
+    uint16_t awaited; /* The members before this one were found down or up to date. */
 };
 
 /* Numbers of hosts by region. The first counts those that are in no region with replicas. */
@@ -186,11 +187,27 @@ static void send_to_those_behind(struct user_replication *sync)
 
 /* -- Changes that wait for a majority. */
 
+/* Return true if a live member lacks the change. Each acknowledgement causes a call, so the search
+ * continues where the last one has ended. */
+static bool awaits_member(const struct user_replication *sync, struct share *share)
+{
+    for (; share->awaited < sync->members->count; share->awaited++) {
+        if (sync->links->peers[share->awaited].live &&
+            sync->peer_versions[share->awaited] < share->version) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A callback may start another change, so the list is searched again after each one. */
 static void finish_shares(struct user_replication *sync)
 {
     while (!list_empty(&sync->shares)) {
         struct share *first = CONTAINER_OF(sync->shares.next, struct share, link);
+        if (sync->env->now.ns < first->deadline_ns && awaits_member(sync, first)) {
+            return;
+        }
         struct census census = take_census(sync, first->version);
         bool has_majority = 2 * census.stored > census.all;
         struct callback waiter = first->waiter;

@@ -431,8 +431,9 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     struct cluster_view *view = &cache->view;
     uint8_t n, r, w;
 
-    bool is_outdated = node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
-                       env->now.ns - cache->built_ns > MAX_AGE_MS * NS_PER_MS;
+    bool is_outdated =
+        node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
+        env->now.ns - cache->built_ns > MAX(view->members_count, (unsigned)MAX_AGE_MS) * NS_PER_MS;
     if (is_outdated) {
         rebuild(cache);
     }

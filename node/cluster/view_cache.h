@@ -1,7 +1,8 @@
 /* node/cluster/view_cache.h - builds the snapshot of the cluster that the client side reads.
  *
  * The per-member and per-partition parts are expensive, and are rebuilt only when DIRTY_VIEW is set
- * or they are older than 100 ms. The other fields are refreshed on every call. */
+ * or they are older than 100 ms and than a millisecond for each member. The other fields are
+ * refreshed on every call. */
 #pragma once
 
 #include "node/cluster/disk_space.h"

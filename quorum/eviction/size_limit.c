@@ -164,13 +164,15 @@ bool size_limits_admit(struct size_limits *limits, uint8_t database, uint64_t by
                        uint64_t running_bytes)
 {
     const struct env *env = limits->env;
+    enum { CHECKED_PER_MS = 16 };
     const unsigned indexes[] = {database, LIMIT_CLUSTER, LIMIT_DISK};
     const struct write_request write = {
         bytes, running_bytes, env->now.ns, env->options.members_count,
         .is_kept = options_policy(env->config, database) == POLICY_NO_EVICTION};
 
     /* check_disks visits every member, which is too slow for each write. */
-    if (env->now.ns >= limits->checked_ns + NS_PER_MS) {
+    if (env->now.ns >=
+        limits->checked_ns + (1U + env->options.members_count / CHECKED_PER_MS) * NS_PER_MS) {
         limits->checked_ns = env->now.ns;
         check_disks(limits);
     }

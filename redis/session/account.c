@@ -10,7 +10,10 @@
 enum {
     ACTIVE_MS = 100,      /* What one request adds to the activity of its user. */
     ACTIVE_MS_MAX = 2500, /* The activity of a steady user outlasts one late report. */
-    REPORT_GAP_MS = 100,  /* The least time before an early report. */
+    REPORT_GAP_MS = 100,  /* The least time before an early report, and 1 ms for each member. */
+    /* The reports on a sole user are only statistics. This time for each member lies between them.
+     */
+    STATISTICS_MS = 10,
 };
 
 const char *const USAGE_NAMES[USAGES_COUNT] = {
@@ -26,7 +29,7 @@ struct accounts {
     struct active_user {
         uint64_t id, until_ns;
     } last, previous;
-    uint64_t reported_ns;
+    uint64_t reported_ns, statistics_due_ns;
     struct timer early_report;
 };
 
@@ -153,8 +156,10 @@ void account_set_active(struct clients *clients, struct account *account)
     bool is_new = before_ns == 0 || before_ns + ACTIVE_MS_MAX * NS_PER_MS <= clients->now.ns;
     bool became_steady = before_ns < steady_ns && account->active_until_ns >= steady_ns;
     if ((is_new || became_steady) && clients_view(clients)->members_count > 1) {
+        unsigned members_count = clients_view(clients)->members_count;
         timer_set_by(clients->timers, &accounts->early_report,
-                     accounts->reported_ns + REPORT_GAP_MS * NS_PER_MS);
+                     accounts->reported_ns +
+                         MAX(members_count, (unsigned)REPORT_GAP_MS) * NS_PER_MS);
     }
 }
 
@@ -203,6 +208,10 @@ void accounts_report(struct clients *clients)
 {
     struct buf report;
 
+    if (accounts_count(clients) == 1 &&
+        clients->io.now->ns < clients->accounts->statistics_due_ns) {
+        return;
+    }
     buf_init(&report, SIZE_MAX);
     LIST_FOR_SAFE (item, after, &clients->accounts->all) {
         struct account *account = CONTAINER_OF(item, struct account, link);
@@ -215,6 +224,8 @@ void accounts_report(struct clients *clients)
     }
     if (report.size > 0 && clients_view(clients)->members_count > 1) {
         clients->accounts->reported_ns = clients->io.now->ns;
+        clients->accounts->statistics_due_ns =
+            clients->io.now->ns + clients_view(clients)->members_count * STATISTICS_MS * NS_PER_MS;
         const struct server_request request = {SERVER_TOPIC_ACCOUNTS, buf_bytes(&report),
                                                .timeout_ms = clients->options->request_timeout_ms};
         clients->io.query(clients->io.context,
