@@ -111,6 +111,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
     };
     anti_entropy->pulls =
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
+    anti_entropy->own = mem_alloc_zero(layer->env->options.partitions_count, sizeof(uint16_t));
     region_lag_init(&anti_entropy->lag, anti_entropy->vnodes);
     anti_entropy->replicas_changed = 0U - 64U; /* Far in the past. */
     vnodes_observe(anti_entropy->vnodes,
@@ -124,6 +125,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
 void anti_entropy_release(struct anti_entropy *anti_entropy)
 {
     region_lag_release(&anti_entropy->lag);
+    mem_free(anti_entropy->own);
     mem_free(anti_entropy->pulls);
 }
 
@@ -144,19 +146,19 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
     ASSERT(member != anti_entropy->env->options.self);
 
     struct env *env = anti_entropy->env;
-    uint32_t partitions = env->options.partitions_count;
     /* A member that did not know the new epoch has ignored its reports, so check soon. */
     bool soon = anti_entropy->vnodes->round - anti_entropy->replicas_changed < DIGEST_EAGER_ROUNDS;
     if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_ROUNDS != 0) {
         return;
     }
     struct message_report_digest *digests =
-        ARENA_ARRAY(&env->step, struct message_report_digest, partitions);
+        ARENA_ARRAY(&env->step, struct message_report_digest, anti_entropy->own_count);
     struct message message = {.type = MESSAGE_REPORT, .report.digests = digests};
 
-    for (uint32_t p = 0; p < partitions; p++) {
-        int theirs = replica_index(env, (uint16_t)p, member);
-        if (theirs < 0 || replica_index(env, (uint16_t)p, env->options.self) < 0) {
+    for (uint32_t i = 0; i < anti_entropy->own_count; i++) {
+        uint16_t p = anti_entropy->own[i];
+        int theirs = replica_index(env, p, member);
+        if (theirs < 0) {
             continue;
         }
         const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
@@ -167,8 +169,7 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
             partition->report_valid[theirs]
                 ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, excluded, behind)
                 : 0;
-        digests[message.report.digests_count++] =
-            (struct message_report_digest){(uint16_t)p, digest};
+        digests[message.report.digests_count++] = (struct message_report_digest){p, digest};
         env->stats.anti_entropy_digests_sent++;
     }
     if (message.report.digests_count > 0) {
@@ -312,12 +313,11 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
     ASSERT(member != env->options.self);
     message.report.catching_up = catching_up;
 
-    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+    for (uint32_t i = 0; i < anti_entropy->own_count; i++) {
+        uint16_t p = anti_entropy->own[i];
         struct vnode *partition = &anti_entropy->vnodes->partitions[p];
-        int theirs = replica_index(env, (uint16_t)p, member);
-        int ours = replica_index(env, (uint16_t)p, env->options.self);
-        if (theirs < 0 || ours < 0 ||
-            !is_report_due(anti_entropy->vnodes, (uint16_t)p, (unsigned)theirs)) {
+        int theirs = replica_index(env, p, member);
+        if (theirs < 0 || !is_report_due(anti_entropy->vnodes, p, (unsigned)theirs)) {
             continue;
         }
         bool full = message.report.vectors_count == VECTORS_PER_MESSAGE ||
@@ -328,13 +328,12 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
             entries = 0;
         }
         entries += partition->vector.count;
-        message.partition = message.report.vectors_count == 0 ? (uint16_t)p : message.partition;
+        message.partition = message.report.vectors_count == 0 ? p : message.partition;
         vnode_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
-        vectors[message.report.vectors_count++] =
-            (struct message_vector){(uint16_t)p, partition->vector};
-        if (vnode_is_catching_up(anti_entropy->vnodes, (uint16_t)p)) {
+        vectors[message.report.vectors_count++] = (struct message_vector){p, partition->vector};
+        if (vnode_is_catching_up(anti_entropy->vnodes, p)) {
             catching_up[message.report.catching_up_count++] =
-                catching_up_of(anti_entropy->vnodes, (uint16_t)p);
+                catching_up_of(anti_entropy->vnodes, p);
         }
         env->stats.anti_entropy_vectors_sent++;
     }
@@ -504,6 +503,22 @@ static void round_visit_part(struct anti_entropy *anti_entropy, unsigned n, unsi
     }
 }
 
+static void list_own_partitions(struct anti_entropy *anti_entropy)
+{
+    const struct env *env = anti_entropy->env;
+
+    if (anti_entropy->own_changes == env->replica_changes) {
+        return;
+    }
+    anti_entropy->own_changes = env->replica_changes;
+    anti_entropy->own_count = 0;
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        if (env->replicas[p].self >= 0) {
+            anti_entropy->own[anti_entropy->own_count++] = (uint16_t)p;
+        }
+    }
+}
+
 /* Report to the first live member from index `member` on that shares a partition with this node.
  * Return false if no member follows. */
 static bool round_report_to(struct anti_entropy *anti_entropy, unsigned member)
@@ -519,6 +534,7 @@ static bool round_report_to(struct anti_entropy *anti_entropy, unsigned member)
         anti_entropy->round.step++;
     }
     if (member < env->options.members_count) {
+        list_own_partitions(anti_entropy);
         send_reports(anti_entropy, (uint16_t)member);
         send_digests(anti_entropy, (uint16_t)member);
     }

@@ -85,6 +85,9 @@ struct anti_entropy {
     struct sweep *sweep;
 
     struct anti_entropy_round round; /* The round in progress. */
+    uint16_t *own; /* The partitions of which this node is a replica, in ascending order. */
+    uint32_t own_count;
+    uint64_t own_changes; /* env->replica_changes when they were listed. */
     struct log_gc log_gc;
     struct region_lag lag;
     uint64_t next_round_ns;
