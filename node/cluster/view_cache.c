@@ -137,7 +137,11 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     out->has_configuration = progress_has_stored(cache->progress, member);
     out->differing = cache->handshake->peers[member].differing;
     out->disk_space = disk_space_of(cache->disk_space, member);
-    out->incoming = capacity_incoming(cache->capacity, member);
+    /* Counting runs the planner, which is needless if all pending copies would fit on this member.
+     */
+    bool may_lack_space = out->disk_space != DISK_SPACE_OK ||
+                          available / partition_bytes < cache->topology->latest.copies;
+    out->incoming = out->live && may_lack_space ? capacity_incoming(cache->capacity, member) : 0;
     uint64_t needed = out->incoming * partition_bytes;
     out->missing = needed - MIN(needed, available);
     out->at_capacity = available < partition_bytes;

@@ -59,7 +59,7 @@ struct view_member {
     uint16_t named_master;  /* 1 + the member that it names to Sentinel clients; 0: none. */
     struct verdict verdict;
     enum disk_space disk_space; /* The level of free space on the member's disk. */
-    uint32_t incoming;          /* Partitions that the member has yet to receive. */
+    uint32_t incoming;          /* As clients_io.incoming, but 0 if its disk has ample space. */
     uint64_t missing;    /* Estimated bytes of those partitions that do not fit on its disk. */
     bool at_capacity;    /* Not even one more partition fits on the member's disk. */
     uint64_t boot;       /* The member's number of starts, as last reported. */
@@ -317,6 +317,9 @@ struct clients_io {
      * Return why it is refused, or NULL. */
     const char *(*recover)(void *context, bool accept, struct buf *out);
     const struct cluster_view *(*view)(void *context);
+    /* Return the partitions that a member has yet to receive. During a handoff, the first call in
+     * each configuration runs the planner. */
+    uint32_t (*incoming)(void *context, uint16_t member);
     void (*quorum_stats)(void *context, struct quorum_stats *out);
     const struct shell_stats *(*shell_stats)(void *context);
     /* Write cryptographically secure random bytes. */

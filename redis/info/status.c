@@ -484,9 +484,12 @@ static void put_json_gossip(const struct verdict *verdict, struct buf *out)
     json_end_array(out);
 }
 
+struct member_load {
+    uint32_t partitions, primaries, incoming;
+};
+
 static void put_json_member(struct clients *clients, struct buf *out,
-                            const struct view_member *member, uint32_t partitions,
-                            uint32_t primaries)
+                            const struct view_member *member, struct member_load load)
 {
     struct arena *arena = &clients->arena;
 
@@ -509,9 +512,9 @@ static void put_json_member(struct clients *clients, struct buf *out,
                   address_text(arena, member->cluster_host, member->cluster_port));
     json_put_text(out, "peer", address_text(arena, member->peer_host, member->peer_port));
     json_put_i64(out, "clock_ahead_ms", member->wall_ahead_ms);
-    json_put_u64(out, "partitions", partitions);
-    json_put_u64(out, "partitions_primary", primaries);
-    json_put_u64(out, "partitions_incoming", member->incoming);
+    json_put_u64(out, "partitions", load.partitions);
+    json_put_u64(out, "partitions_primary", load.primaries);
+    json_put_u64(out, "partitions_incoming", load.incoming);
     json_put_u64(out, "disk_shortfall_bytes", member->missing);
     json_end_object(out);
 }
@@ -638,7 +641,9 @@ void status_put_json(struct clients *clients, struct buf *out)
     member_loads(clients, view, &partitions, &primaries);
     for (unsigned i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {
-            put_json_member(clients, out, view->members + i, partitions[i], primaries[i]);
+            uint32_t incoming = clients->io.incoming(clients->io.context, (uint16_t)i);
+            put_json_member(clients, out, view->members + i,
+                            (struct member_load){partitions[i], primaries[i], incoming});
         }
     }
     json_end_array(out);

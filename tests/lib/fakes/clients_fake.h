@@ -540,6 +540,11 @@ static inline const struct cluster_view *fake_io_view(void *context)
     return &((struct fake *)context)->view;
 }
 
+static inline uint32_t fake_io_incoming(void *context, uint16_t member)
+{
+    return fake_io_view(context)->members[member].incoming;
+}
+
 static inline void fake_io_stats(void *context, struct quorum_stats *out)
 {
     (void)context;
@@ -836,6 +841,7 @@ static inline void fake_start(struct fake *fake)
         .unsubscribe = fake_io_unsubscribe,
         .events = &FAKE_EVENTS,
         .view = fake_io_view,
+        .incoming = fake_io_incoming,
         .verify = fake_io_verify,
         .compact = fake_io_compact,
         .scrub = fake_io_scrub,
