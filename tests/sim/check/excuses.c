@@ -490,7 +490,8 @@ static bool are_all_corrupt(const struct sim *sim, unsigned partition)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct env *env = state_env(sim, i);
         if (env != NULL && env->serving) {
-            count = MIN(count, placement_authoritative_set(env, (uint16_t)partition)->count);
+            const struct replica_set *set = placement_authoritative_set(env, (uint16_t)partition);
+            count = MIN(count, set->count);
         }
     }
     return (unsigned)__builtin_popcount(sim->excuses->corrupt_nodes[partition]) >= count;
