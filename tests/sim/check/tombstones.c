@@ -6,6 +6,7 @@
 
 #include "base/coverage.h"
 #include "base/hash.h"
+#include "quorum/env/env.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/record/key.h"
@@ -207,8 +208,11 @@ static bool is_flushed(struct sim *sim, struct bytes key, struct dot dot, uint64
 static void check_kept(struct sim *sim, unsigned node, struct bytes key, uint64_t epoch,
                        struct key_record *state, const struct object *object)
 {
-    /* A node that becomes a replica again starts empty. */
-    bool has_moved = members_replicas_change(sim) && epoch != state->value_epoch;
+    /* A cleanup has already ended when its last deletes are checked. The node is then no replica,
+     * or has become one again. */
+    bool has_moved = members_replicas_change(sim) &&
+                     (epoch != state->value_epoch ||
+                      state_env(sim, node)->replicas[invariants_partition(sim, key)].self < 0);
     const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(key));
     bool kept = !state->shows || (has_moved && object->versions_count == 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
