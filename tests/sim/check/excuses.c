@@ -482,7 +482,7 @@ static bool awaits_cleanup(const struct sim *sim, unsigned node, uint16_t partit
            replica_set_index(set, env->options.self) >= 0;
 }
 
-/* A cluster that grows or shrinks can have fewer than N replicas. */
+/* A cluster that grows, shrinks or has lost a member can have fewer than N replicas. */
 static bool are_all_corrupt(const struct sim *sim, unsigned partition)
 {
     unsigned count = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes);
@@ -490,8 +490,9 @@ static bool are_all_corrupt(const struct sim *sim, unsigned partition)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct env *env = state_env(sim, i);
         if (env != NULL && env->serving) {
-            const struct replica_set *set = placement_authoritative_set(env, (uint16_t)partition);
-            count = MIN(count, set->count);
+            const struct replica_list *list = &env->replicas[partition];
+            unsigned left = replica_count((list->old != 0 ? list->old : list->new) & ~list->lost);
+            count = MIN(count, left);
         }
     }
     return (unsigned)__builtin_popcount(sim->excuses->corrupt_nodes[partition]) >= count;
