@@ -18,7 +18,7 @@ enum {
     ALL_KEYS = (1 << KEYS_COUNT) - 1,
     WRITES_MAX = 150,
     FLUSH_ONE_IN = 10,
-    FIRST_DATABASE = 8, /* From here on, only `swarm.database` has other clients. */
+    FIRST_DATABASE = 8, /* From here on, few databases have other clients. */
     STARTED_MS = 3000,  /* Until then, the record of a flush can fail without a fault. */
     ABSENT = 0,         /* In place of a value, which is the number of its write. */
 };
@@ -377,7 +377,10 @@ static void run_step(struct sim *sim, struct sim_event *event)
 
     (void)event;
     arena_reset(&undo->arena);
-    undo->database += undo->database == sim->swarm.database;
+    while (undo->database == sim->swarm.database || undo->database == collections_database(sim) ||
+           undo->database == sim->swarm.convergent_database) {
+        undo->database++;
+    }
     if (sim->faults_ended || undo->writes_count == WRITES_MAX ||
         undo->database >= QUORUM_DATABASES) {
         disconnect(sim);
