@@ -738,6 +738,13 @@ static enum flush_read visit_keys(struct flush_reader *reader, const struct flus
             result = FLUSH_READ_LACKING;
         } else if (kept_flush_covers(&part->copies[0].kept, key_database(key))) {
             const struct object merged = undo_merge(part, key, arena);
+            const struct version *top = object_top(&merged);
+            /* A replica that got the flush late may have overwritten the key, so the unreadable
+             * entry may be its only one. */
+            if (!are_intact && (top == NULL || version_deletes(top)) &&
+                !undo_meet_every_quorum(part, undo_is_readable)) {
+                result = FLUSH_READ_LACKING;
+            }
             if (!visitor.visit(visitor.context, key, &merged)) {
                 return FLUSH_READ_STOPPED;
             }

@@ -92,8 +92,8 @@ bool undo_is_present(const struct flush_copy *copy)
     return !copy->is_failed;
 }
 
-static bool meet_every_quorum(const struct flush_part *part,
-                              bool (*counts)(const struct flush_copy *))
+bool undo_meet_every_quorum(const struct flush_part *part,
+                            bool (*counts)(const struct flush_copy *))
 {
     const struct kept_flush *latest = &part->copies[0].kept;
     int found = 0;
@@ -122,7 +122,7 @@ bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const str
     bool has_all = has_any && (dotset_covers(&applied, &part->copies[0].kept.range.gone) ||
                                MUTANT(undo_trusts_any_copy));
     dotset_release(&applied);
-    return has_all || meet_every_quorum(part, counts);
+    return has_all || undo_meet_every_quorum(part, counts);
 }
 
 /* A transaction can commit below the flush after a replica has saved its vector. Only a quorum is
@@ -134,7 +134,7 @@ bool undo_must_wait(const struct flush_part *part)
     for (unsigned i = 0; i < part->count; i++) {
         is_sweeping |= undo_is_present(&part->copies[i]) && !undo_is_readable(&part->copies[i]);
     }
-    return is_sweeping && !meet_every_quorum(part, undo_is_readable);
+    return is_sweeping && !undo_meet_every_quorum(part, undo_is_readable);
 }
 
 uint64_t undo_count_keys(const struct flush_part *part)

@@ -51,6 +51,9 @@ bool undo_needs_entry(const struct kept_flush *flush, struct bytes key, const st
 bool undo_is_present(const struct flush_copy *copy);
 /* Return true if a copy is present and complete, and has no corrupt entry of the current key. */
 bool undo_is_readable(const struct flush_copy *copy);
+/* Return true if the copies for which `counts` holds meet every write quorum. */
+bool undo_meet_every_quorum(const struct flush_part *part,
+                            bool (*counts)(const struct flush_copy *));
 /* Rule 6. Return true if the copies for which `counts` holds suffice to read the part. */
 bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const struct flush_copy *));
 /* Return true if a reader must wait for the sweep of further copies. */
