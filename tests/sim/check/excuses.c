@@ -308,10 +308,11 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
     [EXCUSE_CORRUPT_TOGETHER] = {"corrupt_together",
                                  ANOMALY_SIBLING_READ | ANOMALY_SIBLING_ACCEPTED, SCOPE_KEY, false,
                                  NULL, GUARANTEES, DAMAGED_TOGETHER},
-    /* All replicas have been corrupt, two or more of them at once. They give each other no dots, so
-     * they cannot refuse a replaced sibling that none of them holds. No read may show one. */
-    [EXCUSE_ALL_CORRUPT] = {"all_corrupt", ANOMALY_SIBLING_ACCEPTED, SCOPE_PARTITION, false, NULL,
-                            GUARANTEES, DAMAGED_TOGETHER},
+    /* The same has happened to any record of the partition. Corrupt replicas send no dots, so
+     * the rebuilt ones cannot refuse a replaced sibling that none of them holds. No read may show
+     * one. */
+    [EXCUSE_DOTS_WITHHELD] = {"dots_withheld", ANOMALY_SIBLING_ACCEPTED, SCOPE_PARTITION, false,
+                              NULL, GUARANTEES, DAMAGED_TOGETHER},
     /* The key has been written since the flush, and the copies that existed at its reply do not
      * suffice for this undo (check/undo.c). */
     [EXCUSE_FLUSH_OVERTAKEN] =
@@ -509,13 +510,8 @@ static void observe_joint_damage(struct sim *sim, uint16_t partition)
         bool is_damaged = false;
         count += state_knows(sim, i, partition, &is_damaged) && is_damaged;
     }
-    if (count < 2) {
-        return;
-    }
-    excuses->together_ns[partition] = sim->now_ns;
-    if (are_all_corrupt(sim, partition)) {
-        excuses_note_lasting(sim, EXCUSE_ALL_CORRUPT,
-                             (struct subject){.partitions = 1U << partition});
+    if (count > 1) {
+        excuses->together_ns[partition] = sim->now_ns;
     }
 }
 
@@ -640,9 +636,6 @@ void excuses_on_corruption(struct sim *sim, unsigned node, struct bytes stored)
         (sim->damaged_last[partition] & ~(1U << node)) != 0) {
         excuses->together_ns[partition] = sim->now_ns;
     }
-    if (excuses->together_ns[partition] != 0 && are_all_corrupt(sim, partition)) {
-        excuses_note_lasting(sim, EXCUSE_ALL_CORRUPT, subject);
-    }
 }
 
 /* Replicas that are damaged at once first send their writes to an intact one. That fails only if
@@ -661,6 +654,8 @@ static void note_corrupt_keys(struct sim *sim)
         if (excuses->together_ns[p] != 0 && ((may_lag && are_several) || are_all_corrupt(sim, p))) {
             excuses_note(sim, EXCUSE_CORRUPT_TOGETHER, key.subject,
                          MAX(key.from_ns, excuses->together_ns[p]), UINT64_MAX);
+            excuses_note(sim, EXCUSE_DOTS_WITHHELD, key.subject, excuses->together_ns[p],
+                         UINT64_MAX);
             keys->items[i] = keys->items[--keys->count];
         }
     }
