@@ -567,14 +567,15 @@ static void leaving_shrink(struct transfers *transfers, uint16_t partition,
 
 /* Return true if this node has lost the record of a join. A node becomes a replica outside a joint
  * epoch, or an old replica in one, only after it has durably joined. If it has no record of that,
- * and has lost data before, then it has lost the joined data too. */
+ * and has lost data before, then it has lost the joined data too. A forced reconfiguration,
+ * however, gives a partition without survivors to a sole old replica, which starts empty. */
 static bool lost_handoff_state(const struct transfers *transfers, uint16_t partition,
                                const struct replica_list *before)
 {
     const struct env *env = transfers->env;
-    bool has_joined = env->replica_sets[partition].old.count > 0
-                          ? placement_is_old_replica(env, partition)
-                          : placement_is_new_replica(env, partition);
+    unsigned old_count = env->replica_sets[partition].old.count;
+    bool has_joined = old_count > 0 ? old_count > 1 && placement_is_old_replica(env, partition)
+                                    : placement_is_new_replica(env, partition);
 
     return store_epoch_of(transfers->epochs, env->options.self) > 0 && before->self < 0 &&
            has_joined && !MUTANT(restored_replica_skips_transfer);
