@@ -10,6 +10,7 @@
 #include "quorum/env/env.h"
 #include "quorum/record/key.h"
 #include "tests/sim/check/audit.h"
+#include "tests/sim/check/backups.h"
 #include "tests/sim/check/check.h"
 #include "tests/sim/check/idle.h"
 #include "tests/sim/check/latency.h"
@@ -321,6 +322,12 @@ static void inject_omission(struct sim *sim, struct sim_key *key, const struct e
     undo_on_omitted(sim, subject_of_name(sim, key->name), "a key is missing");
 }
 
+static void inject_difference(struct sim *sim, struct sim_key *key, const struct example *example)
+{
+    (void)example;
+    backups_on_difference(sim, subject_of_name(sim, key->name), "a key differs");
+}
+
 static const struct injection {
     enum anomaly_kind kind;
     void (*inject)(struct sim *sim, struct sim_key *key, const struct example *example);
@@ -346,6 +353,7 @@ static const struct injection {
     {ANOMALY_LATE_MESSAGE, inject_overtaking, CHECK_MESSAGES, KEY_PLAIN, true},
     {ANOMALY_LATE_INVALIDATION, inject_stale_entry, CHECK_CACHE, KEY_PLAIN, true},
     {ANOMALY_UNDO_OMITS, inject_omission, CHECK_UNDO, KEY_PLAIN, true},
+    {ANOMALY_BACKUP_DIFFERS, inject_difference, CHECK_BACKUP, KEY_PLAIN, true},
 };
 
 /* -- The trials. */

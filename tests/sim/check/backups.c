@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "node/wiring.h"
+#include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/key.h"
@@ -326,6 +327,39 @@ static bool is_unreadable(struct sim_backups *backups, struct bytes key)
     return false;
 }
 
+/* Note the cause of an excuse, if a transfer that has not ended may have stored a version of `key`
+ * which is in no source's vector. An increment finds that write once a vector has it. */
+static void note_transferred(struct sim_backups *backups, const struct image *whole,
+                             struct bytes key)
+{
+    struct sim *sim = backups->sim;
+    const struct object object = object_of(backups, whole, key);
+    uint16_t partition = (uint16_t)invariants_partition(sim, key);
+
+    for (uint32_t i = 0; i < object.versions_count; i++) {
+        bool is_applied = false, is_transferred = false;
+        for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+            if (backups->sources[node].records.size > 0) {
+                const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+                is_applied |= dotset_has(quorum_dotset(quorum, partition), object.versions[i].dot);
+                is_transferred |= quorum_transfer_reason(quorum, partition) != TRANSFER_NONE;
+            }
+        }
+        if (is_transferred && !is_applied && object.versions[i].dot.counter != 0) {
+            excuses_note(sim, EXCUSE_SENDER_ABSENT, subject_of_record(sim, key), sim->now_ns,
+                         sim->now_ns);
+        }
+    }
+}
+
+void backups_on_difference(struct sim *sim, struct subject subject, const char *what)
+{
+    if (!excuses_allow(
+            sim, &(struct anomaly){ANOMALY_BACKUP_DIFFERS, subject, .from_ns = sim->now_ns})) {
+        sim_fail(sim, CHECK_BACKUP, "%s", what);
+    }
+}
+
 static void compare(struct sim_backups *backups, const struct image *whole)
 {
     const struct image *images[] = {&backups->image, whole};
@@ -339,12 +373,15 @@ static void compare(struct sim_backups *backups, const struct image *whole)
             if (have != expected && key_decode(key, &parts) == OK && !is_unreadable(backups, key) &&
                 !excuses_allow_ever(backups->sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
                                     subject_of_record(backups->sim, key))) {
-                sim_fail(backups->sim, CHECK_BACKUP,
-                         "key %.*s of database %u is %s in backup %u, which differs from a whole "
-                         "read, where it is %s",
-                         key_is_internal(key) ? 0 : (int)parts.user.size, parts.user.data,
-                         parts.database, have != 0 ? "present" : "absent", backups->count,
-                         expected != 0 ? "present" : "absent");
+                note_transferred(backups, whole, key);
+                const char *what = arena_printf(
+                    &backups->arena,
+                    "key %.*s of database %u is %s in backup %u, which differs from a whole "
+                    "read, where it is %s",
+                    key_is_internal(key) ? 0 : (int)parts.user.size, parts.user.data,
+                    parts.database, have != 0 ? "present" : "absent", backups->count,
+                    expected != 0 ? "present" : "absent");
+                backups_on_difference(backups->sim, subject_of_record(backups->sim, key), what);
             }
         }
     }

@@ -5,7 +5,7 @@
  * increments must show the same values as a whole read, and its accounts must be balanced. */
 #pragma once
 
-#include "base/bytes.h"
+#include "tests/sim/check/excuses.h"
 
 struct sim;
 
@@ -13,5 +13,7 @@ struct sim;
 void backups_begin(struct sim *sim);
 /* Record the entries of a segment of the dot log, which some node stores. */
 void backups_on_logged(struct sim *sim, struct bytes segment);
+/* A key differs from a whole read. Fail with the text `what`, unless that is excused. */
+void backups_on_difference(struct sim *sim, struct subject subject, const char *what);
 /* Free all memory. */
 void backups_release(struct sim *sim);

@@ -319,6 +319,12 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
         {"flush_overtaken", ANOMALY_UNDO_OMITS, SCOPE_KEY, true, NULL, "operating/undo-a-flush.md",
          "If a key was written again before the flush reached one of its replicas, and the copy of "
          "another replica is unavailable, its old value may be missing without a report."},
+    /* An unfinished transfer has copied a write of the key, which no node in this backup has
+       applied. */
+    [EXCUSE_SENDER_ABSENT] = {"sender_absent", ANOMALY_BACKUP_DIFFERS, SCOPE_KEY, true, NULL,
+                              FAILURE_MODES,
+                              "**A backup that is taken while a node is down** can lack writes "
+                              "that fewer than W replicas hold"},
 };
 
 const struct excuse_row *excuses_row(enum excuse excuse)
