@@ -175,9 +175,12 @@ static bool leaver_dies(const struct sim *sim)
             (!sim->faults_ended && data_loss_is_possible(sim)));
 }
 
+/* A node that is being replaced is removed as soon as it is declared dead, even after a mere pause.
+ * Its disk then counts as lost. */
 static bool is_replaced(const struct sim *sim)
 {
-    return sim->swarm.leaver_replaced && sim->swarm.leavers > 0;
+    return sim->swarm.leaver_replaced && sim->swarm.leavers > 0 &&
+           (!sim->swarm.faults[FAULT_CORRUPTION] || survives_two_faults(sim));
 }
 
 /* Fail the leaving node permanently if the cluster can tolerate that. Return whether it is gone. */
