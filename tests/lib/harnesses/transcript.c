@@ -426,6 +426,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
         it->copy != NULL) {
         print_line(world, "%s has an older commit marker", it->name);
         host->directory.marker = it->copied_marker;
+        host->directory.has_marker = true;
         return true;
     }
     if ((all || store) && host->core == NULL && it->copy != NULL) {
