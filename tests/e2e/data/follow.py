@@ -428,8 +428,8 @@ def a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged(source, _):
     with subprocess.Popen(changes_command(source[0], "--once", "blocked"), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
         first = process.stdout.read(1)
         restart_all(source, restore)
-        last = json.loads((first + process.stdout.read()).splitlines()[-1])
-    check_equal((process.returncode, last["event"], last["key"]), (0, "del", "brief"), "the status and the last line")
+        last = by_key(map(json.loads, (first + process.stdout.read()).splitlines()))["brief"]
+    check_equal((process.returncode, last["event"]), (0, "del"), "the status and the key's last event")
 
 
 def consumers_notice_that_all_volumes_have_gone_back(source, target):
@@ -457,7 +457,9 @@ def consumers_notice_that_all_volumes_have_gone_back(source, target):
         running.wait()
     read_changes(source[0], "later", status=3)
     run(changes_command(source[0], "--delete", "later"))
-    check_equal(list(by_key(read_changes(source[0], "later"))), ["old"], "the keys of the new consumer")
+    # A new consumer may also be told of deleted keys, if one replica has not yet reported their writes.
+    existing = [key for key, line in by_key(read_changes(source[0], "later")).items() if line["event"] == "set"]
+    check_equal(existing, ["old"], "the keys of the new consumer")
     check_refused(source, target[0].port, "gone back in time")
     with Follower(source, target[0].port, "--overwrite") as follower:
         follower.cut_over()
