@@ -125,6 +125,14 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
     unsigned node = client->index - CLIENTS_AUDIT;
     struct sim_key *key = &sim->workload.keys[command->keys[0]];
     if (reply->type == RESP_ERROR) {
+        /* Clocks that have no majority stay apart after the faults, so a retry need not succeed. */
+        const struct anomaly anomaly = {.kinds = ANOMALY_ERROR,
+                                        .subject = subject_of_command(sim, command, node),
+                                        .from_ns = sim->now_ns,
+                                        .command = command,
+                                        .reply = reply};
+        key->audited[node] |= command->kind == COMMAND_GET && key->class == KEY_EXPIRY &&
+                              excuses_allow(sim, &anomaly);
         sim->collections.has_audit_error |= command->kind == COMMAND_COLLECTION_AUDIT;
         client_wake(sim, client->index, (uint64_t)RETRY_MS * NS_PER_MS);
         return;
