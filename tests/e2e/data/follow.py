@@ -344,6 +344,9 @@ def expiry_in_the_target_is_no_write(source, target):
     times, expired = itertools.count(3000, 1000), set()
     wait_until(stops_in_time, "the follower stops before the expiry")
     wait_until(lambda: expired.update(by_key(read_changes(target[0], "expiry"))) or len(expired) == 2, "the target expires both keys")
+    # Until the source has deleted the expired field too, its hash has another encoding, which the follower takes for a difference.
+    with source[0].connect() as ours, target[0].connect() as theirs:
+        wait_until(lambda: served(ours, "DUMP", "fields") == served(theirs, "DUMP", "fields"), "the source deletes the field")
     with Follower(source, target[0].port) as follower:
         follower.cut_over()
 
