@@ -349,7 +349,7 @@ const struct inventory_entry *inventory_entries(struct inventory *inventory, siz
 {
     const struct layers *layers = inventory->layers;
 
-    /* In a periodic backup, the summaries of deleted layers pile up, so the cache starts anew. */
+    /* In a periodic backup, the summaries of deleted layers pile up, so the cache is emptied. */
     if (inventory->known.count > 2 * layers->count + MANIFEST_SUMMARIES_SIZE_MAX) {
         map_release(&inventory->known);
         map_init(&inventory->known);

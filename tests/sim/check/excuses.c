@@ -56,6 +56,8 @@ struct sim_excuses {
     uint32_t corrupt_nodes[SIM_PARTITIONS_MAX];
     uint64_t together_ns[SIM_PARTITIONS_MAX];
     struct causes corrupt_keys;
+    /* Per key of the workload: when EXCUSE_EXPIRY_DISPUTED has last applied to a command on it. */
+    uint64_t disputed_ns[WORKLOAD_KEYS_MAX];
 };
 
 /* -- Symptoms. */
@@ -109,7 +111,8 @@ static bool is_timeout_of_expiring_key(const struct sim *sim, const struct anoma
     bool expires = command->kind >= COMMAND_COLLECTION && command->kind <= COMMAND_COLLECTION_AUDIT;
 
     for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
-        expires |= sim->workload.keys[command->keys[i]].class == KEY_EXPIRY;
+        expires |= sim->workload.keys[command->keys[i]].class == KEY_EXPIRY ||
+                   sim->excuses->disputed_ns[command->keys[i]] > command->sent_ns;
     }
     return expires && replies(anomaly, "TRYAGAIN the transaction did not commit within");
 }
@@ -239,7 +242,7 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
     [EXCUSE_EXPIRY_DISPUTED] = {"expiry_disputed", ANOMALY_ERROR, SCOPE_CLUSTER, false,
                                 is_timeout_of_expiring_key, FAILURE_MODES,
                                 "a transaction on a key that has expired on only some nodes can "
-                                "time out."},
+                                "time out, like those that wait for its other keys."},
     /* The wall clocks have differed by more than CONTEXT_AHEAD_MS. */
     [EXCUSE_CONTEXT_AHEAD] = {"context_ahead", ANOMALY_CONTEXT_REFUSED, SCOPE_CLUSTER, false, NULL,
                               "internals/storage-format.md",
@@ -308,7 +311,7 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
     [EXCUSE_CORRUPT_TOGETHER] = {"corrupt_together",
                                  ANOMALY_SIBLING_READ | ANOMALY_SIBLING_ACCEPTED, SCOPE_KEY, false,
                                  NULL, GUARANTEES, DAMAGED_TOGETHER},
-    /* The same has happened to any record of the partition. Corrupt replicas send no dots, so
+    /* The cause above has concerned any record of the partition. Corrupt replicas send no dots, so
      * the rebuilt ones cannot refuse a replaced sibling that none of them holds. No read may show
      * one. */
     [EXCUSE_DOTS_WITHHELD] = {"dots_withheld", ANOMALY_SIBLING_ACCEPTED, SCOPE_PARTITION, false,
@@ -716,6 +719,13 @@ static const struct cause *find_cause(const struct sim *sim, enum excuse excuse,
     return NULL;
 }
 
+static void note_disputed(struct sim *sim, const struct command *command)
+{
+    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
+        sim->excuses->disputed_ns[command->keys[i]] = sim->now_ns;
+    }
+}
+
 bool excuses_allow(struct sim *sim, const struct anomaly *anomaly)
 {
     observe_all(sim);
@@ -723,6 +733,9 @@ bool excuses_allow(struct sim *sim, const struct anomaly *anomaly)
     for (enum excuse excuse = 0; excuse < EXCUSES_COUNT; excuse++) {
         if (find_cause(sim, excuse, anomaly) != NULL) {
             sim->marks.excuses[excuse] = 1;
+            if (excuse == EXCUSE_EXPIRY_DISPUTED) {
+                note_disputed(sim, anomaly->command);
+            }
             return true;
         }
     }
