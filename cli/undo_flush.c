@@ -564,10 +564,11 @@ static void report_partitions(const struct undo *undo)
     char text[4 * TEXT_SIZE];
 
     if (undo->lacking_count > 0) {
-        snprintf(text, sizeof(text), "the keys of %" PRIu32 " partitions are missing, because %s",
+        snprintf(text, sizeof(text), "the keys of %" PRIu32 " partitions are missing%s",
                  undo->lacking_count,
-                 undo->flush->is_kept ? "too few of their replicas have kept the flush"
-                                      : "no flushed keys are kept for them");
+                 undo->flush->is_kept
+                     ? " or unconfirmed, because too few of their replicas have kept the flush"
+                     : ", because no flushed keys are kept for them");
         report_slots(undo, text, undo->is_lacking);
     }
     if (undo->flush->may_lack_parts) {

@@ -6,20 +6,23 @@ flush, and a third sees the effect of the flush, through anti-entropy or read re
 disk therefore has the state before the flush, whether it is a checkpoint, an unswept store or records that were moved
 aside. The rules have the numbers of quorum/undo/kept_flushes.h and quorum/undo/flush_reader.h:
   1. When the range tombstone or the first implied tombstone arrives, a replica saves its version vector and the range
-     tombstones that it holds. From then on, it copies each record that the flush changes.
+     tombstones that it holds. From then on, it copies each record that the flush changes. The copy is overtaken if a
+     later version was stored before the range tombstone.
   2. A replica keeps no flush that arrives after a later one, or whose range tombstone does.
   6. The copies suffice if their vectors together include the flush's dot set, or if they meet every write quorum.
   7. A version does not count if another copy covers its dot and lacks it, unless the remaining copies suffice.
   8. The earlier range tombstones of all copies apply, and versions that are later than the flush do not count.
+  9. The result is certain with all copies, or if they suffice without the overtaken ones.
 Rules 3 to 5 are about transactions and pages, and are tested in tests/transcripts/flush and tests/e2e/data/undo_flush.py.
 
 Random schedules mix plain and causal writes, deletes, flushes, late messages, read repair, anti-entropy key by key,
 sweeps and tombstone GC. Clients run one at a time, so the state before each flush is known. For each flush and each set of
 replicas that rule 6 accepts, the undo must give exactly that state. A key that was written again may be missing,
-unless all copies are read.
+unless the result is certain.
 
 Mutants: any_copy (one replica's checkpoint or unswept store is used), no_vectors (rule 7 is omitted), late_vector (only
-the range tombstone begins a copy), keeps_overtaken (rule 2), no_earlier and later_versions (rule 8).
+the range tombstone begins a copy), keeps_overtaken (rule 2), no_earlier and later_versions (rule 8), and
+never_overtaken (rule 9).
 
 Usage: flush_undo_model.py [RUNS [SEED]], or --mutants to check that every mutant is caught.
 """
@@ -65,7 +68,7 @@ class Replica:
     def __init__(self):
         self.clock, self.flushes, self.kept = set(), {}, {}
         self.store = {k: {} for k in KEYS}
-        self.residual = set()
+        self.residual, self.written = set(), 0
 
     def load(self, key):
         return flushed(self.store[key], self.flushes)
@@ -94,7 +97,7 @@ class Replica:
             if changed:
                 kept.entries[key].update(stored)
         self.clock.update(dots)
-        self.store[key] = record
+        self.store[key], self.written = record, max([self.written, *record])
 
     def apply(self, dot, key, version, replaced):
         if dot in self.clock:
@@ -105,6 +108,7 @@ class Replica:
                 self.kept.pop(dot, None)
             if dot in self.kept:
                 self.kept[dot].gone = version
+                self.kept[dot].overtaken = self.written > dot and "never_overtaken" not in MUTANTS
             self.flushes[dot] = version
             self.clock.add(dot)
             return
@@ -131,6 +135,11 @@ class Replica:
 
 def suffice(copies, gone):
     return len(copies) >= 2 or gone <= set().union(*[c.vector for c in copies])
+
+
+def certain(copies, gone):
+    timely = [c for c in copies if not c.overtaken]
+    return len(copies) == 3 or timely and suffice(timely, gone)
 
 
 def undo(copies, f, gone):
@@ -196,12 +205,14 @@ def run(seed):
         for copies in [c for n in (1, 2, 3) for c in itertools.combinations(kept, n)]:
             for key, found in (undo(copies, f, writes[f][2]) or {}).items():
                 wanted = values(expected[key])
-                if not found <= wanted or found != wanted and (key not in rewritten or len(copies) == len(kept)):
+                exact = key not in rewritten or len(copies) == len(kept) or certain(copies, writes[f][2])
+                if not found <= wanted or found != wanted and exact:
                     return "the undo of flush %d gives %s %r instead of %r" % (f, key, found, wanted)
     return None
 
 
-CAUGHT_BY = dict(any_copy=3, no_vectors=4, late_vector=6, keeps_overtaken=9, no_earlier=1, later_versions=24)
+CAUGHT_BY = dict(any_copy=3, no_vectors=4, late_vector=6, keeps_overtaken=9, no_earlier=1, later_versions=24,
+                 never_overtaken=19)
 
 
 if __name__ == "__main__":

@@ -157,6 +157,7 @@ enum err quorum_recover_locks(struct quorum *quorum)
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)
 {
     vnodes_set_identity(&quorum->vnode.vnodes, actor, hlc);
+    kept_flushes_recover_clock(&quorum->kept, hlc);
 }
 
 void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch)

@@ -479,9 +479,10 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
         if (!bytes_equal(logged->key, key->key)) {
             continue;
         }
-        if (lacks || (!last_source && is_unexplained(key, before, logged->dot))) {
-            merged_all = false;
-        } else {
+        /* A log entry omits the replaced dots that precede it in the log. After one dot is left
+         * out, the later ones must therefore be left out too. */
+        merged_all = merged_all && (last_source || !is_unexplained(key, before, logged->dot));
+        if (merged_all) {
             add_dot(anti_entropy, response->partition, logged, &object);
         }
     }

@@ -310,6 +310,14 @@ static struct bytes deleted_dots(struct coordinator *coordinator, struct request
             dotset_release(&earlier.gone);
         }
     }
+    /* A transaction that still holds its locks may have been acknowledged, although no dot set has
+     * its writes yet. A dot that no replica ever applies stands for them. An undo would otherwise
+     * rely on one copy that has all the other dots (undo/flush_reader.h). */
+    if ((request->round.is_contested ||
+         locks_contest(coordinator->locks, request->op.key, merged)) &&
+        !MUTANT(flush_ignores_locks)) {
+        (void)dotset_add(&deleted, (struct dot){ACTOR_OF_NO_MEMBER, DOT_COUNTER_ISSUED_MAX});
+    }
     /* The value is the label, or after an earlier query a payload, which ends with the label. */
     const struct bytes value = request->op.value;
     uint64_t label = value.size >= 8 ? be64_at(value.data + value.size - 8) : 0;

@@ -47,6 +47,10 @@ static inline uint64_t dot_issuer(struct dot dot)
 
 enum { ACTOR_GENERATION_BITS = 12, ACTOR_GENERATION_MAX = (1 << ACTOR_GENERATION_BITS) - 1 };
 
+/* No member has the number 0, and the last generation is never closed. No vnode therefore has a dot
+ * of this actor. */
+#define ACTOR_OF_NO_MEMBER ((uint64_t)ACTOR_GENERATION_MAX << 32)
+
 /* Return the generation in which an actor was created. */
 static inline unsigned actor_generation(uint64_t actor)
 {

@@ -342,7 +342,7 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
     /* The replica has no key that the range tombstone would delete. */
     FIELD_NUMBER(5, bool, nothing_to_flush)
     FIELD_NUMBER(6, bool, may_lack)        /* The replica may have silently lost versions. */
-    FIELD_NUMBER(7, bool, contested) /* A lock on the key has not read its plain version. */
+    FIELD_NUMBER(7, bool, contested) /* See locks_contest. */
     FIELD_NUMBER(8, bool, has_unapplied) /* The record names a write that `vector` lacks. */)
 
 /* A replicated write of the key. */

@@ -204,7 +204,7 @@ static bool apply_locked(const struct snapshot_copy *copy, struct object *object
     /* The write has no dot yet, and the merge would take it for replaced if a vector covered the
      * one that it gets. No vector covers this one: no actor has the member number 0, and actor GC
      * never closes the last generation. */
-    version.dot = (struct dot){(uint64_t)ACTOR_GENERATION_MAX << 32, copy->source + 1ULL};
+    version.dot = (struct dot){ACTOR_OF_NO_MEMBER, copy->source + 1ULL};
     *object = object_clone(object, arena);
     (void)object_insert(object, &none, &version, arena);
     for (size_t at = 0; at < it->replaced.size; at += sizeof(struct dot)) {

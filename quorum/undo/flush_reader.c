@@ -448,7 +448,7 @@ static void list_flushes(struct flush_reader *reader)
         struct listed_flush *flush = &reader->flushes[part->copies[0].flush];
         flush->first_part = flush->parts_count++ == 0 ? p : flush->first_part;
         flush->keys_count += undo_count_keys(part);
-        flush->lacking_count += !undo_copies_suffice(part, undo_is_present);
+        flush->lacking_count += !undo_is_certain(part, undo_is_present);
         for (unsigned i = 0; i < part->count; i++) {
             flush->stored_size += part->copies[i].kept.stored_size;
             flush->is_kept = flush->is_kept || part->copies[i].kept.number != 0;
@@ -726,7 +726,7 @@ static enum flush_read visit_keys(struct flush_reader *reader, const struct flus
             }
         }
         if (key.size == 0) {
-            return undo_copies_suffice(part, undo_is_readable) ? result : FLUSH_READ_LACKING;
+            return undo_is_certain(part, undo_is_readable) ? result : FLUSH_READ_LACKING;
         }
         key = arena_copy_bytes(arena, key);
         bool are_intact = true;
@@ -734,17 +734,12 @@ static enum flush_read visit_keys(struct flush_reader *reader, const struct flus
             cursor_take(reader, &cursors[i], key, arena);
             are_intact = are_intact && undo_is_readable(cursors[i].copy);
         }
-        if (!are_intact && !undo_copies_suffice(part, undo_is_readable)) {
+        if (!are_intact && !undo_is_certain(part, undo_is_readable)) {
             result = FLUSH_READ_LACKING;
-        } else if (kept_flush_covers(&part->copies[0].kept, key_database(key))) {
+        }
+        if ((are_intact || undo_copies_suffice(part, undo_is_readable)) &&
+            kept_flush_covers(&part->copies[0].kept, key_database(key))) {
             const struct object merged = undo_merge(part, key, arena);
-            const struct version *top = object_top(&merged);
-            /* A replica that got the flush late may have overwritten the key, so the unreadable
-             * entry may be its only one. */
-            if (!are_intact && (top == NULL || version_deletes(top)) &&
-                !undo_meet_every_quorum(part, undo_is_readable)) {
-                result = FLUSH_READ_LACKING;
-            }
             if (!visitor.visit(visitor.context, key, &merged)) {
                 return FLUSH_READ_STOPPED;
             }

@@ -6,6 +6,7 @@
 #include "ring/slot.h"
 
 enum { FORMAT = 1, RANGE_TOMBSTONE_SIZE_MIN = 50 };
+enum { FLAG_FOREIGN_PAGES = 1, FLAG_OVERTAKEN = 2 };
 
 void kept_flush_encode(const struct kept_flush *flush, struct buf *out)
 {
@@ -14,7 +15,8 @@ void kept_flush_encode(const struct kept_flush *flush, struct buf *out)
     buf_put_be16(out, flush->partition);
     buf_put_u8(out, (uint8_t)flush->state);
     buf_put_be64(out, (uint64_t)flush->wall_ms);
-    buf_put_u8(out, flush->has_foreign_pages);
+    buf_put_u8(out, (uint8_t)((flush->has_foreign_pages ? FLAG_FOREIGN_PAGES : 0) |
+                              (flush->is_overtaken ? FLAG_OVERTAKEN : 0)));
     buf_put_varint(out, flush->keys_count);
     buf_put_varint(out, flush->flushed_size);
     buf_put_varint(out, flush->stored_size);
@@ -69,7 +71,9 @@ bool kept_flush_decode(struct reader *in, struct kept_flush *out)
     flush.partition = reader_be16(in);
     uint8_t state = reader_u8(in);
     flush.wall_ms = (int64_t)reader_be64(in);
-    flush.has_foreign_pages = reader_u8(in) != 0;
+    uint8_t flags = reader_u8(in);
+    flush.has_foreign_pages = (flags & FLAG_FOREIGN_PAGES) != 0;
+    flush.is_overtaken = (flags & FLAG_OVERTAKEN) != 0;
     flush.keys_count = reader_varint(in);
     flush.flushed_size = reader_varint(in);
     flush.stored_size = reader_varint(in);

@@ -7,9 +7,11 @@
  * reads them.
  *
  *     description   format u8 = 1 | number u64 | partition u16 | state u8 | Unix ms u64
- *                   | has foreign pages u8 | keys varint | their size varint | stored size varint
+ *                   | flags u8 | keys varint | their size varint | stored size varint
  *                   | epoch varint | w u8 | count u8 | members, u16 each | version vector
  *                   | range tombstone | count varint | earlier range tombstones
+ *     flags         1: has foreign pages; 2: is overtaken. Release 2.0 takes any flag for the
+ *                   first, and then merely keeps the entries longer.
  *     entry key     0xffff | number u64 | stored key | XXH3-64 of the record
  *     list          member u16 | partitions varint | next partition varint
  *                   | bytes of disk that writes may take before the flushes are given up, varint
@@ -43,6 +45,7 @@ struct kept_flush {
     enum kept_state state;
     int64_t wall_ms;             /* When the flush took place, in Unix ms. */
     bool has_foreign_pages;      /* The keys of other partitions may need its entries. */
+    bool is_overtaken;           /* A later write may have replaced a record before the flush. */
     uint64_t keys_count;         /* The keys that the flush has deleted on this replica. */
     uint64_t flushed_size;       /* Their logical size. */
     uint64_t stored_size;        /* Of the entries. */

@@ -129,6 +129,9 @@ void kept_flushes_release(struct kept_flushes *kept)
     LIST_FOR_SAFE (link, next, &kept->scans) {
         mem_free(CONTAINER_OF(link, struct kept_scan, link));
     }
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        mem_free(kept->written[d]);
+    }
     mem_free(kept->partitions);
     mem_free(kept->ended);
     buf_release(&kept->scratch);
@@ -212,6 +215,11 @@ void kept_flushes_recover(struct kept_flushes *kept, struct bytes name, struct b
     entry->saved_size = entry->flush.stored_size;
     kept->stored_size += entry->flush.stored_size;
     wake(kept, PAUSE_MS);
+}
+
+void kept_flushes_recover_clock(struct kept_flushes *kept, uint64_t hlc)
+{
+    kept->written_before_start = hlc;
 }
 
 /* -- Giving up. */
@@ -534,6 +542,37 @@ static struct kept_entry *begin(struct kept_flushes *kept, struct bytes key,
     return entry;
 }
 
+static void note_written(struct kept_flushes *kept, struct bytes key, const struct object *object)
+{
+    uint8_t database = key_database(key);
+
+    if (database >= QUORUM_DATABASES || key_is_range_tombstone(key)) {
+        return;
+    }
+    if (kept->written[database] == NULL) {
+        kept->written[database] =
+            mem_alloc_zero(kept->env->options.partitions_count, sizeof(uint64_t));
+    }
+    uint64_t *highest = &kept->written[database][partition_of_key(kept->env, key)];
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        /* A transaction that follows a flush can share its timestamp. */
+        const struct version *version = &object->versions[i];
+        *highest = MAX(*highest, version->timestamp + ((version->flags & VERSION_IMPLIED) == 0));
+    }
+}
+
+static bool is_overtaken(const struct kept_flushes *kept, const struct kept_flush *flush)
+{
+    uint64_t highest = kept->written_before_start;
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        if (kept->written[d] != NULL && kept_flush_covers(flush, d)) {
+            highest = MAX(highest, kept->written[d][flush->partition]);
+        }
+    }
+    return highest > flush->range.timestamp && !MUTANT(undo_ignores_overtaking);
+}
+
 /* Complete the description of a flush with its range tombstone, whose dot set it takes. */
 static void describe(struct kept_flushes *kept, struct kept_entry *entry,
                      struct range_tombstone *range)
@@ -544,6 +583,7 @@ static void describe(struct kept_flushes *kept, struct kept_entry *entry,
     dotset_init(&range->gone);
     entry->flush.has_foreign_pages =
         kept_flushes_have_foreign_pages(kept, entry->flush.partition, range->database);
+    entry->flush.is_overtaken = is_overtaken(kept, &entry->flush);
     summary_counts(kept->health->summary, entry->flush.partition, &counts);
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
         if (kept_flush_covers(&entry->flush, d)) {
@@ -692,10 +732,9 @@ void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
     if (kept->count == 0 || key_is_internal(key) || MUTANT(undo_ignores_late_commit)) {
         return;
     }
-    /* The version may have no dot. No member has the number 0, so no version vector has this one.
-     */
+    /* The version may have no dot. */
     struct version copy = *version;
-    copy.dot = (struct dot){(uint64_t)ACTOR_GENERATION_MAX << 32, version->timestamp};
+    copy.dot = (struct dot){ACTOR_OF_NO_MEMBER, version->timestamp};
     set_aside_after(kept, key, &(struct object){.versions = &copy, .versions_count = 1},
                     database_bits(key_database(key)), version->timestamp);
 }
@@ -772,6 +811,7 @@ void kept_flushes_on_change(struct kept_flushes *kept, struct bytes key,
         return;
     }
     kept_flushes_on_versions(kept, key, after);
+    note_written(kept, key, after);
     if (kept->count > 0 && stored->versions_count > 0 && !key_is_range_tombstone(key)) {
         on_key_change(kept, key, stored, after);
     }

@@ -5,7 +5,8 @@
  * the earlier form into an entry (kept_flush.h), which nothing but an undo reads.
  *
  *  1. A flush reaches a replica with its range tombstone or with the first implied tombstone. The
- *     replica then saves its version vector, before that gains the dots of any flushed write.
+ *     replica then saves its version vector, before that gains the dots of any flushed write. If a
+ *     later write has arrived before the range tombstone, the flush is marked as overtaken.
  *  2. A replica keeps no flush that reaches it after a later one, or whose range tombstone does,
  *     or while its copy is not trusted.
  *  3. A transaction that commits below a flush still changes its pages, so its versions get entries
@@ -22,6 +23,7 @@
 #include "base/callback.h"
 #include "base/list.h"
 #include "base/timers.h"
+#include "quorum/record/key.h"
 #include "quorum/undo/kept_flush.h"
 
 struct env;
@@ -45,6 +47,11 @@ struct kept_flushes {
     struct buf scratch;
     struct timer timer;
 
+    /* By database and partition: the writes since the start have overtaken any flush with a lower
+     * timestamp. A database without writes has NULL. */
+    uint64_t *written[QUORUM_DATABASES];
+    uint64_t written_before_start; /* The same for all earlier writes, as an upper bound. */
+
     /* The deletion of entries. */
     struct list given_up;
     struct list deleting; /* The given-up flushes in the range from `from_key` to `last_number`. */
@@ -65,6 +72,8 @@ void kept_flushes_release(struct kept_flushes *kept);
 bool kept_flushes_owns_record(struct bytes name);
 /* Restore such a record. A malformed one is given up, since no other data depends on it. */
 void kept_flushes_recover(struct kept_flushes *kept, struct bytes name, struct bytes value);
+/* No record that was stored before the start has a timestamp above `hlc`. */
+void kept_flushes_recover_clock(struct kept_flushes *kept, uint64_t hlc);
 
 /* -- Changes of records. */
 

@@ -92,37 +92,51 @@ bool undo_is_present(const struct flush_copy *copy)
     return !copy->is_failed;
 }
 
-bool undo_meet_every_quorum(const struct flush_part *part,
-                            bool (*counts)(const struct flush_copy *))
+/* What some of the copies of a part amount to. */
+struct tally {
+    bool has_all_replicas;
+    bool meets_every_quorum;
+    bool suffices; /* Rule 6. */
+};
+
+static struct tally tally_of(const struct flush_part *part,
+                             bool (*counts)(const struct flush_copy *), bool with_overtaken)
 {
     const struct kept_flush *latest = &part->copies[0].kept;
-    int found = 0;
+    struct dotset applied = {0};
+    bool has_any = false;
 
     for (unsigned i = 1; i < part->count; i++) {
         latest = part->copies[i].kept.epoch > latest->epoch ? &part->copies[i].kept : latest;
     }
-    for (unsigned i = 0; i < part->count; i++) {
-        found += counts(&part->copies[i]) &&
-                 replica_set_index(&latest->replicas, part->copies[i].member) >= 0;
+    int absent_count = latest->replicas.count;
+    for (const struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
+        if (counts(copy) && (with_overtaken || !copy->kept.is_overtaken)) {
+            absent_count -= replica_set_index(&latest->replicas, copy->member) >= 0;
+            dotset_join(&applied, &copy->kept.vector);
+            has_any = true;
+        }
     }
-    return found > latest->replicas.count - latest->replicas.w;
+    struct tally tally = {.has_all_replicas = has_any && absent_count <= 0,
+                          .meets_every_quorum = absent_count < latest->replicas.w};
+    tally.suffices =
+        tally.meets_every_quorum ||
+        (has_any && (dotset_covers(&applied, &latest->range.gone) || MUTANT(undo_trusts_any_copy)));
+    dotset_release(&applied);
+    return tally;
 }
 
 bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const struct flush_copy *))
 {
-    struct dotset applied = {0};
-    bool has_any = false;
+    return tally_of(part, counts, true /* with_overtaken */).suffices;
+}
 
-    for (unsigned i = 0; i < part->count; i++) {
-        if (counts(&part->copies[i])) {
-            dotset_join(&applied, &part->copies[i].kept.vector);
-            has_any = true;
-        }
-    }
-    bool has_all = has_any && (dotset_covers(&applied, &part->copies[0].kept.range.gone) ||
-                               MUTANT(undo_trusts_any_copy));
-    dotset_release(&applied);
-    return has_all || undo_meet_every_quorum(part, counts);
+/* An overtaken copy can claim a write whose value it no longer had. But each acknowledged write is
+ * on some replica that the flush has reached in time. */
+bool undo_is_certain(const struct flush_part *part, bool (*counts)(const struct flush_copy *))
+{
+    return tally_of(part, counts, false /* with_overtaken */).suffices ||
+           tally_of(part, counts, true /* with_overtaken */).has_all_replicas;
 }
 
 /* A transaction can commit below the flush after a replica has saved its vector. Only a quorum is
@@ -134,7 +148,8 @@ bool undo_must_wait(const struct flush_part *part)
     for (unsigned i = 0; i < part->count; i++) {
         is_sweeping |= undo_is_present(&part->copies[i]) && !undo_is_readable(&part->copies[i]);
     }
-    return is_sweeping && !undo_meet_every_quorum(part, undo_is_readable);
+    return is_sweeping &&
+           !tally_of(part, undo_is_readable, false /* with_overtaken */).meets_every_quorum;
 }
 
 uint64_t undo_count_keys(const struct flush_part *part)

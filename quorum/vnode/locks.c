@@ -217,6 +217,9 @@ const struct lock_holder *locks_find_rival(const struct locks *locks, const stru
 
 bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object)
 {
+    if (locks->count > 0 && key_is_range_tombstone(key)) {
+        return locks_have(locks, key, LOCKS_EXCLUSIVE);
+    }
     for (const struct lock *lock = chain_of(locks, key); lock != NULL; lock = lock->next) {
         struct rank rank = rank_to_exceed(object);
         if (lock->mode != LOCK_WATCH && rank_is_plain(rank) &&

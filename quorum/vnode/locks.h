@@ -122,7 +122,8 @@ bool locks_have_older(const struct locks *locks, uint16_t partition, uint64_t se
 bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filter,
                        uint16_t *partition);
 /* Rule 23. Return true if `object`, the record of `key`, shows a plain version that some lock on
- * the key has not read. The record then does not count as holding that version. */
+ * the key has not read. The record then does not count as holding that version. For the key of a
+ * range tombstone, return true if a transaction may write a key in its range. */
 bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object);
 
 /* Return false if no lock passes `filter`. Otherwise call `waiter` once those locks are gone. A

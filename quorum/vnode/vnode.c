@@ -71,14 +71,21 @@ bool vnode_apply(struct vnode *vnode, struct object *object, const struct versio
 
 /* Drop a version that another replica covers and does not hold. Rule 10 of model/txn_model.py: a
  * tombstone goes only by a higher version, or by our own collection, which waits for the locks. A
- * value with a TTL may have been collected there as a tombstone, so it becomes one here. */
+ * value with a TTL may have been collected there as a tombstone, so it becomes one here.
+ *
+ * A causal tombstone stays too. Anti-entropy may still bring the dots of the writes that it has
+ * deleted, and would otherwise take them for a sign of a lost record. */
 static void drop_obsolete(struct object *object, struct dot dot, struct arena *arena)
 {
     const struct version *held = object_find(object, dot);
-    bool plain = held != NULL && (held->flags & (VERSION_CAUSAL | VERSION_IMPLIED)) == 0;
-    bool stays = plain && (held->kind == VERSION_TOMBSTONE ||
-                           (held->kind == VERSION_VALUE && held->expiry_ms != 0));
+    bool stays = held != NULL && (held->flags & VERSION_IMPLIED) == 0;
 
+    if (stays && (held->flags & VERSION_CAUSAL) != 0) {
+        stays = held->kind == VERSION_TOMBSTONE && !MUTANT(pull_drops_tombstone);
+    } else if (stays) {
+        stays = held->kind == VERSION_TOMBSTONE ||
+                (held->kind == VERSION_VALUE && held->expiry_ms != 0);
+    }
     if (!stays || MUTANT(txn_join_drops_tombstone) || MUTANT(repair_drops_tombstone)) {
         object_drop(object, dot, arena);
         return;

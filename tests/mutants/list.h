@@ -312,6 +312,9 @@
     X(unsynced_copy_read, 1, "only a committed version is read before its sync")                   \
     X(digest_unsynced, 1, "a slot digest confirms only what is durable")                           \
     X(undo_ignores_vectors, 5, "an undo omits a version that another replica had seen replaced")   \
+    X(undo_ignores_overtaking, 5, "an undo reports what an overtaken copy may have lost")          \
+    X(pull_drops_tombstone, 5, "a tombstone stays while a pull lists the writes that it deletes")  \
+    X(flush_ignores_locks, 5, "one copy does not undo a flush that has met a transaction")         \
     X(undo_trusts_any_copy, 5, "an undo needs copies with all deleted writes, or a quorum")        \
     X(undo_ignores_record, 0, "an undo reports a flushed partition of which no copy is left")      \
     X(undo_vector_saved_late, 5, "a flush is kept before anti-entropy adds the dots of its key")   \

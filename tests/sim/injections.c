@@ -16,7 +16,6 @@
 #include "tests/sim/check/latency.h"
 #include "tests/sim/check/messages.h"
 #include "tests/sim/check/tombstones.h"
-#include "tests/sim/check/undo.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
@@ -316,12 +315,6 @@ static void inject_stale_entry(struct sim *sim, struct sim_key *key, const struc
     }
 }
 
-static void inject_omission(struct sim *sim, struct sim_key *key, const struct example *example)
-{
-    (void)example;
-    undo_on_omitted(sim, subject_of_name(sim, key->name), "a key is missing");
-}
-
 static void inject_difference(struct sim *sim, struct sim_key *key, const struct example *example)
 {
     (void)example;
@@ -352,7 +345,6 @@ static const struct injection {
     {ANOMALY_POLLING, inject_polling, CHECK_IDLE, KEY_PLAIN, true},
     {ANOMALY_LATE_MESSAGE, inject_overtaking, CHECK_MESSAGES, KEY_PLAIN, true},
     {ANOMALY_LATE_INVALIDATION, inject_stale_entry, CHECK_CACHE, KEY_PLAIN, true},
-    {ANOMALY_UNDO_OMITS, inject_omission, CHECK_UNDO, KEY_PLAIN, true},
     {ANOMALY_BACKUP_DIFFERS, inject_difference, CHECK_BACKUP, KEY_PLAIN, true},
 };
 

@@ -316,12 +316,6 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
      * one. */
     [EXCUSE_DOTS_WITHHELD] = {"dots_withheld", ANOMALY_SIBLING_ACCEPTED, SCOPE_PARTITION, false,
                               NULL, GUARANTEES, DAMAGED_TOGETHER},
-    /* The key has been written since the flush, and the copies that existed at its reply do not
-     * suffice for this undo (check/undo.c). */
-    [EXCUSE_FLUSH_OVERTAKEN] =
-        {"flush_overtaken", ANOMALY_UNDO_OMITS, SCOPE_KEY, true, NULL, "operating/undo-a-flush.md",
-         "If a key was written again before the flush reached one of its replicas, and the copy of "
-         "another replica is unavailable, its old value may be missing without a report."},
     /* An unfinished transfer has copied a write of the key, which no node in this backup has
        applied. */
     [EXCUSE_SENDER_ABSENT] = {"sender_absent", ANOMALY_BACKUP_DIFFERS, SCOPE_KEY, true, NULL,

@@ -47,7 +47,6 @@ enum excuse {
     EXCUSE_DISKS_LOST_TOGETHER,
     EXCUSE_CORRUPT_TOGETHER,
     EXCUSE_DOTS_WITHHELD,
-    EXCUSE_FLUSH_OVERTAKEN,
     EXCUSE_SENDER_ABSENT,
     EXCUSES_COUNT,
 };
@@ -71,8 +70,7 @@ enum anomaly_kind {
     ANOMALY_POLLING = 1 << 14,          /* An idle cluster keeps reading a collection. */
     ANOMALY_LATE_MESSAGE = 1 << 15,     /* A message has been overtaken. */
     ANOMALY_LATE_INVALIDATION = 1 << 16,
-    ANOMALY_UNDO_OMITS = 1 << 17,     /* An undo omits a key and does not report it. */
-    ANOMALY_BACKUP_DIFFERS = 1 << 18, /* An increment differs from a whole read. */
+    ANOMALY_BACKUP_DIFFERS = 1 << 17, /* An increment differs from a whole read. */
 };
 
 /* What an anomaly or a cause concerns. A zero field stands for any. */

@@ -3,10 +3,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/hash.h"
 #include "base/time_units.h"
 #include "node/wiring.h"
-#include "quorum/maintenance.h"
 #include "quorum/record/flush_record.h"
 #include "quorum/undo/rules.h"
 #include "tests/lib/harnesses/flush_sources.h"
@@ -44,9 +42,8 @@ struct sim_undo {
     unsigned node, database;
     int64_t mono_ppm; /* Of that node. */
     struct write writes[WRITES_MAX];
-    unsigned writes_count, flushes_count, omissions_count;
+    unsigned writes_count, flushes_count;
     struct write *in_flight; /* NULL for SELECT. */
-    struct map timely;       /* The copies that existed when their flush was acknowledged. */
 };
 
 /* What an undo of one flush would restore. */
@@ -55,7 +52,6 @@ struct reading {
     const struct write *flush;
     int64_t values[KEYS_COUNT], expiries_ms[KEYS_COUNT];
     uint32_t lacking; /* Bit p: the undo reports partition p as missing or unknown, or waits. */
-    uint32_t late;    /* Bit p: it relies on a copy that is not timely. */
 };
 
 static struct subject subject_of(const struct sim *sim, unsigned key)
@@ -84,28 +80,6 @@ static bool is_possible(const struct reading *reading, unsigned key)
     return !is_replaced && reading->values[key] == ABSENT;
 }
 
-static bool is_written_again(const struct reading *reading, unsigned key)
-{
-    const struct sim_undo *undo = reading->sim->undo;
-
-    for (const struct write *write = reading->flush + 1; write < undo->writes + undo->writes_count;
-         write++) {
-        if (write->database == reading->flush->database && write->keys != ALL_KEYS &&
-            (write->keys >> key & 1) != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void undo_on_omitted(struct sim *sim, struct subject subject, const char *what)
-{
-    if (!excuses_allow(sim,
-                       &(struct anomaly){ANOMALY_UNDO_OMITS, subject, .from_ns = sim->now_ns})) {
-        sim_fail(sim, CHECK_UNDO, "%s", what);
-    }
-}
-
 static void check_key(const struct reading *reading, unsigned key)
 {
     struct sim *sim = reading->sim;
@@ -118,14 +92,7 @@ static void check_key(const struct reading *reading, unsigned key)
     }
     unsigned number = 1 + (unsigned)(reading->flush - sim->undo->writes);
     if (is_absent) {
-        /* The cause concerns only this reading, so each reading gives the key another name. */
-        subject.key += 2 * ++sim->undo->omissions_count;
-        if ((reading->late & subject.partitions) != 0 && is_written_again(reading, key)) {
-            excuses_note(sim, EXCUSE_FLUSH_OVERTAKEN, subject, sim->now_ns, sim->now_ns);
-        }
-        undo_on_omitted(sim, subject,
-                        arena_printf(&sim->undo->arena, "the undo of write %u silently omits u%u",
-                                     number, key));
+        sim_fail(sim, CHECK_UNDO, "the undo of write %u silently omits u%u", number, key);
     } else {
         sim_fail(sim, CHECK_UNDO,
                  "the undo of write %u wrongly gives u%u the value of write %" PRId64, number, key,
@@ -183,53 +150,12 @@ static void trace_part(struct sim *sim, const struct flush_part *part)
         const struct kept_flush *kept = &copy->kept;
         trace_line(&sim->trace, sim->now_ns,
                    "undo: partition %u on n%u: state %u, epoch %" PRIu64 ", %" PRIu64
-                   " keys, %" PRIu64 " writes behind, %" PRIu64 " ahead",
+                   " keys, %" PRIu64 " writes behind, %" PRIu64 " ahead%s",
                    kept->partition, copy->source + 1, kept->state, kept->epoch, kept->keys_count,
                    dotset_missing_count(&kept->range.gone, &kept->vector),
-                   dotset_missing_count(&kept->vector, &kept->range.gone));
+                   dotset_missing_count(&kept->vector, &kept->range.gone),
+                   kept->is_overtaken ? ", overtaken" : "");
     }
-}
-
-/* A copy that a crash has lost may be made again, so its name includes its contents. */
-static uint64_t name_of(unsigned node, const struct kept_flush *kept)
-{
-    const uint64_t fields[] = {node, kept->number, kept->range.label, kept->flushed_size,
-                               dotset_digest(&kept->vector)};
-
-    return hash_xxh3((struct bytes){(const uint8_t *)fields, sizeof(fields)});
-}
-
-struct witness {
-    struct sim_undo *undo;
-    unsigned node;
-};
-
-static void note_copy(void *context, const struct kept_flush *kept)
-{
-    const struct witness *witness = context;
-
-    if (belongs_to(kept, witness->undo->in_flight)) {
-        (void)map_set(&witness->undo->timely, name_of(witness->node, kept), witness->undo);
-    }
-}
-
-static void note_timely_copies(struct sim *sim)
-{
-    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        if (sim->nodes[i].core != NULL && node_quorum(sim->nodes[i].core) != NULL) {
-            quorum_visit_flushes(node_quorum(sim->nodes[i].core), note_copy,
-                                 &(struct witness){sim->undo, i});
-        }
-    }
-}
-
-static bool timely_copies_suffice(struct sim_undo *undo, struct flush_part part)
-{
-    part.copies = arena_copy(&undo->arena, part.copies, part.count * sizeof(*part.copies));
-    for (struct flush_copy *copy = part.copies; copy < part.copies + part.count; copy++) {
-        copy->is_failed |= map_get(&undo->timely, name_of(copy->source, &copy->kept)) == NULL;
-    }
-    return undo_copies_suffice(&part, undo_is_readable);
 }
 
 static void read_flush(struct flush_reader *reader, const struct listed_flush *listed,
@@ -241,7 +167,6 @@ static void read_flush(struct flush_reader *reader, const struct listed_flush *l
         uint32_t bit = 1U << flush_reader_partition(reader, i);
         trace_part(reading->sim, &reader->parts[i]);
         with_part |= bit;
-        reading->late |= timely_copies_suffice(reading->sim->undo, reader->parts[i]) ? 0 : bit;
         if (flush_reader_must_wait(reader, i) ||
             flush_reader_scan(reader, i, (struct flush_visitor){visit, reading}) !=
                 FLUSH_READ_DONE) {
@@ -263,7 +188,6 @@ static void check_flush(struct sim *sim, struct flush_reader *reader, const stru
     } else if (!must_be_complete) {
         return;
     }
-    reading.late = must_be_complete ? 0 : reading.late;
     if (must_be_complete && reading.lacking != 0) {
         sim_fail(sim, CHECK_UNDO, "without faults, an undo lacks the partitions %#x",
                  reading.lacking);
@@ -430,9 +354,6 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
         write->until_ns =
             write->from_ns + (uint64_t)(took_ns + took_ns * sim->undo->mono_ppm / 1000000);
         write->is_acknowledged = true;
-        if (write->keys == ALL_KEYS) {
-            note_timely_copies(sim);
-        }
     } else if (write != NULL && reply->text.size >= 8 &&
                memcmp(reply->text.data, "TRYAGAIN", 8) == 0) {
         write->keys = 0;
@@ -484,7 +405,6 @@ void undo_release(struct sim *sim)
         sim_cancel(sim, &sim->undo->step);
         resp_client_release(&sim->undo->parser);
         arena_release(&sim->undo->arena);
-        map_release(&sim->undo->timely);
         mem_free(sim->undo);
     }
 }

@@ -27,8 +27,5 @@ void undo_on_open(struct sim *sim);
 void undo_on_bytes(struct sim *sim, struct bytes bytes);
 /* Handle the end of its connection. */
 void undo_on_closed(struct sim *sim);
-/* An undo has omitted a key without saying so. Fail with the text `what`, unless that is excused.
- */
-void undo_on_omitted(struct sim *sim, struct subject subject, const char *what);
 /* Check the undo of all its flushes. The replicas must have converged. */
 void undo_check(struct sim *sim);

@@ -34,13 +34,14 @@ static struct object object_of(const char *text, struct arena *arena)
 }
 
 /* The letters of `traits`: sweeping, implied, failed, corrupt, a member outside the replica set,
- * and holding an earlier flush, number 2. */
+ * late (overtaken), and holding an earlier flush, number 2. */
 static struct flush_copy copy_of(uint16_t member, const char *applied, const char *traits)
 {
     struct flush_copy copy = {
         .kept = {.state = strchr(traits, 's')   ? KEPT_SWEEPING
                           : strchr(traits, 'i') ? KEPT_IMPLIED
                                                 : KEPT_COMPLETE,
+                 .is_overtaken = strchr(traits, 'l') != NULL,
                  .keys_count = 10U + member,
                  .replicas = {.count = COPIES, .w = 2, .members = {0, 1, 2}},
                  .vector = dots_of(applied),
@@ -201,6 +202,31 @@ TEST(copies_suffice_with_all_writes_or_as_a_quorum)
     arena_release(&arena);
 }
 
+TEST(a_result_is_certain_only_if_no_absent_copy_can_have_more)
+{
+    static const struct {
+        const char *name, *copies[COPIES][3];
+        bool is_certain;
+    } cases[] = {
+        {"one in time", {{"1234", ""}}, true},
+        {"a late one", {{"1234", "l"}}, false},
+        {"a quorum in time", {{"123", ""}, {"12", ""}}, true},
+        {"only the late one had a write", {{"123", ""}, {"1234", "l"}}, false},
+        {"the other one had all writes", {{"1234", ""}, {"12", "l"}}, true},
+        {"all replicas", {{"123", "l"}, {"1234", "l"}, {"12", "l"}}, true},
+    };
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct flush_part part = part_of(cases[i].copies, &arena);
+        ck_assert_msg(undo_is_certain(&part, undo_is_readable) == cases[i].is_certain, "%s",
+                      cases[i].name);
+        part_release(&part);
+    }
+    arena_release(&arena);
+}
+
 TEST(a_merge_gives_the_value_at_the_flush)
 {
     static const struct {
@@ -276,6 +302,7 @@ TEST(the_commands_of_a_cluster_client_are_one_flush)
 UNIT_MAIN(the_margin_of_the_disk_grows_with_the_entries, a_flush_ends_by_the_confirmed_time,
           the_smallest_flush_gives_way_unless_it_is_new,
           a_record_gets_an_entry_if_this_flush_changes_it,
-          copies_suffice_with_all_writes_or_as_a_quorum, a_merge_gives_the_value_at_the_flush,
-          a_version_precedes_the_flush_by_its_time_or_its_dot,
+          copies_suffice_with_all_writes_or_as_a_quorum,
+          a_result_is_certain_only_if_no_absent_copy_can_have_more,
+          a_merge_gives_the_value_at_the_flush, a_version_precedes_the_flush_by_its_time_or_its_dot,
           the_commands_of_a_cluster_client_are_one_flush)
