@@ -57,6 +57,8 @@ struct undo {
     bool has_existing[SLOTS_COUNT]; /* By partition: it has some of those keys. */
     bool is_lacking[SLOTS_COUNT];   /* By partition: it could not be read completely. */
     uint32_t lacking_count;
+    bool is_overtaken[SLOTS_COUNT]; /* By partition: see FLUSH_READ_OVERTAKEN. */
+    bool has_overtaken;
     uint64_t different_count;     /* The keys that exist with another value. */
     unsigned different_databases; /* Bit i: database i has some of them. */
     unsigned flushed_databases;   /* Bit i: database i is known to have had keys. */
@@ -348,6 +350,8 @@ static bool read_part(struct undo *undo, uint32_t index)
     if (result == FLUSH_READ_LACKING && !*is_lacking) {
         *is_lacking = true;
         undo->lacking_count++;
+    } else if (result == FLUSH_READ_OVERTAKEN) {
+        undo->is_overtaken[partition_of_part(undo, index)] = undo->has_overtaken = true;
     }
     return result != FLUSH_READ_STOPPED;
 }
@@ -490,7 +494,8 @@ static void release_restored(struct undo *undo)
         undo->database == ANY_DATABASE || undo->database == undo->flush->database;
 
     for (uint32_t i = 0; i < undo->flush->parts_count; i++) {
-        if (undo->states[i] == PART_COMPARED && has_all_databases && is_complete(undo)) {
+        if (undo->states[i] == PART_COMPARED && has_all_databases && is_complete(undo) &&
+            !undo->is_overtaken[partition_of_part(undo, i)]) {
             flush_reader_release_part(&undo->reader, undo->flush->first_part + i);
             undo->states[i] = PART_RELEASED;
         }
@@ -564,11 +569,10 @@ static void report_partitions(const struct undo *undo)
     char text[4 * TEXT_SIZE];
 
     if (undo->lacking_count > 0) {
-        snprintf(text, sizeof(text), "the keys of %" PRIu32 " partitions are missing%s",
+        snprintf(text, sizeof(text), "the keys of %" PRIu32 " partitions are missing, because %s",
                  undo->lacking_count,
-                 undo->flush->is_kept
-                     ? " or unconfirmed, because too few of their replicas have kept the flush"
-                     : ", because no flushed keys are kept for them");
+                 undo->flush->is_kept ? "too few of their replicas have kept the flush"
+                                      : "no flushed keys are kept for them");
         report_slots(undo, text, undo->is_lacking);
     }
     if (undo->flush->may_lack_parts) {
@@ -647,6 +651,12 @@ static int report(const struct undo *undo)
     if (undo->lacking_count > 0 || undo->flush->may_lack_parts) {
         report_partitions(undo);
     }
+    if (undo->has_overtaken) {
+        report_slots(undo,
+                     "warning: later writes reached some replicas before the flush did. A key that "
+                     "was written again then may be missing or outdated; no other key is affected",
+                     undo->is_overtaken);
+    }
     if (undo->different_count > 0) {
         report_different(undo);
     }
@@ -708,13 +718,24 @@ static int restore(struct undo *undo)
     return status;
 }
 
+/* A user with too few permissions may list the flushes, and be refused afterwards. */
+static bool has_readable_member(const struct undo *undo)
+{
+    for (unsigned i = 0; i < undo->cluster.count; i++) {
+        if (undo->cluster.members[i].client != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int run(struct undo *undo, bool lists, const char *id)
 {
     int status = 1;
 
     flush_reader_init(&undo->reader, undo->cluster.count,
                       (struct flush_io){undo, io_send, io_receive});
-    if (undo->reader.partitions_count == 0) {
+    if (undo->reader.partitions_count == 0 || (!lists && !has_readable_member(undo))) {
         (void)flags_refuse("undo-flush", "no node could be read");
     } else if (lists) {
         list(undo);

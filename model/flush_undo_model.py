@@ -12,7 +12,7 @@ aside. The rules have the numbers of quorum/undo/kept_flushes.h and quorum/undo/
   6. The copies suffice if their vectors together include the flush's dot set, or if they meet every write quorum.
   7. A version does not count if another copy covers its dot and lacks it, unless the remaining copies suffice.
   8. The earlier range tombstones of all copies apply, and versions that are later than the flush do not count.
-  9. The result is certain with all copies, or if they suffice without the overtaken ones.
+  9. The result is certain if the copies suffice without the overtaken ones.
 Rules 3 to 5 are about transactions and pages, and are tested in tests/transcripts/flush and tests/e2e/data/undo_flush.py.
 
 Random schedules mix plain and causal writes, deletes, flushes, late messages, read repair, anti-entropy key by key,
@@ -139,7 +139,7 @@ def suffice(copies, gone):
 
 def certain(copies, gone):
     timely = [c for c in copies if not c.overtaken]
-    return len(copies) == 3 or timely and suffice(timely, gone)
+    return timely and suffice(timely, gone)
 
 
 def undo(copies, f, gone):

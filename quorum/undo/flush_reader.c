@@ -448,7 +448,7 @@ static void list_flushes(struct flush_reader *reader)
         struct listed_flush *flush = &reader->flushes[part->copies[0].flush];
         flush->first_part = flush->parts_count++ == 0 ? p : flush->first_part;
         flush->keys_count += undo_count_keys(part);
-        flush->lacking_count += !undo_is_certain(part, undo_is_present);
+        flush->lacking_count += !undo_copies_suffice(part, undo_is_present);
         for (unsigned i = 0; i < part->count; i++) {
             flush->stored_size += part->copies[i].kept.stored_size;
             flush->is_kept = flush->is_kept || part->copies[i].kept.number != 0;
@@ -711,6 +711,13 @@ static void cursor_take(struct flush_reader *reader, struct cursor *cursor, stru
     }
 }
 
+static enum flush_read verdict_of(const struct flush_part *part)
+{
+    return undo_is_certain(part)                         ? FLUSH_READ_DONE
+           : undo_copies_suffice(part, undo_is_readable) ? FLUSH_READ_OVERTAKEN
+                                                         : FLUSH_READ_LACKING;
+}
+
 static enum flush_read visit_keys(struct flush_reader *reader, const struct flush_part *part,
                                   struct cursor *cursors, unsigned count,
                                   struct flush_visitor visitor, struct arena *arena)
@@ -726,7 +733,7 @@ static enum flush_read visit_keys(struct flush_reader *reader, const struct flus
             }
         }
         if (key.size == 0) {
-            return undo_is_certain(part, undo_is_readable) ? result : FLUSH_READ_LACKING;
+            return MAX(result, verdict_of(part));
         }
         key = arena_copy_bytes(arena, key);
         bool are_intact = true;
@@ -734,10 +741,9 @@ static enum flush_read visit_keys(struct flush_reader *reader, const struct flus
             cursor_take(reader, &cursors[i], key, arena);
             are_intact = are_intact && undo_is_readable(cursors[i].copy);
         }
-        if (!are_intact && !undo_is_certain(part, undo_is_readable)) {
-            result = FLUSH_READ_LACKING;
-        }
-        if ((are_intact || undo_copies_suffice(part, undo_is_readable)) &&
+        enum flush_read verdict = are_intact ? FLUSH_READ_DONE : verdict_of(part);
+        result = MAX(result, verdict);
+        if (verdict != FLUSH_READ_LACKING &&
             kept_flush_covers(&part->copies[0].kept, key_database(key))) {
             const struct object merged = undo_merge(part, key, arena);
             if (!visitor.visit(visitor.context, key, &merged)) {

@@ -10,8 +10,8 @@
  *     remaining copies suffice. A lost entry or a later write on one replica thus costs nothing.
  *  8. What an earlier flush has deleted on any copy stays deleted, and versions that are later
  *     than the flush do not count.
- *  9. The result is certain if the copies suffice without the overtaken ones, or if all replicas
- *     have one. Any other part is reported, even if it is read.
+ *  9. Unless the copies also suffice without the overtaken ones, a key that was written again may
+ *     be missing or outdated. Such a part is read, and reported.
  *
  * A partition without any copy was empty, unless the record of the flush (record/flush_record.h)
  * names it. It is then a part that cannot be read.
@@ -68,10 +68,12 @@ struct flush_reader {
     int64_t transaction_ms[QUORUM_DATABASES];
 };
 
+/* From the best result to the worst. */
 enum flush_read {
     FLUSH_READ_DONE,
-    FLUSH_READ_LACKING, /* Too few replicas have a copy. Keys may still have been visited. */
-    FLUSH_READ_STOPPED, /* The visitor has returned false. */
+    FLUSH_READ_OVERTAKEN, /* Rule 9. All keys have been visited. */
+    FLUSH_READ_LACKING,   /* Too few replicas have a copy. Some keys may have been visited. */
+    FLUSH_READ_STOPPED,   /* The visitor has returned false. */
 };
 
 /* Receives a stored key and its versions, which may all be deleted or expired. Both are valid

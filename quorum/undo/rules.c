@@ -72,9 +72,12 @@ static bool is_changed_by(const struct kept_flush *flush, struct bytes key,
 bool undo_needs_entry(const struct kept_flush *flush, struct bytes key, const struct object *stored,
                       const struct object *after, struct arena *step)
 {
-    if (flush->state == KEPT_IMPLIED) { /* Only its implied tombstones show what it deletes. */
+    /* Only the implied tombstones show what such a flush deletes. But a node that leaves the
+     * partition deletes its records, and may get the range tombstone afterwards. */
+    if (flush->state == KEPT_IMPLIED) {
         return undo_implied_timestamp(stored) < flush->range.timestamp &&
-               flush->range.timestamp <= undo_implied_timestamp(after);
+               (flush->range.timestamp <= undo_implied_timestamp(after) ||
+                after->versions_count == 0);
     }
     return flush->state == KEPT_SWEEPING && kept_flush_covers(flush, key_database(key)) &&
            is_changed_by(flush, key, stored, step);
@@ -94,7 +97,6 @@ bool undo_is_present(const struct flush_copy *copy)
 
 /* What some of the copies of a part amount to. */
 struct tally {
-    bool has_all_replicas;
     bool meets_every_quorum;
     bool suffices; /* Rule 6. */
 };
@@ -117,8 +119,7 @@ static struct tally tally_of(const struct flush_part *part,
             has_any = true;
         }
     }
-    struct tally tally = {.has_all_replicas = has_any && absent_count <= 0,
-                          .meets_every_quorum = absent_count < latest->replicas.w};
+    struct tally tally = {.meets_every_quorum = absent_count < latest->replicas.w};
     tally.suffices =
         tally.meets_every_quorum ||
         (has_any && (dotset_covers(&applied, &latest->range.gone) || MUTANT(undo_trusts_any_copy)));
@@ -131,12 +132,10 @@ bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const str
     return tally_of(part, counts, true /* with_overtaken */).suffices;
 }
 
-/* An overtaken copy can claim a write whose value it no longer had. But each acknowledged write is
- * on some replica that the flush has reached in time. */
-bool undo_is_certain(const struct flush_part *part, bool (*counts)(const struct flush_copy *))
+/* An overtaken copy can claim a write whose value it no longer had. */
+bool undo_is_certain(const struct flush_part *part)
 {
-    return tally_of(part, counts, false /* with_overtaken */).suffices ||
-           tally_of(part, counts, true /* with_overtaken */).has_all_replicas;
+    return tally_of(part, undo_is_readable, false /* with_overtaken */).suffices;
 }
 
 /* A transaction can commit below the flush after a replica has saved its vector. Only a quorum is

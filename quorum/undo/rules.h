@@ -53,8 +53,8 @@ bool undo_is_present(const struct flush_copy *copy);
 bool undo_is_readable(const struct flush_copy *copy);
 /* Rule 6. Return true if the copies for which `counts` holds suffice to read the part. */
 bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const struct flush_copy *));
-/* Rule 9. Return true if those copies also show that no key is missing or outdated. */
-bool undo_is_certain(const struct flush_part *part, bool (*counts)(const struct flush_copy *));
+/* Rule 9. Return true if the readable copies show that no key is missing. */
+bool undo_is_certain(const struct flush_part *part);
 /* Return true if a reader must wait for the sweep of further copies. */
 bool undo_must_wait(const struct flush_part *part);
 /* Return the number of keys of a part according to the replica that was least behind. */

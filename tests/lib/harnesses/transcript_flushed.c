@@ -44,10 +44,13 @@ void print_flushed(struct world *world)
         }
         for (uint32_t part = flush->first_part;
              flush->is_kept && part < flush->first_part + flush->parts_count; part++) {
-            if (flush_reader_scan(&reader, part, (struct flush_visitor){print_key, world}) !=
-                FLUSH_READ_DONE) {
-                print_line(world, "  partition %u has too few copies",
-                           flush_reader_partition(&reader, part));
+            enum flush_read result =
+                flush_reader_scan(&reader, part, (struct flush_visitor){print_key, world});
+            if (result != FLUSH_READ_DONE) {
+                print_line(world, "  partition %u %s", flush_reader_partition(&reader, part),
+                           result == FLUSH_READ_OVERTAKEN
+                               ? "may lack the keys that were written again"
+                               : "has too few copies");
             }
         }
     }

@@ -337,15 +337,16 @@ static void note_transferred(struct sim_backups *backups, const struct image *wh
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
 
     for (uint32_t i = 0; i < object.versions_count; i++) {
-        bool is_applied = false, is_transferred = false;
+        bool is_applied = false, is_transferred = false, lacks_node = false;
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+            lacks_node |= backups->sources[node].records.size == 0;
             if (backups->sources[node].records.size > 0) {
                 const struct quorum *quorum = node_quorum(sim->nodes[node].core);
                 is_applied |= dotset_has(quorum_dotset(quorum, partition), object.versions[i].dot);
                 is_transferred |= quorum_transfer_reason(quorum, partition) != TRANSFER_NONE;
             }
         }
-        if (is_transferred && !is_applied && object.versions[i].dot.counter != 0) {
+        if (lacks_node && is_transferred && !is_applied && object.versions[i].dot.counter != 0) {
             excuses_note(sim, EXCUSE_SENDER_ABSENT, subject_of_record(sim, key), sim->now_ns,
                          sim->now_ns);
         }

@@ -713,9 +713,16 @@ static const struct cause *find_cause(const struct sim *sim, enum excuse excuse,
     return NULL;
 }
 
+/* A command that has only waited extends the excuse to no others, or a stuck lock could renew it.
+ */
 static void note_disputed(struct sim *sim, const struct command *command)
 {
+    bool expires = false;
+
     for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
+        expires |= sim->workload.keys[command->keys[i]].class == KEY_EXPIRY;
+    }
+    for (unsigned i = 0; expires && i < command->keys_count; i++) {
         sim->excuses->disputed_ns[command->keys[i]] = sim->now_ns;
     }
 }

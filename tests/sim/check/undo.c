@@ -51,7 +51,8 @@ struct reading {
     struct sim *sim;
     const struct write *flush;
     int64_t values[KEYS_COUNT], expiries_ms[KEYS_COUNT];
-    uint32_t lacking; /* Bit p: the undo reports partition p as missing or unknown, or waits. */
+    uint32_t lacking;   /* Bit p: the undo reports partition p as missing or unknown, or waits. */
+    uint32_t overtaken; /* Bit p: it warns about the keys that were written again. */
 };
 
 static struct subject subject_of(const struct sim *sim, unsigned key)
@@ -61,8 +62,9 @@ static struct subject subject_of(const struct sim *sim, unsigned key)
 
 /* -- The check. */
 
-/* Return true if the key may have been in the state that was read when the flush took place. */
-static bool is_possible(const struct reading *reading, unsigned key)
+/* Return true if the key may have been in the state that was read when the flush took place, or
+ * with `or_earlier`, at any time before. */
+static bool is_possible(const struct reading *reading, unsigned key, bool or_earlier)
 {
     bool is_replaced = false;
 
@@ -75,9 +77,23 @@ static bool is_possible(const struct reading *reading, unsigned key)
             !(write->is_acknowledged && is_replaced)) {
             return true;
         }
-        is_replaced |= write->is_acknowledged;
+        is_replaced |= write->is_acknowledged && !or_earlier;
     }
     return !is_replaced && reading->values[key] == ABSENT;
+}
+
+static bool is_written_again(const struct reading *reading, unsigned key)
+{
+    const struct sim_undo *undo = reading->sim->undo;
+
+    for (const struct write *write = reading->flush + 1; write < undo->writes + undo->writes_count;
+         write++) {
+        if (write->database == reading->flush->database && write->keys != ALL_KEYS &&
+            (write->keys >> key & 1) != 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void check_key(const struct reading *reading, unsigned key)
@@ -85,8 +101,11 @@ static void check_key(const struct reading *reading, unsigned key)
     struct sim *sim = reading->sim;
     struct subject subject = subject_of(sim, key);
     bool is_absent = reading->values[key] == ABSENT;
+    bool is_overtaken =
+        (reading->overtaken & subject.partitions) != 0 && is_written_again(reading, key);
 
-    if ((is_absent && (reading->lacking & subject.partitions) != 0) || is_possible(reading, key) ||
+    if ((is_absent && (reading->lacking & subject.partitions) != 0) ||
+        is_possible(reading, key, is_overtaken) ||
         excuses_allow_ever(sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS, subject)) {
         return;
     }
@@ -167,11 +186,12 @@ static void read_flush(struct flush_reader *reader, const struct listed_flush *l
         uint32_t bit = 1U << flush_reader_partition(reader, i);
         trace_part(reading->sim, &reader->parts[i]);
         with_part |= bit;
-        if (flush_reader_must_wait(reader, i) ||
-            flush_reader_scan(reader, i, (struct flush_visitor){visit, reading}) !=
-                FLUSH_READ_DONE) {
-            reading->lacking |= bit;
-        }
+        enum flush_read result =
+            flush_reader_must_wait(reader, i)
+                ? FLUSH_READ_LACKING
+                : flush_reader_scan(reader, i, (struct flush_visitor){visit, reading});
+        reading->lacking |= result == FLUSH_READ_LACKING ? bit : 0;
+        reading->overtaken |= result == FLUSH_READ_OVERTAKEN ? bit : 0;
     }
     reading->lacking |= listed->may_lack_parts ? ~with_part : 0;
 }
@@ -188,6 +208,7 @@ static void check_flush(struct sim *sim, struct flush_reader *reader, const stru
     } else if (!must_be_complete) {
         return;
     }
+    reading.overtaken = must_be_complete ? 0 : reading.overtaken;
     if (must_be_complete && reading.lacking != 0) {
         sim_fail(sim, CHECK_UNDO, "without faults, an undo lacks the partitions %#x",
                  reading.lacking);

@@ -9,6 +9,8 @@
  *
  *   - A key that it returns has the value and the expiry time that it had at the flush.
  *   - It returns every such key, except in the partitions that it reports as missing or unknown.
+ *   - Where it warns of an overtaken flush, a key that was written again may be in an earlier
+ * state.
  *   - In a run without faults or departures, it lists every flush and reports nothing missing. */
 #pragma once
 

@@ -151,6 +151,7 @@ TEST(a_record_gets_an_entry_if_this_flush_changes_it)
         {"written after an earlier flush", "se", "v3", "", 0, true},
         {"after the sweep", "", "v1", "", 0, false},
         {"its implied tombstone arrives", "i", "v1", "i5", 0, true},
+        {"deleted before that arrives", "i", "v1", "", 0, true},
         {"an earlier one arrives", "i", "v1", "i2", 0, false},
         {"it had arrived before", "i", "i5", "i6", 0, false},
     };
@@ -213,15 +214,14 @@ TEST(a_result_is_certain_only_if_no_absent_copy_can_have_more)
         {"a quorum in time", {{"123", ""}, {"12", ""}}, true},
         {"only the late one had a write", {{"123", ""}, {"1234", "l"}}, false},
         {"the other one had all writes", {{"1234", ""}, {"12", "l"}}, true},
-        {"all replicas", {{"123", "l"}, {"1234", "l"}, {"12", "l"}}, true},
+        {"all are late", {{"123", "l"}, {"1234", "l"}, {"12", "l"}}, false},
     };
     struct arena arena;
 
     arena_init(&arena, 4096);
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         const struct flush_part part = part_of(cases[i].copies, &arena);
-        ck_assert_msg(undo_is_certain(&part, undo_is_readable) == cases[i].is_certain, "%s",
-                      cases[i].name);
+        ck_assert_msg(undo_is_certain(&part) == cases[i].is_certain, "%s", cases[i].name);
         part_release(&part);
     }
     arena_release(&arena);
