@@ -33,7 +33,7 @@ struct subcommand {
 struct request {
     const struct subcommand *subcommand;
     struct target target;
-    bool plan_only, follows, force;
+    bool plan_only, follows, force, reshapes;
     const char *except;                     /* The argument of --except, or NULL. */
     const char *args[2 * OPERANDS_MAX + 4]; /* The RF.* command and its arguments. */
     int count;
@@ -45,9 +45,11 @@ struct request {
 static bool parse(struct request *request, int count, char **arguments)
 {
     const struct subcommand *subcommand = request->subcommand;
+    bool takes_weights = subcommand->operands_max == OPERANDS_MAX;
     const struct flag flags[] = {{"--except", .text = &request->except},
                                  {"--force", .is_set = &request->force},
                                  {"--plan", .is_set = &request->plan_only},
+                                 {takes_weights ? "--reshape" : NULL, .is_set = &request->reshapes},
                                  {0}};
     const struct syntax syntax = {
         subcommand->name, flags + !subcommand->takes_nodes + !subcommand->takes_force,
@@ -56,12 +58,19 @@ static bool parse(struct request *request, int count, char **arguments)
     if (!target_parse(&request->target, &syntax, &count, arguments)) {
         return false;
     }
+    if (request->reshapes && count > 0) {
+        flags_refuse(subcommand->name,
+                     "--reshape takes no NODE=WEIGHT: change the weights separately");
+        return false;
+    }
     request->args[request->count++] = subcommand->command;
+    if (request->reshapes) {
+        request->args[request->count++] = "RESHAPE";
+    }
     for (int i = 0; i < count; i++) {
         char *equals = strchr(arguments[i], '=');
         request->args[request->count++] = arguments[i];
-        if (equals != NULL &&
-            subcommand->operands_max == OPERANDS_MAX) { /* NODE=WEIGHT becomes two arguments. */
+        if (equals != NULL && takes_weights) { /* NODE=WEIGHT becomes two arguments. */
             *equals = '\0';
             request->args[request->count++] = equals + 1;
         }

@@ -141,6 +141,15 @@ void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,
     placement_set_initial(&quorum->env, partition, replicas);
 }
 
+void quorum_correct_initial_replicas(struct quorum *quorum, struct now now, uint16_t partition,
+                                     const struct replica_sets *replicas)
+{
+    ASSERT(!quorum->env.serving);
+    env_enter(&quorum->env, now);
+    handoff_correct_initial_replicas(&quorum->transfers, partition, replicas);
+    env_leave(&quorum->env);
+}
+
 void quorum_set_replicas(struct quorum *quorum, struct now now, uint16_t partition,
                          const struct replica_sets *replicas)
 {

@@ -23,6 +23,11 @@ void quorum_on_store_epoch(struct quorum *quorum, struct now now, uint16_t membe
 uint32_t quorum_store_epoch(const struct quorum *quorum, uint16_t member);
 /* Return why the vnode of a partition has a transfer in progress, or TRANSFER_NONE. */
 enum transfer_reason quorum_transfer_reason(const struct quorum *quorum, uint16_t partition);
+/* After recovery and before serving, replace the replicas of the first epoch on a node without
+ * data. If the node has lost its data, it rebuilds the partition if it is among `replicas`. Nothing
+ * happens if the partition has a later epoch. */
+void quorum_correct_initial_replicas(struct quorum *quorum, struct now now, uint16_t partition,
+                                     const struct replica_sets *replicas);
 /* Before recovery, set the replicas of a partition that has not moved since bootstrap. Once other
  * partitions have moved, options.place cannot supply them. */
 void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,

@@ -591,6 +591,10 @@ static bool begin_moves(const struct configuration *now, struct configuration *n
         return false; /* Skip the expensive computation of the target table. */
     }
     change_target(next, &target);
+    next->target_digest = 0;
+    if (next->uses_copysets) {
+        change_target_record(next, &target);
+    }
     count_room(now, next, facts, room);
     uint32_t starting = MIN(budget, count_startable(next, &target, room));
     uint32_t fair = (change_moving(next) + starting) / count_senders(next, &target);

@@ -276,6 +276,11 @@ static const char *own_error(const struct configuration *now, const struct chang
         return replication_error(now, &request->replication.regions);
     case CHANGE_RACK:
         return rack_error(now, &request->member.ring);
+    case CHANGE_RESHAPE:
+        return now->feature_level >= FEATURE_LEVEL_2_1
+                   ? NULL
+                   : "copysets need feature level 1: upgrade all nodes, and run `ringfort "
+                     "finalize-upgrade`";
     case CHANGE_NONE:
     case CHANGE_PAUSE:
     case CHANGE_RESUME:
@@ -423,6 +428,7 @@ static void apply_rack(struct configuration *next, const struct ring_member *hos
 static void apply_cancel(struct configuration *next)
 {
     next->paused = false;
+    next->uses_copysets = next->settled_uses_copysets;
     configuration_set_replication(next, next->settled);
     for (unsigned i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
@@ -444,6 +450,8 @@ static bool apply_setting(struct configuration *next, const struct change_reques
         configuration_set_replication(next, request->replication);
     } else if (request->kind == CHANGE_FEATURE_LEVEL) {
         next->required_level = request->feature_level;
+    } else if (request->kind == CHANGE_RESHAPE) {
+        next->uses_copysets = true;
     } else if (request->kind == CHANGE_RACK) {
         apply_rack(next, &request->member.ring);
     } else if (request->kind == CHANGE_CANCEL) {
@@ -472,6 +480,7 @@ static bool apply(struct configuration *next, const struct change_request *reque
     case CHANGE_CANCEL:
     case CHANGE_WEIGHTS:
     case CHANGE_REPLICATION:
+    case CHANGE_RESHAPE:
     case CHANGE_FEATURE_LEVEL:
     case CHANGE_RACK:
         break;
@@ -557,7 +566,7 @@ static bool matches_baseline(const struct configuration *now)
             return false;
         }
     }
-    return same_replication(now, now->settled);
+    return same_replication(now, now->settled) && now->uses_copysets == now->settled_uses_copysets;
 }
 
 static bool has_weights(const struct configuration *now, const uint16_t *weights)
@@ -617,6 +626,8 @@ bool change_request_is_applied(const struct configuration *now,
         return has_weights(now, request->weights);
     case CHANGE_REPLICATION:
         return same_replication(now, request->replication);
+    case CHANGE_RESHAPE:
+        return now->uses_copysets;
     case CHANGE_FEATURE_LEVEL:
         return now->required_level >= request->feature_level;
     case CHANGE_RACK:

@@ -19,6 +19,7 @@ enum change_kind {
     CHANGE_CANCEL,        /* Restore the state from before the current change. */
     CHANGE_WEIGHTS,       /* Change member weights. */
     CHANGE_REPLICATION,   /* Change N, R and W, or the counts per region. */
+    CHANGE_RESHAPE,       /* Place the partitions on copysets from now on. */
     CHANGE_FEATURE_LEVEL, /* Adopt a higher feature level. */
     CHANGE_RACK,          /* Move a host to another rack of its region. */
 };

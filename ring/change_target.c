@@ -1,5 +1,6 @@
 #include "ring/change_target.h"
 
+#include "base/hash.h"
 #include "ring/fair_share.h"
 #include "ring/place.h"
 
@@ -21,6 +22,7 @@ static void table_of(const struct configuration *configuration, struct place *ta
         .partitions_count = configuration->partitions_count,
         .members_count = padding + 1,
         .replicas_count = replicas_count,
+        .uses_copysets = configuration->settled_uses_copysets,
     };
     for (unsigned m = 0; m < padding; m++) {
         memcpy(table->names[m], configuration->members[m].ring.name, sizeof(table->names[m]));
@@ -34,7 +36,7 @@ static void table_of(const struct configuration *configuration, struct place *ta
     }
 }
 
-void change_target(const struct configuration *configuration, struct place *target)
+static void compute_target(const struct configuration *configuration, struct place *target)
 {
     struct ring_member *ring = mem_alloc_zero(configuration->members_count, sizeof(*ring));
     uint16_t *index = mem_alloc_zero(configuration->members_count, sizeof(*index));
@@ -49,17 +51,68 @@ void change_target(const struct configuration *configuration, struct place *targ
     }
     ASSERT(count > 0);
     table_of(configuration, &table);
-    place_init_regions(target, ring, count, configuration->partitions_count, configuration->n,
-                       &configuration->regions, &table);
+    const struct place_rules rules = {.partitions_count = configuration->partitions_count,
+                                      .n = configuration->n,
+                                      .regions = configuration->regions,
+                                      .uses_copysets = configuration->uses_copysets};
+    place_init_regions(target, ring, count, &rules, &table);
     place_release(&table);
     for (size_t i = 0; i < (size_t)target->partitions_count * target->replicas_count; i++) {
         target->replicas[i] = index[target->replicas[i]];
     }
-    for (size_t i = 0; i < (size_t)target->partitions_count * target->fallbacks_count; i++) {
-        target->fallbacks[i] = index[target->fallbacks[i]];
-    }
     mem_free(ring);
     mem_free(index);
+}
+
+/* Return a digest, which is never 0, of all that the planner reads besides the current table. */
+static uint64_t digest_input(const struct configuration *configuration)
+{
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    buf_printf(&text, "%d %u", configuration->uses_copysets, configuration->n);
+    for (unsigned i = 0; i < configuration->regions.count; i++) {
+        const struct region_count *region = &configuration->regions.items[i];
+        buf_printf(&text, " %s=%u", region->name, region->n);
+    }
+    for (unsigned i = 0; i < configuration->members_count; i++) {
+        const struct ring_member *member = &configuration->members[i].ring;
+        if (configured_member_stores(&configuration->members[i])) {
+            buf_printf(&text, "\n%u %s %s %u", i, member->name, member->rack, member->weight);
+        }
+    }
+    uint64_t digest = hash_xxh3(buf_bytes(&text));
+    buf_release(&text);
+    return digest | 1;
+}
+
+void change_target(const struct configuration *configuration, struct place *target)
+{
+    if (configuration->target_digest != digest_input(configuration)) {
+        compute_target(configuration, target);
+        return;
+    }
+    unsigned count = configuration->partitions[0].target.count;
+    *target = (struct place){
+        .replicas = mem_alloc_zero(configuration->partitions_count, count * sizeof(uint16_t)),
+        .partitions_count = configuration->partitions_count,
+        .replicas_count = count,
+    };
+    for (size_t p = 0; p < configuration->partitions_count; p++) {
+        memcpy(&target->replicas[p * count], configuration->partitions[p].target.members,
+               count * sizeof(uint16_t));
+    }
+}
+
+void change_target_record(struct configuration *configuration, const struct place *target)
+{
+    ASSERT(target->replicas_count <= CONFIGURATION_REPLICAS_MAX);
+    configuration->target_digest = digest_input(configuration);
+    for (uint32_t p = 0; p < configuration->partitions_count; p++) {
+        struct configured_set *set = &configuration->partitions[p].target;
+        *set = (struct configured_set){.count = (uint8_t)target->replicas_count};
+        memcpy(set->members, place_replicas(target, p), set->count * sizeof(uint16_t));
+    }
 }
 
 /* Write to `fair` the fair shares of `n` replicas among the members of `region`, or among all

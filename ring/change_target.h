@@ -1,14 +1,22 @@
-/* ring/change_target.h - the partition table that rebalancing moves towards. Pure. */
+/* ring/change_target.h - the partition table that rebalancing moves towards.
+ *
+ * Without copysets, each step of a change computes the target from the replicas, and comes closer
+ * to it. With copysets, a plan from a half-finished change could lead somewhere else. So the
+ * configuration records the target, which holds until the members or the rules change. Pure. */
 #pragma once
 
 #include "ring/configuration.h"
 
 struct place;
 
-/* Compute the placement for the ACTIVE members, of which there must be at least one, staying as
- * close as possible to the current table. The result uses the configuration's member indexes. The
- * caller frees *target with place_release. */
+/* Return the recorded target if it still holds. Otherwise compute the placement for the ACTIVE
+ * members, of which there must be at least one, staying close to the current table. Only the
+ * replicas of *target are valid, and they use the configuration's member indexes. The caller frees
+ * *target with place_release. */
 void change_target(const struct configuration *configuration, struct place *target);
+/* Record the result of change_target for `configuration` in it. The record is encoded only if the
+ * configuration uses copysets. */
+void change_target_record(struct configuration *configuration, const struct place *target);
 /* Write each member's fair share of partitions, rounded up, to `fair`, which must be zeroed and
  * have an entry for each member. Return the number of members that have a share. */
 unsigned change_target_shares(const struct configuration *configuration, uint32_t *fair);

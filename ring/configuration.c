@@ -392,6 +392,7 @@ void configuration_set_replication(struct configuration *configuration,
 void configuration_set_baseline(struct configuration *configuration)
 {
     configuration->settled = configuration_replication(configuration);
+    configuration->settled_uses_copysets = configuration->uses_copysets;
     for (unsigned i = 0; i < configuration->members_count; i++) {
         struct configured_member *member = &configuration->members[i];
         bool active = member->status == MEMBER_ACTIVE;
@@ -435,6 +436,21 @@ static void put_regions(struct buf *out, const struct region_counts *regions)
 static bool has_regions(const struct configuration *configuration)
 {
     return configuration->regions.count + configuration->settled.regions.count > 0;
+}
+
+/* Most targets equal the replicas, and are left out. */
+static void put_copysets(struct buf *out, const struct configuration *configuration)
+{
+    buf_put_u8(out, configuration->settled_uses_copysets);
+    buf_put_varint(out, configuration->target_digest);
+    for (uint32_t p = 0; p < configuration->partitions_count && configuration->target_digest != 0;
+         p++) {
+        const struct configured_set *target = &configuration->partitions[p].target;
+        const struct configured_set *set = &configuration->partitions[p].new;
+        bool is_reached = target->count == set->count &&
+                          memcmp(target->members, set->members, set->count * sizeof(uint16_t)) == 0;
+        put_members(out, target->members, is_reached ? 0 : target->count);
+    }
 }
 
 void configuration_encode(const struct configuration *configuration, struct buf *out)
@@ -485,6 +501,10 @@ void configuration_encode(const struct configuration *configuration, struct buf 
     if (configuration->required_level > 0) {
         buf_put_u8(out, configuration->required_level);
         buf_put_u8(out, configuration->feature_level);
+    }
+    if (configuration->uses_copysets) {
+        ASSERT(configuration->feature_level >= FEATURE_LEVEL_2_1);
+        put_copysets(out, configuration);
     }
 }
 
@@ -598,6 +618,27 @@ static bool get_regions(struct reader *in, unsigned n, struct region_counts *reg
                                          region_counts_total(regions) == n));
 }
 
+static bool get_copysets(struct reader *in, struct configuration *head)
+{
+    head->uses_copysets = true;
+    head->settled_uses_copysets = reader_u8(in) != 0;
+    head->target_digest = reader_varint(in);
+    for (uint32_t p = 0; p < head->partitions_count && head->target_digest != 0; p++) {
+        struct configured_set *target = &head->partitions[p].target;
+        if (!get_members(in, head, target->members, CONFIGURATION_REPLICAS_MAX, &target->count)) {
+            return false;
+        }
+        if (target->count == 0) {
+            *target = head->partitions[p].new;
+            target->r = target->w = 0;
+        }
+        if (target->count != head->partitions[0].target.count) {
+            return false;
+        }
+    }
+    return reader_done(in) && head->feature_level >= FEATURE_LEVEL_2_1;
+}
+
 /* Read the fields that follow the partitions. They are left out as far as they are all empty. */
 static bool get_tail(struct reader *in, struct configuration *head)
 {
@@ -613,7 +654,7 @@ static bool get_tail(struct reader *in, struct configuration *head)
     }
     head->required_level = reader_u8(in);
     head->feature_level = reader_u8(in);
-    return reader_done(in) && head->required_level > 0 &&
+    return (reader_done(in) || get_copysets(in, head)) && head->required_level > 0 &&
            head->required_level <= FEATURE_LEVEL_MAX && head->feature_level <= head->required_level;
 }
 

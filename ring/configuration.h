@@ -78,6 +78,7 @@ struct configured_partition {
     struct configured_set old, new; /* `old` is empty except during a joint epoch. */
     uint8_t leaving_count;
     uint16_t leaving[CONFIGURATION_LEAVING_MAX]; /* Former replicas that are handing off. */
+    struct configured_set target; /* The recorded target, unless `target_digest` is 0. */
 };
 
 struct configuration {
@@ -95,6 +96,9 @@ struct configuration {
     uint64_t closed_number;      /* The configuration that last advanced `closed`. */
     /* The adopted level, and the level that every member must support (ring/feature_level.h). */
     uint8_t feature_level, required_level;
+    /* Whether the planner uses copysets, and whether it did before the current change began. */
+    bool uses_copysets, settled_uses_copysets;
+    uint64_t target_digest; /* Of the planner's input for the recorded target (change_target.h). */
     uint16_t members_count;
     uint32_t partitions_count;
     struct configured_member *members;
@@ -192,7 +196,8 @@ struct region_counts configuration_attainable_regions(const struct configuration
 /* Change N, R and W. Each replica set keeps its current R and W until its partition moves. */
 void configuration_set_replication(struct configuration *configuration,
                                    struct configured_replication replication);
-/* Record the current weights, N, R and W as the baseline that a cancel request restores. */
+/* Record the current weights, N, R, W and use of copysets as the baseline that a cancel request
+ * restores. */
 void configuration_set_baseline(struct configuration *configuration);
 /* Return the index of the member named `name`, or -1. */
 int configuration_find(const struct configuration *configuration, const char *name);

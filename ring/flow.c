@@ -17,7 +17,7 @@ void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const u
     ASSERT(nodes_count < FLOW_NOWHERE);
     *flow = (struct flow){
         .nodes_count = nodes_count,
-        .edges = mem_alloc_zero(n * n * FLOW_COSTS_COUNT, sizeof(uint32_t)),
+        .edges = mem_alloc_zero(n * n * FLOW_COSTS_COUNT, sizeof(uint16_t)),
         .outgoing = mem_alloc_zero(n * FLOW_COSTS_COUNT, sizeof(uint32_t)),
         .adjacent = mem_alloc_zero(n * flow_row_words(nodes_count), sizeof(uint64_t)),
         .loads = loads,
@@ -44,7 +44,7 @@ void flow_release(struct flow *flow)
     *flow = (struct flow){0};
 }
 
-static uint32_t *flow_edges(const struct flow *flow, unsigned from, unsigned to)
+static uint16_t *flow_edges(const struct flow *flow, unsigned from, unsigned to)
 {
     return &flow->edges[((size_t)from * flow->nodes_count + to) * FLOW_COSTS_COUNT];
 }
@@ -54,7 +54,7 @@ void flow_count_edge(struct flow *flow, struct flow_step edge, uint32_t count)
     ASSERT(edge.from < flow->nodes_count);
     ASSERT(edge.to < flow->nodes_count);
     ASSERT(edge.cost_index < FLOW_COSTS_COUNT);
-    flow_edges(flow, edge.from, edge.to)[edge.cost_index] += count;
+    flow_edges(flow, edge.from, edge.to)[edge.cost_index] += (uint16_t)count;
     flow->outgoing[edge.from * FLOW_COSTS_COUNT + edge.cost_index] += count;
     flow->adjacent[edge.from * flow_row_words(flow->nodes_count) + edge.to / 64] |= 1ULL
                                                                                     << edge.to % 64;
@@ -88,7 +88,8 @@ static unsigned flow_relax(struct flow *flow, unsigned from, unsigned *tail)
     for (unsigned word = 0; word < words; word++) {
         for (uint64_t bits = flow->adjacent[from * words + word]; bits != 0; bits &= bits - 1) {
             unsigned to = word * 64 + (unsigned)__builtin_ctzll(bits);
-            unsigned cost_index = flow_cheapest(flow_edges(flow, from, to));
+            const uint16_t *edges = flow_edges(flow, from, to);
+            unsigned cost_index = flow_cheapest((const uint32_t[]){edges[0], edges[1], edges[2]});
             examined++;
             if (cost_index == FLOW_COSTS_COUNT ||
                 flow_reach(flow, from, cost_index) >= flow->distance[to]) {
@@ -109,12 +110,21 @@ static unsigned flow_relax(struct flow *flow, unsigned from, unsigned *tail)
 
 /* Compute distances from the nodes whose load exceeds give_above[node] (queue-based Bellman-Ford).
  * A node is skipped if even its cheapest edge cannot improve the farthest node. In a dense graph
- * that leaves a few nodes to scan instead of all. */
-static void flow_search(struct flow *flow, const uint32_t *give_above)
+ * that leaves a few nodes to scan instead of all. The search ends early if the first node below
+ * take_below[node] is as near as any can be. */
+static void flow_search(struct flow *flow, const uint32_t *give_above, const uint32_t *take_below)
 {
     unsigned n = flow->nodes_count, head = 0, tail = 0, examined = 0;
     int32_t farthest = flow_unreachable; /* An upper bound on all distances. */
+    bool is_repeated = give_above == flow->give_above && take_below == flow->take_below;
+    unsigned first = 0;
 
+    while (first + 1 < n && flow->loads[first] >= take_below[first]) {
+        first++;
+    }
+    flow->give_above = give_above;
+    flow->take_below = take_below;
+    flow->next_end = 0;
     for (unsigned i = 0; i < n; i++) {
         bool gives = flow->loads[i] > give_above[i];
         flow->distance[i] = gives ? 0 : flow_unreachable;
@@ -124,7 +134,7 @@ static void flow_search(struct flow *flow, const uint32_t *give_above)
             flow->queue[tail++] = (uint16_t)i;
         }
     }
-    while (head != tail) {
+    while (head != tail && !(is_repeated && flow->distance[first] == flow->length)) {
         unsigned from = flow->queue[head];
         unsigned cheapest = flow_cheapest(&flow->outgoing[from * FLOW_COSTS_COUNT]);
         head = (head + 1) % (n + 1);
@@ -171,20 +181,9 @@ static unsigned flow_steps(const struct flow *flow, unsigned to, struct flow_ste
     return count;
 }
 
-bool flow_is_balanced(const struct flow *flow)
-{
-    bool balanced = true;
-
-    for (unsigned i = 0; i < flow->nodes_count; i++) {
-        balanced = balanced && flow->loads[i] >= flow->low[i] && flow->loads[i] <= flow->high[i];
-    }
-    return balanced;
-}
-
 unsigned flow_path(struct flow *flow, struct flow_step *steps)
 {
     bool above = false, below = false;
-    unsigned to = FLOW_NOWHERE;
 
     for (unsigned i = 0; i < flow->nodes_count; i++) {
         above |= flow->loads[i] > flow->high[i];
@@ -193,16 +192,32 @@ unsigned flow_path(struct flow *flow, struct flow_step *steps)
     if (!above && !below) {
         return 0;
     }
-    if (above) {
-        flow_search(flow, flow->high);
-        if (below) { /* Prefer a path that fixes both of its ends. */
-            to = flow_nearest(flow, flow->low);
-        }
-        to = to != FLOW_NOWHERE ? to : flow_nearest(flow, flow->high);
-    } else {
-        flow_search(flow, flow->low);
-        to = flow_nearest(flow, flow->low);
+    /* Prefer a path that fixes both of its ends. */
+    flow_search(flow, above ? flow->high : flow->low, below ? flow->low : flow->high);
+    unsigned to = flow_nearest(flow, flow->take_below);
+    if (to == FLOW_NOWHERE && above) {
+        flow->take_below = flow->high;
+        to = flow_nearest(flow, flow->take_below);
     }
     ASSERT(to != FLOW_NOWHERE);
+    flow->length = flow->distance[to];
     return flow_steps(flow, to, steps);
+}
+
+unsigned flow_further_path(struct flow *flow, struct flow_step *steps)
+{
+    for (; flow->take_below != NULL && flow->next_end < flow->nodes_count; flow->next_end++) {
+        unsigned end = flow->next_end, at = end;
+        if (flow->loads[end] >= flow->take_below[end]) {
+            continue;
+        }
+        while (flow->parent[at] != FLOW_NOWHERE &&
+               flow_edges(flow, flow->parent[at], at)[flow->parent_cost[at]] > 0) {
+            at = flow->parent[at];
+        }
+        if (flow->parent[at] == FLOW_NOWHERE && flow->loads[at] > flow->give_above[at]) {
+            return flow_steps(flow, end, steps);
+        }
+    }
+    return flow_path(flow, steps);
 }

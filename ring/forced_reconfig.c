@@ -136,6 +136,7 @@ void forced_reconfig_build(const struct configuration *now, const bool *lost,
     configuration_copy(next, now, 0);
     next->number = next_series(now->number, random);
     next->paused = false;
+    next->target_digest = 0; /* The planner starts from the replicas that survive. */
     for (uint16_t i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
         loss->lost += lost[i] && member->status != MEMBER_GONE;
@@ -159,4 +160,5 @@ void forced_reconfig_build(const struct configuration *now, const bool *lost,
     }
     next->copies = change_copies_left(next);
     configuration_set_baseline(next);
+    next->settled_uses_copysets = now->settled_uses_copysets; /* A reshaping continues. */
 }

@@ -1,12 +1,40 @@
 #include "ring/place.h"
 
+#include "ring/adjust.h"
+#include "ring/layout.h"
 #include "ring/plan.h"
 
 #include <string.h>
 
-void place_init(struct place *place, const struct ring_member *members, unsigned members_count,
-                uint32_t partitions_count, unsigned n, const struct place *current)
+enum { COPYSETS_MEMBERS_MIN = 6 }; /* In a smaller cluster, no member has over four partners. */
+
+/* Choose the replicas of all partitions. */
+static void run_plan(struct plan *plan, bool uses_copysets, const struct place *current)
 {
+    plan->has_copysets =
+        uses_copysets && plan->replicas_count > 1 &&
+        plan->members_count >= MAX(2 * plan->replicas_count, (unsigned)COPYSETS_MEMBERS_MIN);
+
+    if (current != NULL) {
+        plan_keep(plan, current);
+    }
+    if (plan->has_copysets && (current == NULL || !current->uses_copysets)) {
+        layout_plan(plan);
+    }
+    if (plan->has_copysets && !plan_is_complete(plan)) {
+        adjust_plan(plan);
+    }
+    plan_fill(plan);
+    plan_balance(plan);
+    plan_balance_primaries(plan);
+}
+
+/* Place `n` replicas regardless of regions. */
+static void place_members(struct place *place, const struct ring_member *members,
+                          unsigned members_count, const struct place_rules *rules, unsigned n,
+                          const struct place *current)
+{
+    uint32_t partitions_count = rules->partitions_count;
     struct ring_member *storing = mem_alloc_zero(members_count, sizeof(*storing));
     uint16_t *index = mem_alloc_zero(members_count, sizeof(*index));
     unsigned storing_count = 0;
@@ -19,15 +47,11 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
         }
     }
     plan_init(&plan, storing, storing_count, partitions_count, n);
-    if (current != NULL) {
-        plan_keep(&plan, current);
-    }
-    plan_fill(&plan);
-    plan_balance(&plan);
-    plan_balance_primaries(&plan);
+    run_plan(&plan, rules->uses_copysets, current);
 
-    unsigned fallbacks_count = plan_fallbacks_count(&plan);
     size_t vnodes = (size_t)partitions_count * plan.replicas_count;
+    unsigned fallbacks_count =
+        current == NULL && !plan.has_copysets ? plan_fallbacks_count(&plan) : 0;
     size_t fallbacks_total = (size_t)partitions_count * fallbacks_count;
     *place = (struct place){
         .replicas = mem_alloc_zero(vnodes, sizeof(uint16_t)),
@@ -37,11 +61,14 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
         .members_count = members_count,
         .replicas_count = plan.replicas_count,
         .fallbacks_count = fallbacks_count,
+        .uses_copysets = rules->uses_copysets,
     };
     for (size_t i = 0; i < vnodes; i++) {
         place->replicas[i] = index[plan.members[plan.replicas[i]] - storing];
     }
-    plan_fallbacks(&plan, place->fallbacks);
+    if (fallbacks_count > 0) {
+        plan_fallbacks(&plan, place->fallbacks);
+    }
     for (size_t i = 0; i < fallbacks_total; i++) {
         place->fallbacks[i] = index[plan.members[place->fallbacks[i]] - storing];
     }
@@ -53,9 +80,16 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
     mem_free(storing);
 }
 
+void place_init(struct place *place, const struct ring_member *members, unsigned members_count,
+                uint32_t partitions_count, unsigned n, const struct place *current)
+{
+    place_members(place, members, members_count,
+                  &(struct place_rules){.partitions_count = partitions_count}, n, current);
+}
+
 /* Place the replicas of one region. Return false, leaving *place untouched, if it has no member. */
 static bool place_region(struct place *place, const struct ring_member *members,
-                         unsigned members_count, uint32_t partitions_count,
+                         unsigned members_count, const struct place_rules *rules,
                          const struct region_count *region, const struct place *current)
 {
     struct ring_member *local = mem_alloc_zero(members_count, sizeof(*local));
@@ -69,27 +103,28 @@ static bool place_region(struct place *place, const struct ring_member *members,
         has_member = has_member || local[m].weight > 0;
     }
     if (has_member) {
-        place_init(place, local, members_count, partitions_count, region->n, current);
+        place_members(place, local, members_count, rules, region->n, current);
     }
     mem_free(local);
     return has_member;
 }
 
 void place_init_regions(struct place *place, const struct ring_member *members,
-                        unsigned members_count, uint32_t partitions_count, unsigned n,
-                        const struct region_counts *regions, const struct place *current)
+                        unsigned members_count, const struct place_rules *rules,
+                        const struct place *current)
 {
+    uint32_t partitions_count = rules->partitions_count;
     struct place parts[REGION_REPLICAS_MAX];
     unsigned count = 0, total = 0;
 
-    for (unsigned i = 0; i < regions->count; i++) {
-        if (place_region(&parts[count], members, members_count, partitions_count,
-                         &regions->items[i], current)) {
+    for (unsigned i = 0; i < rules->regions.count; i++) {
+        if (place_region(&parts[count], members, members_count, rules, &rules->regions.items[i],
+                         current)) {
             total += parts[count++].replicas_count;
         }
     }
     if (count == 0) {
-        place_init(place, members, members_count, partitions_count, n, current);
+        place_members(place, members, members_count, rules, rules->n, current);
         return;
     }
     uint16_t *replicas = mem_alloc_zero((size_t)partitions_count * total, sizeof(uint16_t));

@@ -13,9 +13,12 @@
  *     small tables found one extra move in about 1 of 4,000 changes, mostly of a rack or weight and
  *     never of a join.
  *
- * A clockwise walk of the ring gives the initial assignment. A minimum-cost flow (ring/flow.h) then
- * corrects the loads that are out of bounds. Pure and integer-only, so every node computes the same
- * table, regardless of the order of `members`. */
+ * With copysets (ring/layout.h, ring/adjust.h), the last rule gives way to another: a member shares
+ * partitions with few others. A table that meets the rules is still its own successor.
+ *
+ * Without them, a clockwise walk of the ring gives the initial assignment. A minimum-cost flow
+ * (ring/flow.h) then corrects the loads that are out of bounds. Pure and integer-only, so every
+ * node computes the same table, regardless of the order of `members`. */
 #pragma once
 
 #include "ring/region.h"
@@ -33,22 +36,31 @@ struct place {
     uint32_t partitions_count;
     unsigned members_count;
     unsigned replicas_count, fallbacks_count; /* Per partition. */
+    bool uses_copysets; /* As in its rules, even if the cluster is too small to have any. */
 };
 
-/* Compute a table, which the caller releases. `members` has 1..RING_MEMBERS_MAX unique names and is
- * not retained; the table refers to members by their index in it. Members with weight 0 get
- * nothing, and at least one must have more. `n` is 1..PLACE_N_MAX. `current` is NULL, or a table
- * with the same partition count from which to move as little as possible. Its members are matched
- * by name, and its N may differ. */
+struct place_rules {
+    uint32_t partitions_count;
+    unsigned n;
+    struct region_counts regions;
+    bool uses_copysets;
+};
+
+/* Compute a table without copysets, which the caller releases. `members` has 1..RING_MEMBERS_MAX
+ * unique names and is not retained; the table refers to members by their index in it. Members with
+ * weight 0 get nothing, and at least one must have more. `n` is 1..PLACE_N_MAX. `current` is NULL,
+ * or a table with the same partition count from which to move as little as possible. Its members
+ * are matched by name, and its N may differ. */
 void place_init(struct place *place, const struct ring_member *members, unsigned members_count,
                 uint32_t partitions_count, unsigned n, const struct place *current);
 /* Like place_init, but give each region its own number of replicas: run the algorithm for each
  * region, and let the regions take turns in each preference list. A region without members gets
  * nothing, and the table has no fallbacks. If no region in `regions` has a member, place `n`
- * replicas regardless of regions. */
+ * replicas regardless of regions. With `uses_copysets`, each region that is large enough has
+ * copysets: those of `current` if that uses copysets, and otherwise new ones. */
 void place_init_regions(struct place *place, const struct ring_member *members,
-                        unsigned members_count, uint32_t partitions_count, unsigned n,
-                        const struct region_counts *regions, const struct place *current);
+                        unsigned members_count, const struct place_rules *rules,
+                        const struct place *current);
 /* Free the table's arrays. */
 void place_release(struct place *place);
 
@@ -59,7 +71,8 @@ const uint16_t *place_replicas(const struct place *place, uint32_t partition);
 /* Return the fallbacks of `partition` for hinted handoff (Dynamo, section 4.6), borrowed from the
  * table, and set *count to their number, at most 8. Fallbacks are the next non-replica members
  * clockwise. Members of racks that hold no replica and no earlier fallback come first. Given N
- * hosts, each fallback has a host to itself. */
+ * hosts, each fallback has a host to itself. Only a first table without copysets has any; for
+ * the others, see configuration_fallbacks. */
 const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, unsigned *count);
 /* Return whether `member` is a replica of `partition`. */
 bool place_is_replica(const struct place *place, uint32_t partition, unsigned member);

@@ -39,18 +39,12 @@ void plan_init(struct plan *plan, const struct ring_member *members, unsigned me
     for (unsigned m = 1; m < members_count; m++) {
         ASSERT(strcmp(plan->members[m - 1]->name, plan->members[m]->name) < 0);
     }
-    ring_init(&plan->ring, plan->members, members_count);
     fair_share_init(&plan->share, plan->members, members_count, partitions_count,
                     plan->replicas_count);
     size_t vnodes = (size_t)partitions_count * plan->replicas_count;
     plan->replicas = mem_alloc(vnodes * sizeof(uint16_t));
     for (size_t i = 0; i < vnodes; i++) {
         plan->replicas[i] = PLAN_VACANT;
-    }
-    plan->owns = mem_alloc_zero((size_t)partitions_count * members_count, sizeof(bool));
-    plan->owned = mem_alloc_zero((size_t)partitions_count * members_count, sizeof(bool));
-    for (enum domain_level level = DOMAIN_RACK; level < DOMAIN_MEMBER; level++) {
-        plan->used[level] = mem_alloc_zero(partitions_count, plan->share.domains[level].count);
     }
 }
 
@@ -60,18 +54,17 @@ void plan_release(struct plan *plan)
     mem_free(plan->members);
     fair_share_release(&plan->share);
     mem_free(plan->replicas);
-    mem_free(plan->owns);
-    mem_free(plan->owned);
-    mem_free(plan->used[DOMAIN_RACK]);
-    mem_free(plan->used[DOMAIN_HOST]);
+    mem_free(plan->former);
     mem_free(plan->loads);
     *plan = (struct plan){0};
 }
 
-static uint16_t *plan_replicas(const struct plan *plan, uint32_t partition)
+static const struct ring *plan_ring(struct plan *plan)
 {
-    ASSERT(partition < plan->partitions_count);
-    return &plan->replicas[(size_t)partition * plan->replicas_count];
+    if (plan->ring.tokens == NULL) {
+        ring_init(&plan->ring, plan->members, plan->members_count);
+    }
+    return &plan->ring;
 }
 
 static uint16_t plan_domain(const struct plan *plan, enum domain_level level, unsigned member)
@@ -79,40 +72,69 @@ static uint16_t plan_domain(const struct plan *plan, enum domain_level level, un
     return plan->share.domains[level].of[member];
 }
 
-/* Return the count of the replicas of `partition` in the rack or on the host of `member`. */
-static uint8_t *plan_used(const struct plan *plan, enum domain_level level, uint32_t partition,
-                          unsigned member)
+/* Return whether the limit of `level` allows `to` to take the place of `from` in `partition`. */
+static bool limit_allows(const struct plan *plan, enum domain_level level, uint32_t partition,
+                         unsigned from, unsigned to)
 {
     const struct domains *domains = &plan->share.domains[level];
+    const uint16_t *replicas = plan_replicas(plan, partition);
+    unsigned used = 0;
 
-    return &plan->used[level][(size_t)partition * domains->count + domains->of[member]];
+    for (unsigned i = 0; i < plan->replicas_count; i++) {
+        used += replicas[i] != from && replicas[i] != PLAN_VACANT &&
+                domains->of[replicas[i]] == domains->of[to];
+    }
+    return used < domains->limit;
 }
 
-static bool plan_is_full(const struct plan *plan, enum domain_level level, uint32_t partition,
-                         unsigned member)
+bool plan_may_move(const struct plan *plan, uint32_t partition, unsigned from, unsigned to)
 {
-    return *plan_used(plan, level, partition, member) >= plan->share.domains[level].limit;
+    const struct domains *racks = &plan->share.domains[DOMAIN_RACK];
+    const struct domains *hosts = &plan->share.domains[DOMAIN_HOST];
+    const uint16_t *replicas = plan_replicas(plan, partition);
+    unsigned in_rack = 0, in_host = 0;
+
+    for (unsigned i = 0; i < plan->replicas_count; i++) {
+        if (replicas[i] == to) {
+            return false;
+        }
+        if (replicas[i] != from && replicas[i] != PLAN_VACANT) {
+            in_rack += racks->of[replicas[i]] == racks->of[to];
+            in_host += hosts->of[replicas[i]] == hosts->of[to];
+        }
+    }
+    return in_rack < racks->limit && in_host < hosts->limit;
 }
 
-/* Return whether the rack and the host of `member` may hold another replica of `partition`. */
-static bool plan_has_room(const struct plan *plan, uint32_t partition, unsigned member)
+void plan_move(struct plan *plan, uint32_t partition, unsigned from, unsigned to)
 {
-    return !plan_is_full(plan, DOMAIN_RACK, partition, member) &&
-           !plan_is_full(plan, DOMAIN_HOST, partition, member);
+    uint16_t *replica = plan_replicas(plan, partition);
+
+    ASSERT(plan_holds(plan, partition, from));
+    while (*replica != from) {
+        replica++;
+    }
+    if (from != PLAN_VACANT) {
+        plan->loads[from]--;
+    }
+    if (to != PLAN_VACANT) {
+        ASSERT(plan_may_move(plan, partition, from, to));
+        plan->loads[to]++;
+    }
+    *replica = (uint16_t)to;
 }
 
-static void plan_add(struct plan *plan, uint32_t partition, unsigned index, unsigned member)
+bool plan_is_complete(const struct plan *plan)
 {
-    bool *owns = &plan->owns[(size_t)partition * plan->members_count + member];
+    uint32_t total = 0;
 
-    ASSERT(plan_replicas(plan, partition)[index] == PLAN_VACANT);
-    ASSERT(!*owns);
-    ASSERT(plan_has_room(plan, partition, member));
-    plan_replicas(plan, partition)[index] = (uint16_t)member;
-    *owns = true;
-    ++*plan_used(plan, DOMAIN_RACK, partition, member);
-    ++*plan_used(plan, DOMAIN_HOST, partition, member);
-    plan->loads[member]++;
+    for (unsigned m = 0; m < plan->members_count; m++) {
+        if (plan->loads[m] < plan->share.low[m] || plan->loads[m] > plan->share.high[m]) {
+            return false;
+        }
+        total += plan->loads[m];
+    }
+    return total == plan->partitions_count * plan->replicas_count;
 }
 
 /* A greedy choice keeps the maximum number of replicas of each partition, which plan_balance
@@ -130,17 +152,16 @@ void plan_keep(struct plan *plan, const struct place *current)
                                                    sizeof(plan->members[0]), plan_compare);
         of[c] = found != NULL ? (uint16_t)(found - plan->members) : PLAN_VACANT;
     }
+    plan->former_count = place_replicas_count(current);
+    plan->former = mem_alloc_zero(plan->partitions_count, plan->former_count * sizeof(uint16_t));
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
         const uint16_t *replicas = place_replicas(current, p);
-        unsigned kept = 0;
-        for (unsigned i = 0; i < place_replicas_count(current); i++) {
-            unsigned m = of[replicas[i]];
-            if (m == PLAN_VACANT) {
-                continue;
-            }
-            plan->owned[(size_t)p * plan->members_count + m] = true;
-            if (kept < plan->replicas_count && plan_has_room(plan, p, m)) {
-                plan_add(plan, p, kept++, m);
+        for (unsigned i = 0, kept = 0; i < plan->former_count; i++) {
+            uint16_t m = plan->former[(size_t)p * plan->former_count + i] = of[replicas[i]];
+            if (m != PLAN_VACANT && kept < plan->replicas_count &&
+                plan_may_move(plan, p, PLAN_VACANT, m)) {
+                plan_move(plan, p, PLAN_VACANT, m);
+                kept++;
             }
         }
     }
@@ -155,9 +176,8 @@ static unsigned plan_walk(const struct plan *plan, uint32_t token, uint32_t part
 
     for (uint32_t i = 0; i < ring->tokens_count; i++) {
         unsigned m = ring->tokens[(token + i) % ring->tokens_count].member;
-        if (!plan->owns[(size_t)partition * plan->members_count + m] &&
-            plan_has_room(plan, partition, m) &&
-            (!bounded || plan->loads[m] < plan->share.high[m])) {
+        if ((!bounded || plan->loads[m] < plan->share.high[m]) &&
+            plan_may_move(plan, partition, PLAN_VACANT, m)) {
             return m;
         }
     }
@@ -169,65 +189,26 @@ void plan_fill(struct plan *plan)
     uint64_t arc = UINT64_MAX / plan->partitions_count;
 
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
-        uint32_t token = ring_first(&plan->ring, p * arc);
-        for (unsigned i = 0; i < plan->replicas_count; i++) {
-            if (plan_replicas(plan, p)[i] != PLAN_VACANT) {
-                continue;
-            }
+        while (plan_holds(plan, p, PLAN_VACANT)) {
+            uint32_t token = ring_first(plan_ring(plan), p * arc);
             unsigned m = plan_walk(plan, token, p, true);
             if (m == PLAN_VACANT) {
                 m = plan_walk(plan, token, p, false); /* plan_balance corrects the excess. */
             }
             ASSERT(m != PLAN_VACANT);
-            plan_add(plan, p, i, m);
+            plan_move(plan, p, PLAN_VACANT, m);
         }
     }
 }
 
 /* -- Balancing loads. */
 
-/* Return whether the limit of `level` allows replica `from` to hand `partition` to member `to`. */
-static bool balance_limit_allows(const struct plan *plan, enum domain_level level,
-                                 uint32_t partition, unsigned from, unsigned to)
-{
-    return plan_domain(plan, level, from) == plan_domain(plan, level, to) ||
-           !plan_is_full(plan, level, partition, to);
-}
-
-/* Return whether replica `from` may hand `partition` to member `to`. */
-static bool balance_may_move(const struct plan *plan, uint32_t partition, unsigned from,
-                             unsigned to)
-{
-    return !plan->owns[(size_t)partition * plan->members_count + to] &&
-           balance_limit_allows(plan, DOMAIN_RACK, partition, from, to) &&
-           balance_limit_allows(plan, DOMAIN_HOST, partition, from, to);
-}
-
 /* Return the cost index of a step: 0 if it saves a copy, 1 if it is neutral, 2 if it adds a
  * copy. */
 static unsigned balance_cost(const struct plan *plan, uint32_t partition, unsigned from,
                              unsigned to)
 {
-    const bool *owned = &plan->owned[(size_t)partition * plan->members_count];
-
-    return 1u + !owned[to] - !owned[from];
-}
-
-/* Add (sign 1) or remove (sign -1) the edges that `partition` contributes to the flow graph. */
-static void balance_count(const struct plan *plan, struct flow *flow, uint32_t partition,
-                          uint32_t sign)
-{
-    const uint16_t *replicas = plan_replicas(plan, partition);
-
-    for (unsigned i = 0; i < plan->replicas_count; i++) {
-        for (unsigned to = 0; to < plan->members_count; to++) {
-            if (balance_may_move(plan, partition, replicas[i], to)) {
-                unsigned cost = balance_cost(plan, partition, replicas[i], to);
-                flow_count_edge(flow, (struct flow_step){replicas[i], (uint16_t)to, (uint8_t)cost},
-                                sign);
-            }
-        }
-    }
+    return 1u + !plan_held(plan, partition, to) - !plan_held(plan, partition, from);
 }
 
 /* The edges of one member to unrelated members: those that hold the partition neither in the plan
@@ -243,16 +224,13 @@ struct unrelated_edges {
 static void balance_count_replica(const struct plan *plan, struct flow *flow, uint32_t partition,
                                   uint16_t from, struct unrelated_edges *edges)
 {
-    const bool *owned = &plan->owned[(size_t)partition * plan->members_count];
-    const bool *end = owned + plan->members_count;
     const uint16_t *replicas = plan_replicas(plan, partition);
-    uint8_t cost = (uint8_t)(1 + owned[from]);
+    uint8_t cost = (uint8_t)(1 + plan_held(plan, partition, from));
 
     edges->held[cost]++;
     for (unsigned i = 0; i < plan->replicas_count; i++) {
         enum domain_level level = DOMAIN_RACK;
-        while (level < DOMAIN_MEMBER &&
-               balance_limit_allows(plan, level, partition, from, replicas[i])) {
+        while (level < DOMAIN_MEMBER && limit_allows(plan, level, partition, from, replicas[i])) {
             level++;
         }
         uint16_t domain = plan_domain(plan, level, replicas[i]);
@@ -266,9 +244,9 @@ static void balance_count_replica(const struct plan *plan, struct flow *flow, ui
             edges->blocked[level][domain][cost]++;
         }
     }
-    for (const bool *at = owned; (at = memchr(at, true, (size_t)(end - at))) != NULL; at++) {
-        uint16_t to = (uint16_t)(at - owned);
-        if (balance_may_move(plan, partition, from, to)) {
+    for (unsigned i = 0; i < plan->former_count; i++) {
+        uint16_t to = plan->former[(size_t)partition * plan->former_count + i];
+        if (to != PLAN_VACANT && plan_may_move(plan, partition, from, to)) {
             flow_count_edge(flow, (struct flow_step){from, to, cost}, (uint32_t)-1);
             flow_count_edge(flow, (struct flow_step){from, to, (uint8_t)(cost - 1)}, 1);
         }
@@ -311,9 +289,9 @@ static void balance_count_all(const struct plan *plan, struct flow *flow)
  * different position, which spreads a new member's partitions around the ring. A skipped partition
  * is examined again only after it changes. */
 struct search {
-    uint32_t start; /* Set by search_begin. Until then `first` is 0, which no start can lower. */
+    uint16_t start; /* Set by search_begin. Until then `first` is 0, which no start can lower. */
     /* Per cost: no candidate lies at a smaller offset from `start`. */
-    uint32_t first[FLOW_COSTS_COUNT];
+    uint16_t first[FLOW_COSTS_COUNT];
 };
 
 /* Return cursors indexed by [from][to]. The caller frees them. */
@@ -336,8 +314,15 @@ static struct search *search_begin(const struct plan *plan, struct search *searc
     uint64_t hash = hash_xxh3_2(bytes_of(plan->members[step.from]->name),
                                 bytes_of(plan->members[step.to]->name));
 
-    search->start = (uint32_t)(hash % plan->partitions_count);
+    search->start = (uint16_t)(hash % plan->partitions_count);
     return search;
+}
+
+/* Return the partition at `offset` from the start. The number of partitions is a power of two. */
+static uint32_t search_partition(const struct plan *plan, const struct search *search,
+                                 uint32_t offset)
+{
+    return (search->start + offset) & (plan->partitions_count - 1);
 }
 
 /* Rewind the cursor if needed, because `partition` has become a candidate. */
@@ -349,45 +334,31 @@ static void search_note(const struct plan *plan, struct search *search, unsigned
     uint32_t at = partition >= search->start ? partition - search->start
                                              : partition + plan->partitions_count - search->start;
 
-    search->first[cost] = MIN(search->first[cost], at);
+    search->first[cost] = (uint16_t)MIN((uint32_t)search->first[cost], at);
 }
 
-/* Update the cursors for every step that the changed `partition` now allows. */
-static void balance_note(const struct plan *plan, struct search *searches, uint32_t partition)
+/* Add (sign 1) or remove (sign -1) the edges that `partition` contributes to the flow graph, and
+ * update the cursors for those that are added. */
+static void balance_count(const struct plan *plan, struct flow *flow, struct search *searches,
+                          uint32_t partition, uint32_t sign)
 {
     const uint16_t *replicas = plan_replicas(plan, partition);
 
-    for (unsigned i = 0; i < plan->replicas_count; i++) {
-        for (unsigned to = 0; to < plan->members_count; to++) {
-            if (balance_may_move(plan, partition, replicas[i], to)) {
-                search_note(plan, search_of(plan, searches, replicas[i], to),
-                            balance_cost(plan, partition, replicas[i], to), partition);
+    for (uint16_t to = 0; to < plan->members_count; to++) {
+        bool has_room = plan_may_move(plan, partition, PLAN_VACANT, to);
+        for (unsigned i = 0; i < plan->replicas_count; i++) {
+            uint16_t from = replicas[i];
+            if (has_room ||
+                (plan_domain(plan, DOMAIN_RACK, from) == plan_domain(plan, DOMAIN_RACK, to) &&
+                 plan_may_move(plan, partition, from, to))) {
+                unsigned cost = balance_cost(plan, partition, from, to);
+                flow_count_edge(flow, (struct flow_step){from, to, (uint8_t)cost}, sign);
+                if (sign == 1) {
+                    search_note(plan, search_of(plan, searches, from, to), cost, partition);
+                }
             }
         }
     }
-}
-
-static void balance_move(struct plan *plan, struct flow *flow, uint32_t partition,
-                         struct flow_step step)
-{
-    uint16_t *replicas = plan_replicas(plan, partition);
-    bool *owns = &plan->owns[(size_t)partition * plan->members_count];
-    unsigned index = 0;
-
-    ASSERT(owns[step.from]);
-    ASSERT(!owns[step.to]);
-    balance_count(plan, flow, partition, (uint32_t)-1);
-    while (replicas[index] != step.from) {
-        index++;
-    }
-    ASSERT(index < plan->replicas_count);
-    replicas[index] = PLAN_VACANT;
-    owns[step.from] = false;
-    --*plan_used(plan, DOMAIN_RACK, partition, step.from);
-    --*plan_used(plan, DOMAIN_HOST, partition, step.from);
-    plan->loads[step.from]--;
-    plan_add(plan, partition, index, step.to);
-    balance_count(plan, flow, partition, 1);
 }
 
 static void balance_step(struct plan *plan, struct flow *flow, struct search *searches,
@@ -397,13 +368,13 @@ static void balance_step(struct plan *plan, struct flow *flow, struct search *se
 
     for (uint32_t i = search->first[step.cost_index];; i++) {
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
-        uint32_t p = (search->start + i) % plan->partitions_count;
-        if (plan->owns[(size_t)p * plan->members_count + step.from] &&
-            balance_may_move(plan, p, step.from, step.to) &&
+        uint32_t p = search_partition(plan, search, i);
+        if (plan_holds(plan, p, step.from) && plan_may_move(plan, p, step.from, step.to) &&
             balance_cost(plan, p, step.from, step.to) == step.cost_index) {
-            search->first[step.cost_index] = i;
-            balance_move(plan, flow, p, step);
-            balance_note(plan, searches, p);
+            search->first[step.cost_index] = (uint16_t)i;
+            balance_count(plan, flow, searches, p, (uint32_t)-1);
+            plan_move(plan, p, step.from, step.to);
+            balance_count(plan, flow, searches, p, 1);
             return;
         }
     }
@@ -411,24 +382,22 @@ static void balance_step(struct plan *plan, struct flow *flow, struct search *se
 
 void plan_balance(struct plan *plan)
 {
+    if (plan_is_complete(plan)) {
+        return;
+    }
     struct flow_step *steps = mem_alloc(plan->members_count * sizeof(steps[0]));
     struct search *searches = search_new(plan);
     struct flow flow;
     unsigned count;
 
     flow_init(&flow, plan->members_count, plan->loads, plan->share.low, plan->share.high);
-    if (!flow_is_balanced(&flow)) {
-        balance_count_all(plan, &flow);
-    }
+    balance_count_all(plan, &flow);
     while ((count = flow_path(&flow, steps)) > 0) {
         for (unsigned i = 0; i < count; i++) {
             balance_step(plan, &flow, searches, steps[i]);
         }
     }
-    for (unsigned m = 0; m < plan->members_count; m++) {
-        ASSERT(plan->loads[m] >= plan->share.low[m]);
-        ASSERT(plan->loads[m] <= plan->share.high[m]);
-    }
+    ASSERT(plan_is_complete(plan));
     flow_release(&flow);
     mem_free(searches);
     mem_free(steps);
@@ -465,17 +434,17 @@ static void primaries_step(struct plan *plan, struct flow *flow, struct search *
 
     for (uint32_t i = search->first[step.cost_index];; i++) {
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
-        uint32_t p = (search->start + i) % plan->partitions_count;
+        uint32_t p = search_partition(plan, search, i);
         uint16_t *replicas = plan_replicas(plan, p);
-        unsigned index = primaries_index(plan, p, step.to);
-        if (replicas[0] == step.from && index > 0) {
+        unsigned index = replicas[0] == step.from ? primaries_index(plan, p, step.to) : 0;
+        if (index > 0) {
             primaries_count(plan, flow, p, (uint32_t)-1);
             replicas[0] = step.to;
             replicas[index] = step.from;
             flow->loads[step.from]--;
             flow->loads[step.to]++;
             primaries_count(plan, flow, p, 1);
-            search->first[step.cost_index] = i;
+            search->first[step.cost_index] = (uint16_t)i;
             for (unsigned o = 1; o < plan->replicas_count; o++) {
                 search_note(plan, search_of(plan, searches, replicas[0], replicas[o]), 1, p);
             }
@@ -503,7 +472,7 @@ void plan_balance_primaries(struct plan *plan)
         loads[plan_replicas(plan, p)[0]]++;
         primaries_count(plan, &flow, p, 1);
     }
-    while ((count = flow_path(&flow, steps)) > 0) {
+    while ((count = (plan->has_copysets ? flow_further_path : flow_path)(&flow, steps)) > 0) {
         for (unsigned i = 0; i < count; i++) {
             primaries_step(plan, &flow, searches, steps[i]);
         }
@@ -549,9 +518,9 @@ static bool shares_domain(const struct plan *plan, enum domain_level level, unsi
     return false;
 }
 
-static void walk_candidates(struct walk *walk, const struct plan *plan, uint32_t partition)
+static void walk_candidates(struct walk *walk, struct plan *plan, uint32_t partition)
 {
-    const struct ring *ring = &plan->ring;
+    const struct ring *ring = plan_ring(plan);
     uint64_t arc = UINT64_MAX / plan->partitions_count;
     uint32_t token = ring_first(ring, partition * arc);
     unsigned others = MIN((unsigned)WALK_MAX, count_spare_domains(plan));
@@ -571,7 +540,8 @@ static void walk_candidates(struct walk *walk, const struct plan *plan, uint32_t
 static bool rack_is_new(const struct plan *plan, uint32_t partition, const uint16_t *chosen,
                         unsigned count, unsigned member)
 {
-    return *plan_used(plan, DOMAIN_RACK, partition, member) == 0 &&
+    return !shares_domain(plan, DOMAIN_RACK, member, plan_replicas(plan, partition),
+                          plan->replicas_count) &&
            !shares_domain(plan, DOMAIN_RACK, member, chosen, count);
 }
 
@@ -580,7 +550,7 @@ unsigned plan_fallbacks_count(const struct plan *plan)
     return MIN((unsigned)PLACE_FALLBACKS_MAX, count_spare_domains(plan));
 }
 
-void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks)
+void plan_fallbacks(struct plan *plan, uint16_t *fallbacks)
 {
     unsigned count = plan_fallbacks_count(plan);
     struct walk walk;

@@ -29,6 +29,7 @@ static void forecast_init(struct forecast *forecast, const struct configuration 
 {
     change_preview(latest, request, &forecast->next);
     change_target(&forecast->next, &forecast->target);
+    change_target_record(&forecast->next, &forecast->target); /* The planner runs only once. */
     ASSERT(forecast->next.partitions_count == latest->partitions_count);
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         const struct configured_set *set = &latest->partitions[p].new;

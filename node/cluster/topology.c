@@ -53,12 +53,38 @@ static void update_place(struct topology *topology)
 
 /* -- Configuration 1. */
 
+/* Compute the table of configuration 1. Return whether it differs from the previous one. */
+static bool place_first(struct topology *topology)
+{
+    struct configuration *first = &topology->latest;
+    const struct place_rules rules = {first->partitions_count, first->n, first->regions,
+                                      first->uses_copysets};
+    struct ring_member *ring = mem_alloc_zero(first->members_count, sizeof(*ring));
+    bool differs = false;
+
+    for (unsigned i = 0; i < first->members_count; i++) {
+        ring[i] = first->members[i].ring;
+    }
+    place_release(&topology->place);
+    place_init_regions(&topology->place, ring, first->members_count, &rules, NULL);
+    mem_free(ring);
+    for (uint32_t p = 0; p < first->partitions_count; p++) {
+        struct configured_set *set = &first->partitions[p].new;
+        first->partitions[p].epoch = 1;
+        set->count = (uint8_t)place_replicas_count(&topology->place);
+        differs |= memcmp(set->members, place_replicas(&topology->place, p),
+                          set->count * sizeof(uint16_t)) != 0;
+        memcpy(set->members, place_replicas(&topology->place, p), set->count * sizeof(uint16_t));
+    }
+    configuration_set_baseline(first);
+    return differs;
+}
+
 void topology_init(struct topology *topology)
 {
     const struct options *options = &topology->env->options;
     const struct member_table *members = topology->members;
     struct configuration *first = &topology->latest;
-    struct ring_member *ring = mem_alloc_zero(members->count, sizeof(*ring));
 
     ASSERT(members->count > 0);
     configuration_init(first, members->count, options->partitions);
@@ -70,21 +96,12 @@ void topology_init(struct topology *topology)
     first->quorum_databases = options_quorum_databases(options);
     for (unsigned i = 0; i < members->count; i++) {
         struct configured_member *member = &first->members[i];
-        member->ring = ring[i] = members->items[i].ring;
+        member->ring = members->items[i].ring;
         member->status = MEMBER_ACTIVE;
         member->replaces = CONFIGURATION_NO_MEMBER;
         memcpy(member->address, members->items[i].address, sizeof(member->address));
     }
-    place_init_regions(&topology->place, ring, members->count, options->partitions, options->n,
-                       &options->regions, NULL);
-    mem_free(ring);
-    for (uint32_t p = 0; p < options->partitions; p++) {
-        struct configured_set *set = &first->partitions[p].new;
-        first->partitions[p].epoch = 1;
-        set->count = (uint8_t)place_replicas_count(&topology->place);
-        memcpy(set->members, place_replicas(&topology->place, p), set->count * sizeof(uint16_t));
-    }
-    configuration_set_baseline(first);
+    place_first(topology);
     topology->voters_count = configuration_voters(first, topology->voters);
     buf_init(&topology->encoded, SIZE_MAX);
 }
@@ -111,10 +128,23 @@ void topology_complete(struct topology *topology)
     }
 }
 
+/* Return whether the level gives configuration 1 another table. */
+static bool use_first_level(struct topology *topology, uint8_t level)
+{
+    topology->latest.feature_level = topology->latest.required_level = level;
+    topology->latest.uses_copysets = level >= FEATURE_LEVEL_2_1;
+    return place_first(topology);
+}
+
+static void correct_initial_replicas(struct topology *topology);
+
 void topology_set_first_level(struct topology *topology, uint8_t level)
 {
     if (topology->latest.number == 1 && level > 0) {
-        topology->latest.feature_level = topology->latest.required_level = level;
+        if (use_first_level(topology, level)) {
+            correct_initial_replicas(topology);
+            node_env_mark(topology->env, DIRTY_VIEW);
+        }
         node_env_put_meta(topology->env, BYTES_LITERAL(TOPOLOGY_FIRST_LEVEL_RECORD), &level, 1);
         feature_levels_require(topology->levels, level);
     }
@@ -123,8 +153,9 @@ void topology_set_first_level(struct topology *topology, uint8_t level)
 void topology_load_first_level(struct topology *topology, struct bytes record)
 {
     if (topology->latest.number == 1 && record.size == 1 &&
-        feature_levels_load(topology->levels, record.data[0])) {
-        topology->latest.feature_level = topology->latest.required_level = record.data[0];
+        feature_levels_load(topology->levels, record.data[0]) &&
+        use_first_level(topology, record.data[0])) {
+        topology_seed_quorum(topology);
     }
 }
 
@@ -170,6 +201,24 @@ static void get_replicas(const struct topology *topology, const struct fallback_
     }
     out->fallbacks_count =
         (uint8_t)configuration_fallbacks(index, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
+}
+
+/* A node without a cluster assumes the first table of level 0, but the cluster may have begun with
+ * another one. Replace the assumption with the members that hold the data now. */
+static void correct_initial_replicas(struct topology *topology)
+{
+    const struct configuration *latest = &topology->latest;
+    struct fallback_index index;
+
+    configuration_index_fallbacks(&topology->latest, &index);
+    for (uint32_t p = 0; p < latest->partitions_count; p++) {
+        struct replica_sets sets = {.epoch = 1};
+        convert_set(latest, topology_complete_replicas(topology, p), &sets.new);
+        sets.fallbacks_count =
+            (uint8_t)configuration_fallbacks(&index, p, sets.fallbacks, REPLICAS_FALLBACKS_MAX);
+        quorum_correct_initial_replicas(topology->env->quorum, topology->env->now, (uint16_t)p,
+                                        &sets);
+    }
 }
 
 void topology_apply_racks(struct topology *topology)
@@ -410,6 +459,10 @@ static void log_changes(const struct topology *topology, const struct configurat
                             number, next->required_level,
                             next->feature_level == next->required_level ? "adopted" : "required");
     }
+    if (next->uses_copysets != latest->uses_copysets && latest->feature_level > 0) {
+        node_env_log_change(topology->env, LOG_AUDIT, "configuration %llu: reshaping %s", number,
+                            next->uses_copysets ? "has begun" : "is cancelled");
+    }
     if (next->paused != latest->paused) {
         node_env_log_change(topology->env, LOG_AUDIT, "configuration %llu: handoff is %s", number,
                             next->paused ? "paused" : "resumed");
@@ -581,6 +634,9 @@ static bool learn(struct topology *topology, struct bytes encoded, struct connec
     topology_store(topology);
     if (topology->identity->phase == PHASE_EMPTY) {
         /* An empty node must know its partitions before WIRE_BOOTSTRAP makes it rebuild them. */
+        if (topology->applied == 0 && topology->latest.uses_copysets) {
+            correct_initial_replicas(topology);
+        }
         topology->effective = topology->latest.number;
         topology_apply(topology);
     } else if (has_reused) {

@@ -20,8 +20,9 @@
 #include "node/peer/link.h"
 #include "ring/place.h"
 
-/* The name of the meta record that holds the feature level of configuration 1, unless that is 0. */
-#define TOPOLOGY_FIRST_LEVEL_RECORD "first-level"
+/* The name of the meta record that holds the feature level of configuration 1, unless that is 0.
+ * The level decides the table, so the name sorts before the records of the partitions. */
+#define TOPOLOGY_FIRST_LEVEL_RECORD "FIRST-LEVEL"
 
 struct topology_events {
     void *context;
@@ -73,8 +74,8 @@ void topology_restore(struct topology *topology, const struct configuration *con
  * consistency = quorum. Other options are overridden with a warning. The error is fatal if a
  * database that becomes linearizable has quorums that do not overlap. */
 void topology_adopt_consistency(struct topology *topology, uint16_t quorum_databases);
-/* Give configuration 1 the feature level at which the cluster was created, and store that. A later
- * configuration has its own. */
+/* Give configuration 1 the feature level at which the cluster was created and the table of that
+ * level, and store the level. A later configuration has its own. */
 void topology_set_first_level(struct topology *topology, uint8_t level);
 /* Load TOPOLOGY_FIRST_LEVEL_RECORD. */
 void topology_load_first_level(struct topology *topology, struct bytes record);

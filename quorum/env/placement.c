@@ -174,8 +174,7 @@ void placement_set_initial(struct env *env, uint16_t partition, const struct rep
     ASSERT(sets->epoch == env->replica_sets[partition].epoch);
     ASSERT(replica_sets_are_valid(sets, env->options.members_count));
     COVERAGE_MARK(start_during_set_n, sets->new.count != env->replica_sets[partition].new.count);
-    env->replica_sets[partition] = *sets;
-    build_replica_list(env, partition);
+    placement_set(env, partition, sets);
 }
 
 const struct replica_sets *placement_replica_sets(const struct env *env, uint16_t partition)

@@ -586,7 +586,7 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
 {
     struct replica_list before = transfers->env->replicas[index];
 
-    ASSERT(replicas->epoch > transfers->env->replica_sets[index].epoch);
+    ASSERT(replicas->epoch >= transfers->env->replica_sets[index].epoch);
     placement_set(transfers->env, index, replicas);
     vnode_on_replicas(&transfers->vnodes->partitions[index]);
     handoff_state_reset(transfers->vnodes, index,
@@ -605,6 +605,21 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
     handoff_next(transfers, index);
     pending_on_epoch(transfers->env, index, &before);
     fence_open(transfers->fence, index);
+}
+
+void handoff_correct_initial_replicas(struct transfers *transfers, uint16_t partition,
+                                      const struct replica_sets *replicas)
+{
+    struct env *env = transfers->env;
+
+    if (env->replica_sets[partition].epoch != replicas->epoch) {
+        return;
+    }
+    if (store_epoch_of(transfers->epochs, env->options.self) > 0) {
+        change_replicas(transfers, partition, replicas); /* The rebuild has begun already. */
+    } else {
+        placement_set_initial(env, partition, replicas);
+    }
 }
 
 void handoff_set_replicas(struct transfers *transfers, uint16_t partition,

@@ -142,6 +142,9 @@ void catchup_begin(struct transfers *transfers, uint16_t index, enum transfer_re
  * only shrink `leaving` and change the fallbacks. All members in `replicas` must exist. */
 void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
                           const struct replica_sets *replicas);
+/* See quorum_correct_initial_replicas. */
+void handoff_correct_initial_replicas(struct transfers *transfers, uint16_t partition,
+                                      const struct replica_sets *replicas);
 /* Begin the vnode's next handoff step (join, drain or cleanup), unless it has a transfer
  * already. */
 void handoff_next(struct transfers *transfers, uint16_t partition);

@@ -192,7 +192,7 @@
     {"rf.rebalance", -1, {EXCLUSIVE, MEMBERS}, "admin", "admin slow dangerous", 0, 0, 0, NULL, "",
      "1.0.0", "module",
      "Changes node weights and redistributes the partitions to match.",
-     "[share(node:string weight:integer)...] [how<=plan:PLAN|=follow:FOLLOW>]",
+     "[=reshape:RESHAPE] [share(node:string weight:integer)...] [how<=plan:PLAN|=follow:FOLLOW>]",
      PATH_HANDLER, run_rf_rebalance, 0},
     {"rf.recover", -1, {EXCLUSIVE}, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "1.0.0",
      "module",

@@ -445,6 +445,12 @@ enum run run_rf_rebalance(struct invocation *in)
     unsigned args_count =
         in->argc - (in->argc % 2 == 0); /* An unpaired last argument is PLAN or FOLLOW. */
 
+    /* A member may be named "reshape". Its name is then followed by a weight. */
+    if (in->argc > 1 && bytes_equal_nocase(in->argv[1], "reshape") &&
+        (in->argc == 2 || !bytes_to_i64(in->argv[2], &(int64_t){0}))) {
+        request.kind = CHANGE_RESHAPE;
+        return submit_and_reply(in, &request, 2);
+    }
     for (unsigned at = 1; at < args_count; at += 2) {
         if (!parse_weight(in, at, &request)) {
             return RUN_REPLIED;

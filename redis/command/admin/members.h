@@ -43,7 +43,7 @@ enum run run_rf_finalize(struct invocation *in);
  * removed. */
 enum run run_rf_cancel(struct invocation *in);
 /* RF.REBALANCE [name weight ...]: set weights from 1 to RING_WEIGHT_MAX and redistribute the
- * partitions. */
+ * partitions. RF.REBALANCE RESHAPE: move the partitions to copysets. */
 enum run run_rf_rebalance(struct invocation *in);
 /* RF.SETN n [r w] | region=count,... [FORCE]: change the replication factor. R and W default to
  * majorities, and must be valid with this node's other options. */

@@ -645,11 +645,20 @@ static void run_event(struct cluster *cluster, struct heap_item *item)
     const struct host *host = &cluster->hosts[pending->host];
 
     heap_remove(&cluster->events, item);
+    if (item->key < host->busy_until_ns) {
+        heap_insert(&cluster->events, item, host->busy_until_ns);
+        return;
+    }
     cluster->now_ns = MAX(cluster->now_ns, item->key);
     if (host->core != NULL && host->process == pending->process) {
         complete(cluster, pending);
     }
     mem_free(pending);
+}
+
+void cluster_transmit(struct cluster *cluster, uint64_t id, struct bytes bytes)
+{
+    send_bytes(cluster, id, bytes);
 }
 
 void cluster_step_event(struct cluster *cluster, size_t which)
@@ -670,6 +679,10 @@ bool cluster_step(struct cluster *cluster, uint64_t until_ns)
     }
     if (host == NULL || host->deadline_ns > until_ns) {
         return false;
+    }
+    if (host->deadline_ns < host->busy_until_ns) {
+        set_timer(cluster, (unsigned)(host - cluster->hosts), host->busy_until_ns);
+        return true;
     }
     host->fired_ns = cluster->now_ns = MAX(cluster->now_ns, host->deadline_ns);
     cluster_deliver(cluster, (unsigned)(host - cluster->hosts),

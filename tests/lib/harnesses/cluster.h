@@ -40,9 +40,10 @@ struct host {
     struct buf admission;           /* The reply to RF.JOIN, for a start on an empty directory. */
     struct last_commit last_commit; /* What the next process finds in shared memory. */
     uint64_t sync_ns, scan_ns, read_ns;
-    uint64_t turn_ns;      /* Events are handled at multiples of this time, or at once if 0. */
-    int64_t skew_ms;       /* The error of the wall clock. */
-    uint8_t feature_level; /* The highest one that the next process supports. */
+    uint64_t turn_ns;       /* Events are handled at multiples of this time, or at once if 0. */
+    int64_t skew_ms;        /* The error of the wall clock. */
+    uint8_t feature_level;  /* The highest one that the next process supports. */
+    uint64_t busy_until_ns; /* Events and timers wait until then. */
 
     struct node *core; /* NULL while no process runs. */
     char fatal[512];   /* Why the last process failed, or "". */
@@ -122,6 +123,8 @@ struct directory cluster_take_directory(struct cluster *cluster, unsigned index)
 void cluster_deliver(struct cluster *cluster, unsigned index, struct event *event);
 /* Deliver a copy of `event` after `delay_ns`. Its pointers must stay valid until then. */
 void cluster_post(struct cluster *cluster, unsigned index, uint64_t delay_ns, struct event event);
+/* Send a copy of `bytes` on the peer connection `id`, as EFFECT_PEER_SEND does. */
+void cluster_transmit(struct cluster *cluster, uint64_t id, struct bytes bytes);
 /* Give a running node the replica set of partition 0, without a membership change. */
 void cluster_set_replicas(struct cluster *cluster, unsigned index,
                           const struct replica_sets *replicas);

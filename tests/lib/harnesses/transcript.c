@@ -151,6 +151,12 @@ static bool do_nodes(struct world *world, const struct line *line)
             world->linearizable_clients = true;
             continue;
         }
+        if (bytes_equal(line->words[i], bytes_of("level-0"))) {
+            for (unsigned host = 0; host < count; host++) {
+                world->cluster.hosts[host].feature_level = 0;
+            }
+            continue;
+        }
         if (bytes_equal(line->words[i], bytes_of("router"))) {
             has_router = true;
             continue;

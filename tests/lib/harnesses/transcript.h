@@ -8,6 +8,7 @@
  *                               use `quorum` databases, which have no transactions, and have each
  *                               connection ask for linearizable, so that writes take two rounds
  *     nodes 4 router            make n1 a router
+ *     nodes 6 level-0           create the cluster at feature level 0, without copysets
  *     nodes 7 regions=eu:3,us:3,tie:1
  *                               give the nodes racks in these regions, in order: eu/n1, eu/n2, ...
  *     n1 set k v                send a command to n1 and wait for the reply

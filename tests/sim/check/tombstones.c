@@ -12,6 +12,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
+#include "ring/feature_level.h"
 #include "ring/place.h"
 #include "ring/slot.h"
 #include "tests/sim/sim.h"
@@ -47,8 +48,11 @@ void tombstones_init(struct sim *sim)
     map_init(&sim->invariants.flushes);
     map_init(&sim->invariants.tombstones);
     sim->invariants.place = mem_alloc_zero(1, sizeof(struct place));
-    place_init(sim->invariants.place, members, sim->swarm.shape.nodes, sim->swarm.partitions,
-               sim->swarm.shape.n, NULL);
+    const struct place_rules rules = {.partitions_count = sim->swarm.partitions,
+                                      .n = sim->swarm.shape.n,
+                                      .uses_copysets =
+                                          swarm_feature_level(&sim->swarm) >= FEATURE_LEVEL_2_1};
+    place_init_regions(sim->invariants.place, members, sim->swarm.shape.nodes, &rules, NULL);
 }
 
 void tombstones_release(struct sim *sim)

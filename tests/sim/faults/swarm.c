@@ -1,6 +1,7 @@
 #include "tests/sim/faults/swarm.h"
 
 #include "base/time_units.h"
+#include "ring/feature_level.h"
 
 #include <string.h>
 
@@ -20,6 +21,12 @@ static const struct shape SHAPES[] = {
 static const struct shape LARGE[] = {
     {12, 3, 2, 2}, {8, 3, 2, 2}, {9, 3, 1, 3}, {10, 5, 3, 3}, {12, 5, 2, 4}, {11, 7, 4, 4},
 };
+
+uint8_t swarm_feature_level(const struct swarm *swarm)
+{
+    /* A quarter of the seeds run a cluster whose upgrade has not been finalized. */
+    return swarm->seed % 4 == 0 ? 0 : feature_level_supported();
+}
 
 bool percent(struct prng *prng, unsigned percent)
 {

@@ -179,6 +179,8 @@ struct swarm_options {
 
 /* Generate a configuration from options->seed, then apply the overrides. */
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options);
+/* Return the highest feature level that the nodes support. */
+uint8_t swarm_feature_level(const struct swarm *swarm);
 
 /* Return the command-line name of a fault kind, as a static string. */
 const char *fault_name(enum fault_kind kind);

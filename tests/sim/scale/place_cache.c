@@ -10,37 +10,50 @@
 #include <string.h>
 
 void place_compute(struct place *place, const struct ring_member *members, unsigned members_count,
-                   uint32_t partitions_count, unsigned n, const struct region_counts *regions,
-                   const struct place *current);
+                   const struct place_rules *rules, const struct place *current);
 
-static struct {
+static struct cached {
     struct ring_member *members;
     unsigned n;
     struct place place;
-} cached;
+} tables[2]; /* Without and with copysets. */
+
+static unsigned founders = RING_MEMBERS_MAX;
+
+void scale_set_founders(unsigned count)
+{
+    founders = count;
+}
 
 static void *copy_of(const void *from, size_t size)
 {
-    return memcpy(mem_alloc(MAX(size, (size_t)1)), from, size);
+    return from != NULL ? memcpy(mem_alloc(MAX(size, (size_t)1)), from, size) : NULL;
 }
 
 void place_init_regions(struct place *place, const struct ring_member *members,
-                        unsigned members_count, uint32_t partitions_count, unsigned n,
-                        const struct region_counts *regions, const struct place *current)
+                        unsigned members_count, const struct place_rules *rules,
+                        const struct place *current)
 {
-    const struct place *table = &cached.place;
+    struct cached *cached = &tables[rules->uses_copysets];
+    const struct place *table = &cached->place;
 
-    if (current != NULL || regions->count > 0) {
-        place_compute(place, members, members_count, partitions_count, n, regions, current);
+    if (current != NULL || rules->regions.count > 0) {
+        place_compute(place, members, members_count, rules, current);
         return;
     }
-    if (table->members_count != members_count || table->partitions_count != partitions_count ||
-        cached.n != n || memcmp(cached.members, members, members_count * sizeof(*members)) != 0) {
-        place_release(&cached.place);
-        mem_free(cached.members);
-        cached.members = copy_of(members, members_count * sizeof(*members));
-        cached.n = n;
-        place_compute(&cached.place, members, members_count, partitions_count, n, regions, NULL);
+    if (table->members_count != members_count ||
+        table->partitions_count != rules->partitions_count || cached->n != rules->n ||
+        memcmp(cached->members, members, members_count * sizeof(*members)) != 0) {
+        place_release(&cached->place);
+        mem_free(cached->members);
+        cached->members = copy_of(members, members_count * sizeof(*members));
+        cached->n = rules->n;
+        place_compute(&cached->place, members, MIN(founders, members_count), rules, NULL);
+        while (table->members_count < members_count) {
+            struct place before = *table;
+            place_compute(&cached->place, members, before.members_count + 1, rules, &before);
+            place_release(&before);
+        }
     }
     scale_copy_place(place, table);
 }

@@ -133,12 +133,31 @@ static bool count_effect(struct cluster *cluster, unsigned index, struct effect 
     return true;
 }
 
+/* Compute the configuration that the nodes will have once they have agreed on the feature level. */
+static void predict_first(const struct sizing *sizing, struct configuration *first)
+{
+    configuration_copy(first, &observed(sizing)->topology.latest, 0);
+    const struct place_rules rules = {
+        .partitions_count = first->partitions_count, .n = first->n, .uses_copysets = true};
+    struct ring_member *members = mem_alloc_zero(first->members_count, sizeof(*members));
+    struct place place;
+
+    for (unsigned i = 0; i < first->members_count; i++) {
+        members[i] = first->members[i].ring;
+    }
+    place_init_regions(&place, members, first->members_count, &rules, NULL);
+    for (uint32_t p = 0; p < first->partitions_count; p++) {
+        memcpy(first->partitions[p].new.members, place_replicas(&place, p),
+               place.replicas_count * sizeof(uint16_t));
+    }
+    place_release(&place);
+    mem_free(members);
+}
+
 /* Let the replicas of each partition connect. The names sort in the order of the hosts, so a
  * member's index is that of its host. */
-static void connect_replicas(struct sizing *sizing)
+static void connect_replicas(struct sizing *sizing, const struct configuration *latest)
 {
-    const struct configuration *latest = &observed(sizing)->topology.latest;
-
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         const struct configured_set *old = &latest->partitions[p].old;
         const struct configured_set *new = &latest->partitions[p].new;
@@ -259,13 +278,15 @@ static bool form(struct sizing *sizing)
             return false;
         }
     }
-    const struct configuration *first = &observed(sizing)->topology.latest;
-    load_init(&sizing->load, cluster, first);
+    struct configuration first;
+    predict_first(sizing, &first);
+    load_init(&sizing->load, cluster, &first);
     for (uint16_t i = 0; i < nodes; i++) {
         sizing->reaches_all[i] |=
-            configured_partition_has(&first->partitions[sizing->load.script_partition], i);
+            configured_partition_has(&first.partitions[sizing->load.script_partition], i);
     }
-    connect_replicas(sizing);
+    connect_replicas(sizing, &first);
+    configuration_release(&first);
     while (serving < nodes && cluster->now_ns < FORM_MAX_S * NS_PER_SECOND) {
         cluster_run(cluster, LOAD_TICK_MS * NS_PER_MS);
         serving = 0;
@@ -411,7 +432,7 @@ static bool measure_join(struct sizing *sizing)
             }
         }
         load_tick(&sizing->load);
-        connect_replicas(sizing);
+        connect_replicas(sizing, &observed(sizing)->topology.latest);
         if (ms > FORM_MAX_S * 1000 ||
             !in_time(sizing, "joining milliseconds", ms, FORM_MAX_S * 1000)) {
             printf("the join has not finished %s\n", sizing->load.error);

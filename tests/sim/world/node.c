@@ -3,7 +3,6 @@
 #include "base/mutant.h"
 #include "node/wiring.h"
 #include "quorum/quorum.h"
-#include "ring/feature_level.h"
 #include "ring/region.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
@@ -534,11 +533,9 @@ void node_start(struct sim *sim, unsigned index)
         seed[i] = prng_next(&sim->prng) + (MUTANT(seed_ignored) ? (uint64_t)clock() : 0);
     }
     sim_after(sim, &node->events->stats, 1000000000);
-    /* A quarter of the seeds run a cluster whose upgrade has not been finalized. */
-    uint8_t level = sim->swarm.seed % 4 == 0 ? 0 : feature_level_supported();
     struct event start = {.type = EVENT_START,
                           .start = {.seed = (const uint8_t *)seed,
-                                    .feature_level = level,
+                                    .feature_level = swarm_feature_level(&sim->swarm),
                                     .commit_marker = disk_marker(sim, index),
                                     .last_commit = disk_shared_marker(sim, index),
                                     .configuration = member_configuration(sim, index)}};

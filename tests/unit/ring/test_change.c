@@ -918,7 +918,38 @@ TEST(a_full_cluster_admits_a_node_only_after_a_member_has_left)
     configuration_release(&now);
 }
 
+TEST(a_change_with_copysets_copies_what_its_plan_has_announced)
+{
+    const struct change_request reshape = {.kind = CHANGE_RESHAPE},
+                                cancel = {.kind = CHANGE_CANCEL};
+    struct configuration now, then;
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    first(&now, 12, 3);
+    now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
+    go_on(&now, reshape, &prng, 1);
+    ck_assert(now.uses_copysets);
+    ck_assert_uint_eq(settle(&now, cancel, &prng), 0);
+    ck_assert(!now.uses_copysets);
+    for (unsigned i = 0; i <= 10; i++) {
+        struct change_request request = i == 0       ? reshape
+                                        : i % 2 == 1 ? wish_of(CHANGE_JOIN, 20 + i)
+                                                     : wish_of(CHANGE_LEAVE, i);
+        request.feature_level = FEATURE_LEVEL_2_1;
+        change_preview(&now, &request, &then);
+        ck_assert_uint_eq(settle(&now, request, &prng), change_copies_left(&then));
+        configuration_release(&then);
+        check_loads(&now, 12 + i % 2, 3);
+    }
+    go_on(&now, wish_of(CHANGE_LEAVE, 1), &prng, 1);
+    ck_assert_uint_eq(settle(&now, cancel, &prng), 0);
+    ck_assert(now.uses_copysets);
+    configuration_release(&now);
+}
+
 UNIT_MAIN(
+    a_change_with_copysets_copies_what_its_plan_has_announced,
     racks_that_are_set_during_other_changes_end_with_a_replica_in_each,
     a_joiner_is_not_activated_because_the_former_member_is_live,
     no_host_has_two_replicas_of_a_key_in_any_step_of_a_change,

@@ -104,4 +104,55 @@ TEST(handoffs_are_spread_over_all_members)
     configuration_release(&now);
 }
 
-UNIT_MAIN(a_full_member_gets_no_partition_until_it_has_space, handoffs_are_spread_over_all_members)
+/* Complete `request` while no member may hold more partitions than its entry in `limits`. Set
+ * `loads` to the partitions that each holds afterwards. */
+static void complete_within(struct configuration *now, struct change_request request,
+                            const uint32_t *limits, uint32_t *loads)
+{
+    struct members members = {0};
+    struct change_report reports[PARTITIONS];
+    uint32_t fit[CONFIGURATION_MEMBERS_MAX] = {0};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports,
+                                       .partitions_fit = fit};
+    struct configuration next;
+
+    memset(members.live, true, sizeof(members.live));
+    memset(reports, 0xff, sizeof(reports));
+    request.feature_level = FEATURE_LEVEL_2_1;
+    while (change_next(now, &facts, &request, &next)) {
+        configuration_release(now);
+        *now = next;
+        request.kind = CHANGE_NONE;
+        for (uint16_t m = 0; m < now->members_count; m++) {
+            loads[m] = 0;
+            for (uint32_t p = 0; p < PARTITIONS; p++) {
+                loads[m] += configured_partition_has(&now->partitions[p], m);
+            }
+            fit[m] = limits[m] - MIN(loads[m], limits[m]);
+        }
+    }
+    ck_assert_uint_eq(now->copies, 0);
+}
+
+/* With copysets, old members receive partitions too. They must be able to give up others first. */
+TEST(a_join_relieves_full_members_that_have_copysets)
+{
+    uint32_t limits[CONFIGURATION_MEMBERS_MAX], loads[CONFIGURATION_MEMBERS_MAX];
+    struct configuration now;
+
+    first(&now, 5, 3);
+    now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
+    memset(limits, 0xff, sizeof(limits));
+    complete_within(&now, wish_of(CHANGE_RESHAPE, 0), limits, loads);
+    for (unsigned count = 5; count < 20; count++) {
+        memcpy(limits, loads, count * sizeof(loads[0]));
+        complete_within(&now, wish_of(CHANGE_JOIN, count + 1), limits, loads);
+    }
+    configuration_release(&now);
+}
+
+UNIT_MAIN(a_join_relieves_full_members_that_have_copysets,
+          a_full_member_gets_no_partition_until_it_has_space, handoffs_are_spread_over_all_members)

@@ -172,8 +172,11 @@ TEST(replicas_and_fallbacks_share_a_host_only_if_there_are_too_few)
         }
         for (unsigned step = 0; step < 6; step++) {
             list_members(&cluster);
-            place_init(&next, cluster.members, cluster.count, cluster.partitions_count, cluster.n,
-                       step > 0 ? &place : NULL);
+            const struct place_rules rules = {.partitions_count = cluster.partitions_count,
+                                              .n = cluster.n,
+                                              .uses_copysets = seed % 2 == 0 && step >= seed % 3};
+            place_init_regions(&next, cluster.members, cluster.count, &rules,
+                               step > 0 ? &place : NULL);
             check_limits(&cluster, &next);
             check_loads(&cluster, &next);
             if (step > 0) {

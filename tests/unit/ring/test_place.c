@@ -19,6 +19,7 @@ struct shape {
     unsigned n;
     unsigned born;           /* Names assigned so far. */
     unsigned racks, weights; /* Upper limits. */
+    bool uses_copysets;
 };
 
 static uint64_t seed; /* Seed of the cluster being checked. */
@@ -105,8 +106,11 @@ static void shape_make(struct shape *shape, struct prng *prng, unsigned members_
 
 static void shape_place(struct place *place, const struct shape *shape, const struct place *current)
 {
-    place_init(place, shape->members, shape->members_count, shape->partitions_count, shape->n,
-               current);
+    const struct place_rules rules = {.partitions_count = shape->partitions_count,
+                                      .n = shape->n,
+                                      .uses_copysets = shape->uses_copysets};
+
+    place_init_regions(place, shape->members, shape->members_count, &rules, current);
 }
 
 static unsigned shape_replicas(const struct shape *shape)
@@ -419,7 +423,9 @@ static void check_table(const struct shape *shape, const struct place *place,
                         const struct place *current, struct prng *prng)
 {
     check_replicas(shape, place);
-    check_fallbacks(shape, place);
+    if (current == NULL && !shape->uses_copysets) {
+        check_fallbacks(shape, place);
+    }
     check_loads(shape, place);
     if (prng_chance(prng, 4)) {
         check_order(shape, place, current, prng);
@@ -435,6 +441,7 @@ static unsigned check_history(unsigned members_max, uint32_t partitions_max, uns
 
     prng_init(&prng, seed);
     shape_make(&shape, &prng, members_max, partitions_max);
+    shape.uses_copysets = seed % 2 == 0;
     shape_place(&place, &shape, NULL);
     check_table(&shape, &place, NULL, &prng);
     for (unsigned i = 0; i < changes; i++) {
@@ -517,6 +524,7 @@ TEST(a_table_is_its_own_successor)
         struct place old, new;
         prng_init(&prng, seed);
         shape_make(&shape, &prng, 20, 128);
+        shape.uses_copysets = seed % 2 == 0;
         shape_place(&old, &shape, NULL);
         shape_place(&new, &shape, &old);
         CLAIM(digest_of(&shape, &old) == digest_of(&shape, &new), "not stable");

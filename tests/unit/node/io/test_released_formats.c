@@ -389,8 +389,10 @@ static void put_table(const struct ring_member *members, unsigned count,
     struct buf table = arena_buf(&arena, PARTITIONS * CONFIGURATION_REPLICAS_MAX);
     struct place place;
 
-    place_init_regions(&place, members, count, PARTITIONS,
-                       regions->count > 0 ? region_counts_total(regions) : 3, regions, NULL);
+    const struct place_rules rules = {.partitions_count = PARTITIONS,
+                                      .n = regions->count > 0 ? region_counts_total(regions) : 3,
+                                      .regions = *regions};
+    place_init_regions(&place, members, count, &rules, NULL);
     for (uint32_t partition = 0; partition < PARTITIONS; partition++) {
         for (unsigned i = 0; i < place_replicas_count(&place); i++) {
             buf_put_u8(&table, (uint8_t)place_replicas(&place, partition)[i]);

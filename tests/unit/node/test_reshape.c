@@ -1,0 +1,141 @@
+/* tests/unit/node/test_reshape.c - when whole nodes use copysets, and that they agree on the table.
+ */
+#include "node/wiring.h"
+#include "quorum/membership.h"
+
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum { NODES = 6, PARTITIONS = 32, KEYS = 64 };
+
+static struct cluster cluster;
+
+static void restart_all(uint8_t level)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster_kill(&cluster, i, false /* power */);
+        cluster.hosts[i].feature_level = level;
+        cluster_start(&cluster, i);
+    }
+    cluster_run(&cluster, 3 * NS_PER_SECOND);
+}
+
+static void begin(uint8_t level)
+{
+    cluster_init(&cluster, NODES);
+    cluster_set_members(&cluster, NODES);
+    cluster.options->partitions = PARTITIONS;
+    cluster.now_ns = cluster.stats_ns = NS_PER_SECOND;
+    restart_all(level);
+    for (unsigned key = 0; key < KEYS; key++) {
+        struct resp_value reply = cluster_call(&cluster, key % NODES, 0, "SET k%u kept", key);
+        ck_assert(resp_is_simple(&reply, "OK"));
+    }
+}
+
+static bool says(struct resp_value reply, const char *text)
+{
+    return reply.text.size > 0 && memmem(reply.text.data, reply.text.size, text, strlen(text));
+}
+
+static void complete(const char *command)
+{
+    for (unsigned polls = 0; !says(cluster_call(&cluster, 0, 0, "%s", command), "OK"); polls++) {
+        ck_assert_uint_lt(polls, 600);
+        cluster_run(&cluster, 100 * NS_PER_MS);
+    }
+    cluster_run(&cluster, NS_PER_SECOND);
+}
+
+static const struct configuration *latest(void)
+{
+    return &cluster.hosts[0].core->topology.latest;
+}
+
+/* Check that all nodes use the same table and find all keys. Return the number of replica sets. */
+static int check_and_count_sets(void)
+{
+    uint64_t sets = 0;
+
+    for (uint16_t p = 0; p < PARTITIONS; p++) {
+        const uint16_t *members = latest()->partitions[p].new.members;
+        sets |= 1ULL << (1 << members[0] | 1 << members[1] | 1 << members[2]);
+        for (unsigned i = 0; i < NODES; i++) {
+            ck_assert(cluster_serves(&cluster, i));
+            ck_assert_mem_eq(quorum_replica_sets(cluster.hosts[i].core->env.quorum, p)->new.members,
+                             members, 3 * sizeof(*members));
+        }
+    }
+    for (unsigned key = 0; key < KEYS; key++) {
+        ck_assert(says(cluster_call(&cluster, key % NODES, 0, "GET k%u", key), "kept"));
+    }
+    return __builtin_popcountll(sets);
+}
+
+/* Restart the last node with an empty store, and check that it rebuilds each of its partitions.
+ * With its commit marker, it notices the loss before it has learned the table. */
+static void lose_store(bool keeps_marker)
+{
+    struct host *host = &cluster.hosts[NODES - 1];
+
+    cluster_kill(&cluster, NODES - 1, true /* power */);
+    struct directory old = cluster_take_directory(&cluster, NODES - 1);
+    storage_close(old.storage);
+    if (keeps_marker) {
+        host->directory.marker = old.marker;
+        host->directory.has_marker = true;
+    } else {
+        host->last_commit = (struct last_commit){0};
+    }
+    cluster_start(&cluster, NODES - 1);
+    for (uint64_t end_ns = cluster.now_ns + 10 * NS_PER_SECOND;
+         !identity_has_cluster(&host->core->identity);) {
+        ck_assert(cluster_step(&cluster, end_ns));
+    }
+    for (uint16_t p = 0; p < PARTITIONS; p++) {
+        ck_assert_int_eq(quorum_transfer_reason(host->core->env.quorum, p) == TRANSFER_DATA_LOSS,
+                         configured_set_has(&latest()->partitions[p].new, NODES - 1));
+    }
+    cluster_run(&cluster, 10 * NS_PER_SECOND);
+}
+
+TEST(a_new_cluster_keeps_its_copysets_through_restarts_and_lost_stores)
+{
+    for (unsigned variant = 0; variant < 4; variant++) {
+        begin(FEATURE_LEVEL_2_1);
+        restart_all(FEATURE_LEVEL_2_1);
+        ck_assert_int_eq(check_and_count_sets(), 2);
+        ck_assert_uint_eq(latest()->number, 1);
+        if (variant >= 2) {
+            complete("RF.PAUSE");
+            complete("RF.RESUME");
+        }
+        lose_store(variant % 2 == 0);
+        ck_assert_int_eq(check_and_count_sets(), 2);
+        restart_all(FEATURE_LEVEL_2_1);
+        ck_assert_int_eq(check_and_count_sets(), 2);
+        cluster_release(&cluster);
+    }
+}
+
+TEST(an_upgraded_cluster_changes_its_shape_only_on_request)
+{
+    begin(0);
+    int scattered = check_and_count_sets();
+    restart_all(FEATURE_LEVEL_2_1);
+    ck_assert(says(cluster_call(&cluster, 0, 0, "RF.REBALANCE RESHAPE"), "finalize-upgrade"));
+    complete("RF.FINALIZE");
+    complete("RF.REBALANCE");
+    lose_store(true /* keeps_marker */);
+    struct resp_value plan = cluster_call(&cluster, 0, 0, "RF.REBALANCE RESHAPE PLAN");
+    ck_assert(says(plan, "copies to make, less than 1 MB"));
+    ck_assert_int_eq(check_and_count_sets(), scattered);
+    complete("RF.REBALANCE RESHAPE");
+    ck_assert_int_gt(scattered, 2 * NODES);
+    ck_assert_int_le(check_and_count_sets(), NODES + 2);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(a_new_cluster_keeps_its_copysets_through_restarts_and_lost_stores,
+          an_upgraded_cluster_changes_its_shape_only_on_request)
