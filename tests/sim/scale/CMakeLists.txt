@@ -1,3 +1,9 @@
+# The model of throughput: `./dev sim --capacity`.
+add_executable(ringfort-capacity capacity.c place_cache.c ${CMAKE_SOURCE_DIR}/ring/place.c)
+target_link_libraries(ringfort-capacity PRIVATE rf_testlib)
+add_test(NAME sim_capacity COMMAND ringfort-capacity --capacity 12 --least 90)
+set_tests_properties(sim_capacity PROPERTIES TIMEOUT 600)
+
 # Clusters that are too large or too long-lived for the main simulator: `./dev sim --scale` and `--churn`.
 set_source_files_properties(${CMAKE_SOURCE_DIR}/ring/place.c PROPERTIES
                             COMPILE_DEFINITIONS place_init_regions=place_compute) # See place_cache.c.
