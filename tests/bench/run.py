@@ -15,7 +15,7 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS / "e2e/lib"), str(TESTS / "apps")]
 
 from cluster import check, main, run  # noqa: E402
-from suite import plots, publish, results, tables  # noqa: E402
+from suite import plots, publish, results, scaling, tables  # noqa: E402
 from suite.runner import Runner  # noqa: E402
 from suite.sections import SECTIONS, TARGET_SECTIONS  # noqa: E402
 
@@ -36,8 +36,8 @@ def parse_arguments():
     parser.add_argument("--rounds", type=int, default=3, help="rounds, of which the median counts (3)")
     parser.add_argument("--keys", type=int, default=1000000, help="keys of the main data set; most sections use a tenth (1000000)")
     parser.add_argument("--max-keys", type=int, help="largest size in the section keys (ten times --keys)")
-    parser.add_argument("--nodes", nargs="+", type=int, default=[3, 5, 9], choices=range(3, 11), metavar="N",
-                        help="cluster sizes in the section nodes (3 5 9)")
+    parser.add_argument("--nodes", nargs="+", type=int, default=[6, 12, 24], choices=range(6, 64, 3), metavar="N",
+                        help="cluster sizes in the section nodes, in multiples of three (6 12 24)")
     parser.add_argument("--no-peers", action="store_true", help="skip Valkey and Kvrocks")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a target is missed")
     parser.add_argument("--out", type=pathlib.Path, default=results.ROOT / "build/bench",
@@ -80,14 +80,15 @@ def measure(given, path):
     check(os.access(given.ringfort, os.X_OK), f"{given.ringfort} is missing: run ./dev build")
     given.out.mkdir(parents=True, exist_ok=True)
     plan = {name: section(given) for name, section in SECTIONS.items() if name in given.only}
-    for name in [name for name, batches in plan.items() if not any(batches)]:
+    for name in [name for name, batches in plan.items() if not any(batches) and name != "nodes"]:
         print(f"Skipping the section {name}, whose programs are not installed")
         del plan[name]
     runs = {}
     with Runner([batch for batches in plan.values() for batch in batches], given) as runner:
         for name, batches in plan.items():
-            runs[name] = results.Run({**results.conditions(given),
-                                      "rows": [row for batch in batches for row in runner.run_batch(batch)]})
+            conditions = results.conditions(given)
+            rows = scaling.rows(given) if name == "nodes" else [row for batch in batches for row in runner.run_batch(batch)]
+            runs[name] = results.Run({**conditions, "rows": rows})
             results.write(path, {**results.read(path), name: runs[name]})
             show({name: runs[name]}, given.out)
             if given.update:

@@ -2,6 +2,7 @@
 
     sections.py   what is measured: each section is a list of batches of cases
     runner.py     starts and loads the systems, and measures the cases
+    scaling.py    measures the section nodes, which compares clusters
     results.py    the result file, and the medians of its rounds
     tables.py     Markdown tables and the verdicts on the targets
     plots.py      the plots, which svg.py draws

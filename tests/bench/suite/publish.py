@@ -31,9 +31,11 @@ def generated_files(runs):
     """Return {path: text} for every file that shows figures of `runs`."""
     files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
-    common = tables.common_conditions(runs.values())
+    # The section nodes has only ratios within itself, so it may come from another build or machine.
+    common = tables.common_conditions([run for name, run in runs.items() if name != "nodes"])
     files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
-                              tables.for_manual(name, run, has_conditions=not common) for name, run in runs.items()} |
+                              tables.for_manual(name, run, has_conditions=not common or name == "nodes")
+                              for name, run in runs.items()} |
                        {"origin": common or tables.origin(runs.values())})
     if all(name in runs for name in sizing.SECTIONS):
         page = results.ROOT / "docs/operating/sizing.md"

@@ -82,8 +82,8 @@ class Case:
         return self.writes and self.instance.write_buffer > 0
 
 
-def pair(role, write_buffer=0, nodes_count=3):
-    return [Instance(RINGFORT, role, nodes_count, write_buffer), Instance(REDIS, role)]
+def pair(role, write_buffer=0):
+    return [Instance(RINGFORT, role, write_buffer=write_buffer), Instance(REDIS, role)]
 
 
 def strings(instances, dataset, pipelines, **more):
@@ -172,10 +172,9 @@ def values(given):
     return [strings(instances(size), dataset(size), (1,), x=size) for size in VALUE_SIZES]
 
 
-def nodes(given):
-    """The cost against the number of nodes."""
-    return [strings(pair("nodes", given.write_buffer, count), Dataset(max(1, given.keys // 10)), (1,), x=count)
-            for count in given.nodes]
+def nodes(_):
+    """The cost against the number of nodes, with clients in proportion."""
+    return []  # scaling.py measures it.
 
 
 def keys(given):

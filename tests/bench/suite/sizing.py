@@ -2,13 +2,14 @@
 
 import math
 
-from .sections import BEYOND, COLD, RINGFORT
+from . import scaling
+from .sections import BEYOND, CACHED, COLD, RINGFORT
 
 SECTIONS = ("cache", "values", "nodes")
 # The assumptions, which the page states.
 DATA_GB, GETS, SETS, REPLICAS, NODES_PER_MACHINE = 200, 10000, 2000, 3, 2
 LOAD_MAX, STORED_PER_BYTE, DISK_USE_MAX, CACHE_PER_BYTE, MEMORY_PER_CACHE = 0.75, 1.3, 0.7, 0.007, 8
-DISK_STEP_GB = 50
+DISK_STEP_GB, NODES_ASSUMED = 50, 12
 
 
 def cost_rows(runs):
@@ -20,14 +21,17 @@ def cost_rows(runs):
         return [max(cost(section, command, high) - cost(section, command, low), 0) for command in commands]
 
     read_us, = added("cache", BEYOND, COLD, ["GET"])
-    fewest, most = min(runs["nodes"].distinct("x")), max(runs["nodes"].distinct("x"))
+    # A larger cluster adds messages but no disk reads, so its multiple applies to the cost with cached data.
+    count = min(scaling.sizes(runs["nodes"], RINGFORT), key=lambda size: abs(size - NODES_ASSUMED))
+    forwarding = [round(cost("cache", command, CACHED) * max(scaling.multiple(runs["nodes"], f"{command}, ordinary", count) - 1, 0))
+                  for command in ("GET", "SET")]
     return [("[Data beyond the cache](../benchmarks.md#data-larger-than-the-cache), on three nodes",
              cost("cache", "GET", BEYOND), cost("cache", "SET", BEYOND)),
             ("Added by disk reads: one for a `GET`, and three of the same cost for a `SET`", read_us, REPLICAS * read_us),
             ("Added by [values of 1,000 bytes](../benchmarks.md#cost-against-the-value-size) instead of 100",
              *added("values", 100, 1000)),
-            (f"Added by [{most} nodes](../benchmarks.md#cost-against-the-number-of-nodes) instead of {fewest}",
-             *added("nodes", fewest, most))]
+            (f"Added by [{count} nodes](../benchmarks.md#cost-against-the-number-of-nodes) instead of 3, without cluster mode",
+             *forwarding)]
 
 
 def example(runs):

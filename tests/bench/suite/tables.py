@@ -1,5 +1,6 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
+from . import scaling
 from .sections import APPLICATIONS, BEYOND, CACHED, COLD, CONNECTIONS, KVROCKS, REDIS, RINGFORT, SCANS
 
 # The figure of the sections that are not about CPU time.
@@ -86,7 +87,7 @@ def common_conditions(runs):
 
 def caption(run, has_conditions=True):
     """State the conditions of a run, and its failed requests if there were any."""
-    failed = sum(figures["failed"] for row in run.rows for figures in row["rounds"])
+    failed = sum(figures.get("failed", 0) for row in run.rows for figures in row["rounds"])
     return ((f"Medians of {conditions(run)}." if has_conditions else "")
             + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
             + (f" **{failed:,} requests failed.**" if failed else ""))
@@ -220,6 +221,13 @@ def types(run):
          number(run.median(RINGFORT, name, figure="rate"))] for name in run.distinct("workload")])
 
 
+def nodes(run):
+    counts = scaling.sizes(run, RINGFORT)
+    return table(["CPU time (write calls)", *(f"{count} nodes" for count in counts)],
+                 [[workload, *(f"{scaling.multiple(run, workload, count):.2f}× ({scaling.multiple(run, workload, count, 'write_calls'):.2f}×)"
+                               for count in counts)] for workload in run.distinct("workload")])
+
+
 TABLES = {
     "default": default,
     "sequential": lambda run: beside_redis(run, "Time per request", "time_us"),
@@ -230,7 +238,7 @@ TABLES = {
     "latency": latency,
     "types": types,
     "values": lambda run: by_variable(run, "Bytes per value"),
-    "nodes": lambda run: by_variable(run, "Nodes"),
+    "nodes": nodes,
     "keys": lambda run: by_variable(run, "Keys"),
 }
 
@@ -266,6 +274,6 @@ def section(name, run):
     """Return the tables of a section, the spread of its rounds, its targets and its caption."""
     targets = [[text, ratio_text(ratio), f"{limit:g}", "met" if is_met else "**missed**"]
                for text, ratio, limit, is_met in verdicts(name, run)]
-    parts = [TABLES[name](run), "" if name == "latency" else spread(name, run),
+    parts = [TABLES[name](run), "" if name in ("latency", "nodes") else spread(name, run),
              table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(run)]
     return "\n\n".join(filter(None, parts))
