@@ -34,7 +34,7 @@ static bool print_reply(const struct status *status, struct redis_client *redis,
                 status->target.host, status->target.port, redis_client_error(redis));
         return false;
     }
-    if (reply->type == REDIS_REPLY_ERROR || reply->str == NULL) {
+    if (reply->type != REDIS_REPLY_STRING) {
         fprintf(stderr, "ringfort %s: %s:%d answered: %s%s\n", status->target.subcommand,
                 status->target.host, status->target.port, redis_reply_problem(reply, redis),
                 redis_reply_has_code(reply, "NOAUTH")

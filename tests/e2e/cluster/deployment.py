@@ -83,10 +83,21 @@ def a_password_on_the_command_line_is_not_echoed(binary):
         check(done.returncode == 2 and "REDISCLI_AUTH" in done.stderr and "hunter2" not in done.stderr, done.stderr)
 
 
+def status_fails_against_another_kind_of_server(binary):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(60)
+        process = subprocess.Popen([binary, "status", "-p", str(server.getsockname()[1])], stderr=subprocess.PIPE, text=True)
+        with server.accept()[0] as connection:
+            connection.sendall(b"+OK\r\n" * 10)
+            errors = process.communicate(timeout=60)[1]
+    check(process.returncode == 1 and "an unexpected reply" in errors, f"exit status {process.returncode}: {errors}")
+
+
 def body():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     run_claims([the_effective_client_limit_is_shown_and_enforced, idle_connections_block_neither_clients_nor_the_health_probe,
-                a_demo_shares_the_cache_and_reads_a_password_file, a_password_on_the_command_line_is_not_echoed],
+                a_demo_shares_the_cache_and_reads_a_password_file, a_password_on_the_command_line_is_not_echoed,
+                status_fails_against_another_kind_of_server],
                arguments().ringfort)
 
 
