@@ -1,5 +1,6 @@
 #include "redis/info/status.h"
 
+#include "base/groups.h"
 #include "base/json.h"
 #include "base/time_units.h"
 #include "redis/info/alerts.h"
@@ -185,7 +186,24 @@ bool status_put_upgrade(const struct cluster_view *view, struct buf *out)
     return is_held_back;
 }
 
-/* Append the readiness, one line per alert, and the work in progress. */
+/* Append one line for each of the first alerts of a kind, and one that counts the others. */
+static void put_alerts(const struct alert *alerts, struct buf *out)
+{
+    enum { SHOWN_MAX = 8 };
+    unsigned counts[ALERT_KINDS_COUNT] = {0};
+
+    for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
+        const char *label = alerts_kind_label(alert->kind);
+        unsigned shown = counts[alert->kind]++;
+        if (shown < SHOWN_MAX) {
+            buf_printf(out, "%s:%s\n", label, alert->text);
+        } else if (shown == SHOWN_MAX) {
+            buf_printf(out, "%s:and %u more\n", label, alerts_count(alert, alert->kind));
+        }
+    }
+}
+
+/* Append the readiness, the alerts, and the work in progress. */
 static void put_health(struct clients *clients, const struct figures *figures, struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
@@ -201,9 +219,7 @@ static void put_health(struct clients *clients, const struct figures *figures, s
         buf_printf(out, "replication:%llu of %llu partitions are under-replicated\n",
                    (ull)figures->partitions_under_replicated, (ull)figures->cluster_partitions);
     }
-    for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
-        buf_printf(out, "%s:%s\n", alerts_kind_label(alert->kind), alert->text);
-    }
+    put_alerts(alerts, out);
     if (view->lost > 0) {
         put_blocked(clients, out);
     }
@@ -241,6 +257,8 @@ static void put_gossip(const struct verdict *verdict, struct buf *out)
 enum { COLUMNS_COUNT = 10, NUMERIC_COLUMNS_FIRST = 7 };
 enum { HOST_COLUMNS_COUNT = 7, HOST_NUMERIC_COLUMNS_FIRST = 5 };
 enum { REGION_COLUMNS_COUNT = 6, REGION_NUMERIC_COLUMNS_FIRST = 3 };
+enum { RACK_COLUMNS_COUNT = 4, RACK_NUMERIC_COLUMNS_FIRST = 3 };
+enum { ROWS_MAX = 32 }; /* A longer table would push the alerts off the screen. */
 
 /* One row of a table, without the column for gossip, whose width does not matter. */
 struct row {
@@ -265,12 +283,21 @@ static struct row member_row(struct clients *clients, const struct view_member *
         &member->verdict};
 }
 
+/* The second cell of every table is the state. */
+static bool is_well(const struct row *row)
+{
+    return strcmp(row->cells[1], "live") == 0 &&
+           (row->verdict == NULL || row->verdict->state == RUMOR_ALIVE);
+}
+
 /* Append rows of `columns_count` cells. Each column is as wide as its widest cell, and the columns
- * from `numeric_first` on are aligned to the right. The table of members ends with gossip. */
+ * from `numeric_first` on are aligned to the right. The table of members ends with gossip. A
+ * table with more than ROWS_MAX rows below its heading only counts those that are well. */
 static void put_table(const struct row *rows, unsigned count, unsigned columns_count,
                       unsigned numeric_first, struct buf *out)
 {
     int widths[COLUMNS_COUNT] = {0};
+    unsigned omitted = 0;
 
     for (unsigned r = 0; r < count; r++) {
         for (unsigned c = 0; c < columns_count; c++) {
@@ -278,6 +305,10 @@ static void put_table(const struct row *rows, unsigned count, unsigned columns_c
         }
     }
     for (unsigned r = 0; r < count; r++) {
+        if (count > 1 + ROWS_MAX && is_well(&rows[r])) {
+            omitted++;
+            continue;
+        }
         for (unsigned c = 0; c < columns_count; c++) {
             buf_printf(out, "%s%*s", c == 0 ? "" : "  ", c < numeric_first ? -widths[c] : widths[c],
                        rows[r].cells[c]);
@@ -289,6 +320,10 @@ static void put_table(const struct row *rows, unsigned count, unsigned columns_c
             buf_printf(out, "  gossip");
         }
         buf_put_u8(out, '\n');
+    }
+    if (omitted > 0) {
+        buf_printf(out, "and %u more that are live; `ringfort status --json` lists all members\n",
+                   omitted);
     }
 }
 
@@ -362,7 +397,47 @@ static struct row host_row(struct clients *clients, const struct cluster_view *v
                                   arena_printf(arena, "%u", all_partitions)}};
 }
 
-/* Append one row per host if some host has several members, and then one row per member. */
+/* Append one row for each rack of the `count` members, if they are in several. */
+static void put_racks(struct clients *clients, const uint16_t *members, unsigned count,
+                      const uint32_t *partitions, struct buf *out)
+{
+    const struct cluster_view *view = clients_view(clients);
+    struct arena *arena = &clients->arena;
+    struct bytes *names = ARENA_ARRAY(arena, struct bytes, count);
+    struct row *rows = ARENA_ARRAY(arena, struct row, count + 1);
+    struct rack_sums {
+        unsigned members, live, partitions;
+    } *sums = arena_alloc_zero(arena, count * sizeof(*sums));
+    uint16_t firsts[CONFIGURATION_MEMBERS_MAX];
+    unsigned rows_count = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        names[i] = bytes_of(view->members[members[i]].rack);
+    }
+    if (groups_find(names, count, firsts) < 2) {
+        return;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        sums[firsts[i]].members++;
+        sums[firsts[i]].live += view->members[members[i]].live;
+        sums[firsts[i]].partitions += partitions[members[i]];
+    }
+    rows[rows_count++] = (struct row){.cells = {"rack", "state", "live", "partitions"}};
+    for (unsigned i = 0; i < count; i++) {
+        const struct rack_sums *sum = &sums[i];
+        const char *state = sum->live == sum->members ? "live" : sum->live > 0 ? "mixed" : "down";
+        if (sum->members > 0) {
+            rows[rows_count++] = (struct row){
+                .cells = {names[i].size == 0 ? "-" : view->members[members[i]].rack, state,
+                          arena_printf(arena, "%u of %u", sum->live, sum->members),
+                          arena_printf(arena, "%u", sum->partitions)}};
+        }
+    }
+    put_table(rows, rows_count, RACK_COLUMNS_COUNT, RACK_NUMERIC_COLUMNS_FIRST, out);
+    buf_put_u8(out, '\n');
+}
+
+/* Append the racks of a large cluster, the hosts if one has several members, and the members. */
 static void put_tables(struct clients *clients, const struct cluster_view *view, struct buf *out)
 {
     struct row *rows = arena_alloc(&clients->arena, sizeof(*rows) * (view->members_count + 1));
@@ -372,6 +447,9 @@ static void put_tables(struct clients *clients, const struct cluster_view *view,
     uint32_t *primaries;
 
     member_loads(clients, view, &partitions, &primaries);
+    if (count > ROWS_MAX) {
+        put_racks(clients, order, count, partitions, out);
+    }
     rows[0] = (struct row){
         .cells = {"host", "state", "live", "client address", "rack", "weight", "partitions"}};
     for (unsigned first = 0, end = 0; first < count; first = end) {

@@ -5,6 +5,7 @@ import * as format from "./format.js";
 
 // These alerts concern only the node that raises them, so /status.json lacks those of other nodes.
 const LOCAL_ALERTS = ["corruption", "needs_recovery", "certificate_expiry"];
+const VISIBLE_ROWS = 9; // The table of nodes scrolls beyond that.
 
 const sum = (values) => values.reduce((total, value) => total + (value ?? 0), 0);
 const reportsByName = (activity) => new Map(activity.nodes.map((node) => [node.name, node]));
@@ -39,7 +40,8 @@ function verdict(status, activity, alerts) {
     return ["moving", "Rebalancing", "All keys are available while partitions move to their new replicas."];
   }
   if (behind.length > 0) {
-    return ["moving", "Catching up", `Some replicas on ${behind.map((node) => node.name).join(", ")} may lack recent writes.`];
+    const names = behind.length > VISIBLE_ROWS ? `${behind.length} nodes` : behind.map((node) => node.name).join(", ");
+    return ["moving", "Catching up", `Some replicas on ${names} may lack recent writes.`];
   }
   return ["good", "Healthy", "Every partition has all of its replicas."];
 }
@@ -138,6 +140,20 @@ function sharedAddress(members) {
   return member?.client.replace(/\d+$/, (port) => port - distance) ?? "-";
 }
 
+// When the table cannot show all members at once, each of them also gets a square in its rack.
+function drawRacks(members, isWell) {
+  const square = (member) => Object.assign(swatch(isWell(member) ? "good-fill" : member.live ? "warning-fill" : "bad"),
+                                           { title: `${member.name}: ${member.state}` });
+  const rack = (name) => {
+    const own = members.filter((member) => member.rack === name);
+    const live = own.filter((member) => member.live).length;
+    return element("div", element("p", element("b", name === "" ? "No rack " : `Rack ${name} `), element("small", `${live} of ${own.length} live`)),
+                   ...own.map(square));
+  };
+
+  fill(byId("racks"), members.length > VISIBLE_ROWS ? [...new Set(members.map((member) => member.rack))].sort().map(rack) : []);
+}
+
 function drawNodes(status, activity) {
   const reports = reportsByName(activity);
   const allKeys = sum(activity.nodes.map((node) => node.keys));
@@ -180,9 +196,11 @@ function drawNodes(status, activity) {
   const hosts = [...new Set(status.members.map((member) => member.host))]
     .map((host) => status.members.filter((member) => member.host === host));
 
-  // Hosts with members that are down come first, so that they are visible in a large cluster.
-  fill(byId("nodes"), [false, true]
-    .flatMap((live) => hosts.filter((members) => members.every((member) => member.live) === live))
+  // Hosts that need attention come first, so that they are visible in a large cluster.
+  const rank = (members) => members.every((member) => member.live) + members.every(isWell);
+
+  drawRacks(status.members, isWell);
+  fill(byId("nodes"), hosts.sort((a, b) => rank(a) - rank(b))
     .flatMap((members) => (members.length > 1 ? hostRows(members) : [memberRow(members[0], "")])));
   byId("nodes-note").textContent = `As seen by ${status.node}`;
   byId("backup").textContent = status.last_backup_ms === null ? "No backup yet" : `Last backup ${format.time(status.last_backup_ms)}`;
