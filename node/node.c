@@ -71,6 +71,7 @@ static void tick(void *context, struct timer *timer)
     uint64_t late_ns = link_tick(&node->links);
 
     (void)timer;
+    heartbeat_on_tick(&node->heartbeat);
     pubsub_bus_on_tick(&node->bus, late_ns);
     barriers_on_tick(&node->barriers);
     link_dial(&node->links, node->rejoin.wait_until_ns);

@@ -60,6 +60,13 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
     env_leave(&quorum->env);
 }
 
+bool quorum_is_partner(struct quorum *quorum, uint16_t member)
+{
+    ASSERT(member < quorum->env.options.members_count);
+    members_find_sharing(&quorum->env);
+    return quorum->env.members[member].shares_partition;
+}
+
 void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_count)
 {
     uint16_t before = quorum->env.options.members_count;

@@ -69,6 +69,8 @@ bool quorum_drained(const struct quorum *quorum, uint16_t partition);
  * over the previous one may be lost. */
 void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, enum reach reach,
                       bool fresh);
+/* Return true if a member and this node are replicas of a common partition. */
+bool quorum_is_partner(struct quorum *quorum, uint16_t member);
 /* Record the free disk space of a member, which may be this node. The default is DISK_SPACE_OK. */
 void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space);
 /* Record that `count` partitions will move to this node, besides those whose joint epoch it has

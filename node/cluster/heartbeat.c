@@ -1,10 +1,13 @@
 #include "node/cluster/heartbeat.h"
 
+#include "base/mutant.h"
 #include "quorum/membership.h"
+#include "ring/feature_level.h"
 
 /* A busy connection needs no PING to prove liveness, but the state that PINGs carry must not age.
  */
 enum { PING_INTERVAL_MAX_MS = 1000 };
+enum { TURN_MS = 500 };
 
 /* -- Sending. */
 
@@ -20,6 +23,8 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
         .backup_damage = last_backup_damage_count(heartbeat->last_backup),
         .feature_level = heartbeat->topology->levels->required,
         .named_master = heartbeat->peers[heartbeat->members->self].named_master,
+        .doubted = heartbeat->doubted,
+        .doubted_count = heartbeat->doubted_count,
     };
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
@@ -52,21 +57,120 @@ void heartbeat_ping_all(struct heartbeat *heartbeat)
     }
 }
 
-void heartbeat_on_tick(struct heartbeat *heartbeat, struct connection *connection)
+/* A member of version 2.0 tells nobody of its doubts, and expects the state in PINGs. */
+static bool is_watched(const struct heartbeat *heartbeat, const struct connection *connection)
 {
     const struct node_env *env = heartbeat->env;
-    uint64_t *pinged_ns = &heartbeat->peers[connection->member].pinged_ns;
+    const struct heartbeat_peer *peer = &heartbeat->peers[connection->member];
+    bool is_used = node_env_since_ms(env, connection->used_ns) <=
+                   MAX(env->options.request_timeout_ms, (uint32_t)PING_INTERVAL_MAX_MS);
+
+    return env->state != NODE_SERVING ||
+           heartbeat->topology->latest.feature_level < FEATURE_LEVEL_2_1 || is_used ||
+           !link_is_up(heartbeat->links, connection->member) || peer->is_doubted ||
+           env->now.ns < peer->doubted_until_ns ||
+           quorum_is_partner(env->quorum, connection->member);
+}
+
+static void ping_periodically(struct heartbeat *heartbeat, struct connection *connection)
+{
+    heartbeat->peers[connection->member].pinged_ns = heartbeat->env->now.ns;
+    heartbeat_ping(heartbeat, connection);
+}
+
+void heartbeat_on_link_tick(struct heartbeat *heartbeat, struct connection *connection)
+{
+    const struct node_env *env = heartbeat->env;
+    uint64_t pinged_ns = heartbeat->peers[connection->member].pinged_ns;
     uint64_t idle_ms = node_env_since_ms(env, MIN(connection->sent_ns, connection->received_ns));
-    uint64_t since_ping_ms = node_env_since_ms(env, *pinged_ns);
+    uint64_t since_ping_ms = node_env_since_ms(env, pinged_ns);
+    uint32_t interval_ms = link_ping_interval_ms(heartbeat->links);
+    bool watches = is_watched(heartbeat, connection);
+    /* On a watched link, any news but a doubt can wait for the regular PING. */
+    bool has_news = pinged_ns <= heartbeat->news_ns && (!watches || heartbeat->doubted_count > 0);
+    bool is_urgent = has_news || (watches && idle_ms >= interval_ms);
+    bool is_regular =
+        watches || heartbeat->state.is_transferring || pubsub_bus_needs_pongs(heartbeat->bus);
     /* After a pause, only the answer to a new PING shows that the peer's messages are current. */
-    bool was_paused = *pinged_ns < heartbeat->links->resumed_ns;
+    bool was_paused = pinged_ns < heartbeat->links->resumed_ns;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
-    if (MIN(idle_ms, since_ping_ms) >= link_ping_interval_ms(heartbeat->links) ||
-        since_ping_ms >= PING_INTERVAL_MAX_MS || was_paused) {
-        *pinged_ns = env->now.ns;
-        heartbeat_ping(heartbeat, connection);
+    if (!watches && !MUTANT(quiet_link_suspected)) {
+        link_excuse_silence(heartbeat->links, connection);
     }
+    if ((is_urgent && since_ping_ms >= interval_ms) ||
+        (is_regular && since_ping_ms >= PING_INTERVAL_MAX_MS) || was_paused) {
+        ping_periodically(heartbeat, connection);
+    }
+}
+
+/* List the members in doubt. Return true if one is new, and no other node has named it. */
+static bool update_doubts(struct heartbeat *heartbeat)
+{
+    bool is_first = false;
+
+    heartbeat->doubted_count = 0;
+    for (uint16_t i = 0; i < heartbeat->members->count; i++) {
+        struct heartbeat_peer *peer = &heartbeat->peers[i];
+        bool is_doubted = (link_is_silent(heartbeat->links, i) && !MUTANT(silence_not_announced)) ||
+                          (heartbeat->clock_skew->clocks[i].skewed && !MUTANT(skew_not_announced));
+        if (is_doubted) {
+            is_first |= !peer->is_doubted && heartbeat->env->now.ns >= peer->doubted_until_ns;
+            heartbeat->doubted[heartbeat->doubted_count++] = i;
+        }
+        peer->is_doubted = is_doubted;
+    }
+    return is_first;
+}
+
+/* Return true if this node's state has changed. During a transfer, the other members also need its
+ * disk space, its remaining time, and the reports that came before their configuration. */
+static bool update_state(struct heartbeat *heartbeat)
+{
+    const struct heartbeat_state before = heartbeat->state;
+    struct heartbeat_state *state = &heartbeat->state;
+    uint16_t self = heartbeat->members->self;
+
+    *state = (struct heartbeat_state){
+        .actor_gc = actor_gc_state(heartbeat->actor_gc),
+        .flags = link_encode_status(heartbeat->links),
+        .named_master = heartbeat->peers[self].named_master,
+        .is_transferring =
+            progress_is_reporting(heartbeat->progress) || heartbeat->capacity->fit != CAPACITY_ALL,
+    };
+    return state->actor_gc != before.actor_gc || state->flags != before.flags ||
+           state->named_master != before.named_master ||
+           state->is_transferring != before.is_transferring;
+}
+
+/* The turn follows the wall clock, so the nodes choose different members, and together test all. */
+static void take_turn(struct heartbeat *heartbeat)
+{
+    const struct member_table *members = heartbeat->members;
+    uint64_t turn = (uint64_t)heartbeat->env->now.wall_ms / TURN_MS;
+
+    if (turn == heartbeat->turn) {
+        return;
+    }
+    heartbeat->turn = turn;
+    for (unsigned i = 0; i < members->count; i++) {
+        struct connection *connection =
+            heartbeat->links->peers[(members->self + turn + i) % members->count].connection;
+        if (connection != NULL && !is_watched(heartbeat, connection)) {
+            ping_periodically(heartbeat, connection);
+            return;
+        }
+    }
+}
+
+void heartbeat_on_tick(struct heartbeat *heartbeat)
+{
+    bool has_new_doubt = update_doubts(heartbeat);
+
+    if (update_state(heartbeat) || has_new_doubt) {
+        heartbeat->news_ns = heartbeat->env->now.ns;
+    }
+    take_turn(heartbeat);
 }
 
 void heartbeat_announce_changes(struct heartbeat *heartbeat)
@@ -103,11 +207,25 @@ static void send_pong(struct heartbeat *heartbeat, struct connection *connection
 
 /* -- Receiving. */
 
+/* The doubt lasts until this node has had the time to find the member silent too. */
+static void on_doubts(struct heartbeat *heartbeat, const struct control_ping *ping)
+{
+    uint64_t until_ns =
+        node_env_after_ns(heartbeat->env, PING_INTERVAL_MAX_MS + link_alive_ms(heartbeat->links));
+
+    for (uint32_t i = 0; i < ping->doubted_count; i++) {
+        if (member_table_is_peer(heartbeat->members, ping->doubted[i])) {
+            heartbeat->peers[ping->doubted[i]].doubted_until_ns = until_ns;
+        }
+    }
+}
+
 static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct control_ping *ping)
 {
     const struct control_capacity unknown = {.available_mb = UINT64_MAX};
     const struct control_capacity *capacity = ping->capacity != NULL ? ping->capacity : &unknown;
 
+    on_doubts(heartbeat, ping);
     peer_record_on_commit(heartbeat->records, member, ping->commit);
     (void)last_backup_learn(heartbeat->last_backup, ping->backup_ms);
     last_backup_learn_damage(heartbeat->last_backup, ping->backup_damage);

@@ -6,8 +6,19 @@
  *            the master for Sentinel clients (redis/host/master.h)
  *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h)
  *
- * The request number of a PING is its send time, which the PONG repeats. A connection carries a
- * PING when it has been idle, at least once a second, and whenever DIRTY_HEARTBEAT is set. */
+ * The request number of a PING is its send time, which the PONG repeats.
+ *
+ * Heartbeats between all members would make the idle work of a cluster quadratic. From feature
+ * level 1, these rules apply instead (model/heartbeat_model.py):
+ *
+ *  1. A node watches its partners, the members whose links it has recently used, and those
+ *     that are in doubt. Such a link carries a PING when it is idle, and at least once a second.
+ *  2. Any other link is quiet: its silence means nothing unless a PING is unanswered. Twice a
+ *     second, one quiet link gets a PING, in turn.
+ *  3. A member is in doubt if it is silent or its clock is skewed. Each PING names those members,
+ *     and its receiver then watches them. A node thus judges only by its own connections.
+ *  4. A node pings all members when it has news: its state has changed, or it is the first to
+ *     doubt a member. It does so once a second during its transfers, and for ordered messages. */
 #pragma once
 
 #include "node/cluster/actor_gc.h"
@@ -34,9 +45,19 @@ struct heartbeat {
     struct last_backup *last_backup;
     struct pubsub_bus *bus;
 
-    struct {
-        uint64_t pinged_ns;    /* When the last periodic PING was sent. */
-        uint16_t named_master; /* As in PING. This node's own entry is what it sends. */
+    uint64_t turn;    /* The number of the last turn of rule 2. */
+    uint64_t news_ns; /* Each member needs a PING that is sent after this time. */
+    struct heartbeat_state {
+        uint64_t actor_gc;
+        uint16_t flags, named_master;
+        bool is_transferring;
+    } state; /* At the last tick. Any change is news. */
+    uint16_t doubted[CONFIGURATION_MEMBERS_MAX], doubted_count; /* As in PING. */
+    struct heartbeat_peer {
+        uint64_t pinged_ns;        /* When the last periodic PING was sent. */
+        uint64_t doubted_until_ns; /* Until then, the doubt of another node applies. */
+        bool is_doubted;           /* By this node. */
+        uint16_t named_master;     /* As in PING. This node's own entry is what it sends. */
     } peers[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -45,7 +66,9 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection);
 /* Send a PING to every connected member. */
 void heartbeat_ping_all(struct heartbeat *heartbeat);
 /* Send the periodic PING on an established connection if it is due. */
-void heartbeat_on_tick(struct heartbeat *heartbeat, struct connection *connection);
+void heartbeat_on_link_tick(struct heartbeat *heartbeat, struct connection *connection);
+/* Look for news, and ping the quiet link whose turn it is. Call this function after link_tick. */
+void heartbeat_on_tick(struct heartbeat *heartbeat);
 /* Send a PING to every connected member if its content has changed. */
 void heartbeat_announce_changes(struct heartbeat *heartbeat);
 /* Set what PINGs report as named_master. */

@@ -218,6 +218,11 @@ const struct control_report *progress_own_reports(const struct progress_tracker 
     return (const void *)progress->own_reports.data;
 }
 
+bool progress_is_reporting(const struct progress_tracker *progress)
+{
+    return progress->own_reports.size > 0 || progress->ends_ns[progress->members->self] != 0;
+}
+
 /* Tell the quorum layer how many partitions will move here after those that it knows of. */
 static void count_expected(struct progress_tracker *progress)
 {

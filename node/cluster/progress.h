@@ -48,6 +48,8 @@ void progress_on_reports(struct progress_tracker *progress, uint16_t member,
 /* Return this node's reports, which are valid until the next tick, and set `count`. */
 const struct control_report *progress_own_reports(const struct progress_tracker *progress,
                                                   uint32_t *count);
+/* Return whether this node had handoff reports or incoming transfers at the last tick. */
+bool progress_is_reporting(const struct progress_tracker *progress);
 /* Refresh this node's own reports, and set the dirty flags for any progress. */
 void progress_on_tick(struct progress_tracker *progress);
 

@@ -37,7 +37,10 @@ struct connection {
     struct buf out;         /* The frames of the current step. */
     struct buf backlog;     /* The awaited messages that were sent while `blocked`. */
     bool has_overflowed;    /* The backlog had no room for one, so the connection must be closed. */
-    uint64_t opened_ns, received_ns, sent_ns;
+    uint64_t opened_ns, sent_ns;
+    uint64_t received_ns; /* When data last arrived, plus the time in which none was expected. */
+    uint64_t used_ns;     /* Like `sent_ns`, but without heartbeats and reports to all members. */
+    uint64_t asked_ns;    /* The send time of the last PING that has one. */
 };
 
 /* Create a connection in the state CONNECTION_OPENED. */

@@ -155,7 +155,9 @@ CONTROL(4, PING, ping, on_ping, node, true,
     /* 1 + the index of the member that the sender names to Sentinel clients; 0: none. */
     FIELD_NUMBER(8, uint16_t, named_master)
     /* A count that is odd while a backup is known to be damaged. */
-    FIELD_NUMBER(9, uint64_t, backup_damage))
+    FIELD_NUMBER(9, uint64_t, backup_damage)
+    /* The members that are silent or have a skewed clock, which the receiver should test. */
+    FIELD_NUMBERS(10, uint16_t, doubted, .max = CONFIGURATION_MEMBERS_MAX))
 
 /* The answer to PING. It covers at most 16 of the sender's connections. */
 CONTROL(5, PONG, pong, on_pong, node, true,

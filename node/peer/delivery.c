@@ -163,6 +163,9 @@ bool delivery_admit(struct delivery *delivery, const struct publication *message
     const struct publication_order *order = &message->order;
     uint32_t next = 0;
 
+    if (order->id != 0 || order->follows_count > 0) {
+        delivery->ordered_ns = delivery->env->now.ns;
+    }
     while (next < order->follows_count && !is_awaited(delivery, order->follows[next])) {
         next++;
     }

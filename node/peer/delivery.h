@@ -20,6 +20,7 @@ struct delivery {
     struct map awaited;          /* By a missing id: a ring of the messages that wait for it. */
     struct heap waiting;         /* The messages of those rings, by that id. */
     uint64_t received_ns;        /* See delivery_set_received. */
+    uint64_t ordered_ns;         /* When a message with an id or a predecessor last arrived. */
     uint64_t held_size;
     uint64_t passed_over; /* The ids that were awaited in vain. */
     struct timer timer;

@@ -460,6 +460,11 @@ static void forget_delivered(struct pubsub_bus *bus, uint64_t received_ns)
     }
 }
 
+bool pubsub_bus_needs_pongs(const struct pubsub_bus *bus)
+{
+    return bus->delivery->ordered_ns != 0 && bus->delivery->ordered_ns >= bus->delivered_ns;
+}
+
 static void collect_reports(struct pubsub_bus *bus)
 {
     uint64_t received_ns = bus->published_ns = published_until_ns(bus);

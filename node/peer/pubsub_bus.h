@@ -88,6 +88,9 @@ struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publica
 /* Return whether a large message is in flight. */
 bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
 
+/* Return true if this node holds or remembers a message that has an order. Only the PONGs of all
+ * live members can end that. */
+bool pubsub_bus_needs_pongs(const struct pubsub_bus *bus);
 /* Return the `unpublished_ms` of a PONG that is sent now. */
 uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus);
 /* Record the `unpublished_ms` with which a member has answered a PING that was sent at `sent_ns`.

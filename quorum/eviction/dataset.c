@@ -188,6 +188,29 @@ static void report_to(struct dataset *dataset, uint16_t member, const uint16_t *
     buf_release(&sizes);
 }
 
+/* Without limits and eviction, a member gets a report at once only if it is a partner or has just
+ * become live. The others together get one per CHANGED_MS on average, however many they are. */
+static void send_reports(struct dataset *dataset, const uint16_t *partitions, uint32_t count)
+{
+    struct env *env = dataset->env;
+    uint64_t interval_ns = CHANGED_MS * NS_PER_MS * env->options.members_count;
+    bool to_all = options_any_maxmemory(env->config) || options_any_evicts(env->config) ||
+                  env->now.ns >= dataset->reported_ns + interval_ns;
+
+    if (to_all) {
+        dataset->has_receivers = false;
+        dataset->reported_ns = env->now.ns;
+    }
+    members_find_sharing(env);
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        const struct member *member = &env->members[i];
+        if (i != env->options.self && member->live &&
+            (to_all || member->shares_partition || member->live_since_ns >= dataset->reported_ns)) {
+            report_to(dataset, i, partitions, count);
+        }
+    }
+}
+
 static void on_timer(void *context, struct timer *timer)
 {
     struct dataset *dataset = context;
@@ -213,12 +236,7 @@ static void on_timer(void *context, struct timer *timer)
             reported[count++] = partition;
         }
     }
-    dataset->has_receivers = false;
-    for (uint16_t member = 0; member < env->options.members_count; member++) {
-        if (member != env->options.self && member_is_live(env, member)) {
-            report_to(dataset, member, reported, count);
-        }
-    }
+    send_reports(dataset, reported, count);
     timer_set(env->background, timer,
               env->now.ns + members_broadcast_interval_ns(env, is_behind ? CHANGED_MS : CHECK_MS));
 }

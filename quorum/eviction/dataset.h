@@ -56,6 +56,7 @@ struct dataset {
     struct dataset_totals totals;
 
     struct timer timer;       /* Sends the reports. */
+    uint64_t reported_ns;     /* When the timer last considered all members. */
     bool has_receivers;       /* Some member lacks a partition on which this node reports. */
     uint64_t evicted_count;   /* By this node. */
     struct dataset_peer {     /* By member, which may be this node. */

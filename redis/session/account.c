@@ -13,7 +13,7 @@ enum {
     REPORT_GAP_MS = 100,  /* The least time before an early report, and 1 ms for each member. */
     /* The reports on a sole user are only statistics. This time for each member lies between them.
      */
-    STATISTICS_MS = 10,
+    STATISTICS_MS = 100,
 };
 
 const char *const USAGE_NAMES[USAGES_COUNT] = {

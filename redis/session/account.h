@@ -62,7 +62,7 @@ struct account *accounts_open(struct clients *clients, const struct acl_user *us
 void accounts_close(struct clients *clients, const struct acl_user *user);
 
 /* Send this node's report, unless it would be empty. Call about once a second. With a sole user and
- * more than 100 members, some calls send nothing. */
+ * more than ten members, some calls send nothing. */
 void accounts_report(struct clients *clients);
 /* Add the report of another node. Return false if it is malformed. The response is empty. */
 bool accounts_on_report(struct clients *clients, struct bytes report, struct buf *response);

@@ -145,6 +145,9 @@
     X(counter_ttl_below_hlc, 13, "a counter's TTL ends it even if the HLC is past the expiry")     \
     X(skew_from_own_clock, 13, "clock skew is measured against the cluster median")                \
     X(expiry_by_own_clock, 13, "a node whose clock is ahead does not expire keys early")           \
+    X(skew_not_announced, 13, "a node tells all members of a skewed clock")                        \
+    X(silence_not_announced, 18, "a node tells all members of a silent one")                       \
+    X(quiet_link_suspected, 18, "a member stays live while its link is quiet")                     \
     X(skewed_clock_used, 13, "a node with a skewed clock uses the cluster time")                   \
     X(clock_jump_trusted, 13, "a forward jump of the cluster time is adopted after a delay")       \
     X(clock_jump_passed_on, 13, "only a confirmed time is stored and sent to peers")               \

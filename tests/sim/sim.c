@@ -15,6 +15,7 @@
 #include "tests/sim/check/consensus.h"
 #include "tests/sim/check/idle.h"
 #include "tests/sim/check/messages.h"
+#include "tests/sim/check/quiet.h"
 #include "tests/sim/check/reconfiguration.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/skew.h"
@@ -375,6 +376,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         check_run(sim);
     }
     idle_check(sim);
+    quiet_check(sim);
     if (sim->failed == CHECK_NONE) {
         recover_run(sim);
     }

@@ -889,6 +889,21 @@ static void profile_hung_disk(struct swarm *swarm, struct prng *prng, bool any_s
     swarm->starved_ns = PICK(prng, 0, 50, 150, 150) * NS_PER_MS;
 }
 
+/* Requests are so rare that many meet a quiet link, whose member may have failed unnoticed. */
+static void profile_quiet(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (any_shape) {
+        swarm->shape = (struct shape){(unsigned)PICK(prng, 7, 9, 12), 3, 2, 2};
+    }
+    profile_bystanders(swarm, prng, false /* any_shape */);
+    swarm->checks_quiet_links = true;
+    swarm->partitions = (unsigned)PICK(prng, 1, 4);
+    swarm->ops_max = 100;
+    swarm->load_ns = 15000 * NS_PER_MS;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->faults_gap_ns = 3000 * NS_PER_MS;
+}
+
 /* No fault loses acknowledged data, so a missing key can only have been evicted. */
 static void profile_evictions(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -1070,6 +1085,7 @@ static const struct {
     [PROFILE_CHANGES] = {"changes", profile_transactions},
     [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
     [PROFILE_HUNG_DISK] = {"hung", profile_hung_disk},
+    [PROFILE_QUIET] = {"quiet", profile_quiet},
     [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
     [PROFILE_TRANSFERS] = {"transfers", profile_transfers},
     [PROFILE_RACKS] = {"racks", profile_racks},

@@ -55,6 +55,7 @@ enum profile {
     PROFILE_OUTDATED,        /* A disk returns earlier states of records. */
     PROFILE_BYSTANDERS,      /* One node fails again and again. See check/messages.h. */
     PROFILE_HUNG_DISK,       /* The disk of that node hangs, while all nodes lack CPU. */
+    PROFILE_QUIET,           /* That node is one of many, of which few are partners. */
     PROFILE_EVICTIONS,       /* Keys are evicted while they are written. See check/evictions.h. */
     PROFILE_RACKS,           /* Nodes restart with other racks, while others join and leave. */
     PROFILE_TRANSFERS,       /* Siblings are transferred slowly, by replicas that are behind too. */

@@ -133,8 +133,9 @@ struct swarm {
     /* Faults. */
     bool faults[FAULTS_COUNT];
     bool faults_any;
-    bool strands_write; /* The first node that stores a plain write is cut off. */
-    bool has_victim;    /* Only the node `victim` fails, and the others must give no error. */
+    bool strands_write;      /* The first node that stores a plain write is cut off. */
+    bool has_victim;         /* Only the node `victim` fails, and the others must give no error. */
+    bool checks_quiet_links; /* See check/quiet.h. */
     unsigned victim;
     uint64_t starved_ns; /* If not 0: nodes often stand still for up to this long. */
     bool only_slow;      /* Requests may time out, but no node or link fails. */

@@ -11,6 +11,8 @@ A function fails if its own instructions grow by more than GROWTH_MAX, and each 
 longer too. The second condition spares the functions that are merely called more often, because the
 node has another role in the larger cluster. A phase fails if the messages of its busiest node grow by
 more than GROWTH_MAX. The planner (change_target) is not counted.
+
+The messages of an idle node may grow only with its partners.
 """
 
 import collections
@@ -23,10 +25,11 @@ import tempfile
 MEMBERS, PARTITIONS, FACTOR = 16, 64, 4
 GROWTH_MAX = 10      # Sorting grows by about 6.
 CALL_GROWTH_MAX = 3
+IDLE_GROWTH_MAX = 1.5  # For each partner.
 SHARE_MIN = 0.0005   # Of all instructions. Chance dominates the counts of smaller functions.
 CONTROL = "visit_all_pairs"  # This function of growth.c must fail.
 
-Counts = collections.namedtuple("Counts", "own inclusive calls messages")
+Counts = collections.namedtuple("Counts", "own inclusive calls messages idle")
 
 
 def add_profile(text, counts):
@@ -49,7 +52,9 @@ def measure(program, members, partitions):
                         "--toggle-collect=node_step", "--toggle-collect=change_target", f"--toggle-collect={CONTROL}",
                         "--separate-recs=1", f"--callgrind-out-file={directory}/profile", program, events], check=True)
         rows = re.findall(r"^\| (.*?) +\| +[\d.]+ \| +(\d+) \|", run.stdout, re.MULTILINE)
-        counts = Counts(*(collections.Counter() for _ in range(3)), {phase: int(count) for phase, count in rows})
+        partners, frames = (int(re.search(rf"^  {name} +(\d+)", run.stdout, re.MULTILINE)[1]) for name in ("partners", "idle TCP sent"))
+        counts = Counts(*(collections.Counter() for _ in range(3)), {phase: int(count) for phase, count in rows},
+                        frames / partners)
         for path in pathlib.Path(directory).glob("profile.*"):
             text = path.read_text()
             if re.search(r"Client Request:? ?(.*)", text)[1] in counts.messages:
@@ -67,6 +72,8 @@ def compare(small, large):
     grown = {name: f"{small.own[name]:,} to {count:,} instructions" for name, count in large.own.items()
              if count > max(least, GROWTH_MAX * small.own[name])
              and per_call(large, name) > CALL_GROWTH_MAX * per_call(small, name) > 0}
+    if large.idle > IDLE_GROWTH_MAX * small.idle:
+        grown["idle"] = f"{small.idle:.1f} to {large.idle:.1f} messages per second and partner"
     return grown | {phase: f"{small.messages[phase]:,} to {count:,} messages per second"
                     for phase, count in large.messages.items() if count > GROWTH_MAX * small.messages[phase]}
 

@@ -2,6 +2,7 @@
 
 #include "base/time_units.h"
 #include "node/wiring.h"
+#include "quorum/membership.h"
 #include "ring/host.h"
 #include "tests/sim/scale/load.h"
 #include "tests/sim/scale/recording.h"
@@ -14,7 +15,7 @@
 
 enum {
     FORM_MAX_S = 60,
-    WARM_UP_S = 2,
+    WARM_UP_S = 3,
     IDLE_S = 2,
     REQUESTS = 100,
     RACKS = 8, /* Each voter has its own, so the first hosts are the voters. */
@@ -310,7 +311,7 @@ static bool measure_idle(struct sizing *sizing)
     const struct usage *usage = &sizing->usages[LOAD_OBSERVED];
     const struct links *links = &observed(sizing)->links;
     uint64_t start_ns = sizing->cluster.now_ns;
-    unsigned steady = 0, replicas = 0;
+    unsigned steady = 0, replicas = 0, partners = 0;
 
     end_phase(sizing, "");
     if (!run_for(sizing, "measuring idle milliseconds", IDLE_S)) {
@@ -318,6 +319,7 @@ static bool measure_idle(struct sizing *sizing)
     }
     for (unsigned i = 0; i < sizing->options->nodes; i++) {
         steady += links->peers[i].live && links->peers[i].changed_ns < start_ns;
+        partners += i != LOAD_OBSERVED && quorum_is_partner(links->env->quorum, (uint16_t)i);
     }
     for (uint32_t p = 0; p < sizing->options->partitions; p++) {
         replicas += configured_partition_has(&observed(sizing)->topology.latest.partitions[p],
@@ -325,15 +327,17 @@ static bool measure_idle(struct sizing *sizing)
     }
     printf("%u nodes, %u partitions; per node:\n"
            "  partition replicas    %u\n"
+           "  partners              %u\n"
            "  peer connections      %zu\n"
            "  memory of the core    %.1f MB\n"
            "  idle TCP sent         %.0f frames/s, %.1f KB/s\n"
            "  idle UDP sent         %.1f datagrams/s, %.1f KB/s\n"
            "  idle CPU of the core  %.1f ms/s\n",
-           sizing->options->nodes, sizing->options->partitions, replicas, links->connections_count,
-           (double)sizing->heap_bytes / 1e6, (double)usage->frames / IDLE_S,
-           (double)usage->bytes / 1e3 / IDLE_S, (double)usage->datagrams / IDLE_S,
-           (double)usage->datagram_bytes / 1e3 / IDLE_S, (double)usage->cpu_ns / 1e6 / IDLE_S);
+           sizing->options->nodes, sizing->options->partitions, replicas, partners,
+           links->connections_count, (double)sizing->heap_bytes / 1e6,
+           (double)usage->frames / IDLE_S, (double)usage->bytes / 1e3 / IDLE_S,
+           (double)usage->datagrams / IDLE_S, (double)usage->datagram_bytes / 1e3 / IDLE_S,
+           (double)usage->cpu_ns / 1e6 / IDLE_S);
     if (steady + 1 < sizing->options->nodes) {
         printf("only %u peers were live all the time\n", steady);
     }

@@ -1,0 +1,225 @@
+/* tests/unit/node/test_quiet_links.c - what an idle node sends, and what it notices nevertheless.
+ */
+#include "base/time_units.h"
+#include "node/wiring.h"
+#include "quorum/membership.h"
+
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum { NODES = 24, TYPES_COUNT = 256 };
+
+static struct cluster cluster;
+static unsigned frames[TYPES_COUNT], frames_count; /* Sent by all nodes. */
+static uint64_t sides[2];                          /* The links between these two sets are cut. */
+static bool drops_datagrams;
+static uint16_t holder, other; /* A replica of the only partition, and a member without it. */
+
+static bool observe(struct cluster *unused, unsigned index, struct effect *effect)
+{
+    struct bytes sent =
+        effect->type == EFFECT_PEER_SEND ? effect->peer_send.bytes : (struct bytes){0};
+
+    (void)unused, (void)index;
+    for (size_t at = 0; at < sent.size; at += 4 + be32_at(sent.data + at)) {
+        frames[sent.data[at + 4]]++;
+        frames_count++;
+    }
+    return effect->type != EFFECT_PEER_UDP || !drops_datagrams;
+}
+
+static struct route route(struct cluster *unused, unsigned from, unsigned to)
+{
+    uint64_t ends = 1ULL << from | 1ULL << to;
+
+    (void)unused;
+    return (struct route){.delay_ns = cluster.network_ns,
+                          .is_cut = (ends & sides[0]) != 0 && (ends & sides[1]) != 0};
+}
+
+static struct node *core(unsigned index)
+{
+    return cluster.hosts[index].core;
+}
+
+static void run_ms(uint64_t ms)
+{
+    cluster_run(&cluster, ms * NS_PER_MS);
+}
+
+/* Start a cluster with one partition, and let its links become quiet. */
+static void start(unsigned nodes_count, uint8_t feature_level)
+{
+    sides[0] = sides[1] = 0;
+    drops_datagrams = false;
+    cluster_init(&cluster, nodes_count);
+    for (unsigned i = 0; i < nodes_count; i++) {
+        (void)snprintf(cluster.hosts[i].rack, sizeof(cluster.hosts[i].rack), "r%u", i % 3);
+    }
+    cluster_set_members(&cluster, nodes_count);
+    cluster.options->partitions = 1;
+    cluster.options->requests_max = 1000;
+    cluster.now_ns = cluster.stats_ns = NS_PER_SECOND;
+    cluster.hooks = (struct cluster_hooks){.route = route, .effect = observe};
+    for (unsigned i = 0; i < nodes_count; i++) {
+        cluster.hosts[i].feature_level = feature_level;
+        cluster_start(&cluster, i);
+    }
+    run_ms(5000);
+    holder = core(0)->topology.latest.partitions[0].new.members[0];
+    for (other = 0; quorum_is_partner(core(holder)->env.quorum, other); other++) {
+    }
+    memset(frames, 0, sizeof(frames));
+    frames_count = 0;
+}
+
+static unsigned idle_frames_per_node(unsigned nodes_count, uint8_t feature_level)
+{
+    start(nodes_count, feature_level);
+    run_ms(3000);
+    cluster_release(&cluster);
+    return frames_count / nodes_count;
+}
+
+START_TEST(idle_messages_grow_with_the_cluster_only_before_level_1)
+{
+    ck_assert_uint_le(idle_frames_per_node(NODES, 1), idle_frames_per_node(NODES / 4, 1));
+    ck_assert_uint_gt(idle_frames_per_node(NODES, 0), 4 * idle_frames_per_node(NODES / 4, 0));
+}
+END_TEST
+
+START_TEST(links_are_watched_once_they_are_used)
+{
+    start(NODES, 1);
+    sides[0] = 1ULL << other;
+    sides[1] = ~sides[0];
+    cluster_send(&cluster, other, cluster_connect(&cluster, other, LISTENER_STANDALONE),
+                 BYTES_LITERAL("INFO clients\r\n"));
+    run_ms(1100);
+    for (uint16_t i = 0; i < NODES; i++) {
+        ck_assert(link_is_up(&core(other)->links, i) == (i == other));
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(both_sides_of_a_split_find_all_that_they_have_lost)
+{
+    start(NODES, 1);
+    sides[0] = 0x3ff;
+    sides[1] = ~sides[0];
+    run_ms(4000);
+    for (unsigned i = 0; i < NODES * NODES; i++) {
+        ck_assert(link_is_up(&core(i / NODES)->links, (uint16_t)(i % NODES)) !=
+                  route(&cluster, i / NODES, i % NODES).is_cut);
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(quiet_members_stay_alive_without_udp)
+{
+    start(NODES, 1);
+    drops_datagrams = true;
+    for (unsigned i = 0; i < NODES; i++) {
+        run_ms(200);
+        ck_assert(liveness_all_alive(&core(i)->liveness));
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+/* The partners of a node may be down when it returns with an old copy of its data. */
+START_TEST(a_commit_is_known_beyond_the_partners_within_a_second)
+{
+    unsigned witnesses[2] = {0};
+
+    start(NODES, 1);
+    cluster_kill(&cluster, holder, false /* power */);
+    cluster_start(&cluster, holder);
+    run_ms(6000);
+    uint64_t before = durability_reported_commit(&core(holder)->durability);
+    ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k v").type, RESP_SIMPLE);
+    run_ms(1100);
+    for (uint16_t i = 0; i < NODES; i++) {
+        witnesses[quorum_is_partner(core(holder)->env.quorum, i)] +=
+            core(i)->records.items[holder].commit > before;
+    }
+    ck_assert_uint_eq(witnesses[true], 2);
+    ck_assert_uint_gt(witnesses[false], 0);
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(a_jump_of_all_clocks_leaves_none_skewed)
+{
+    start(NODES, 1);
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster.hosts[i].skew_ms = 60000;
+    }
+    run_ms(2000);
+    for (unsigned i = 0; i < NODES * NODES; i++) {
+        ck_assert(!core(i / NODES)->clock_skew.clocks[i % NODES].skewed);
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(a_lost_message_is_passed_over_in_time_and_then_forgotten)
+{
+    const uint64_t lost = publication_id(1, 1);
+
+    start(NODES, 1);
+    link_send_control(
+        &core(holder)->links, core(holder)->links.peers[other].connection,
+        (struct control){.type = WIRE_PUBLISH, .publish.order = {publication_id(1, 2), &lost, 1}});
+    run_ms(1500);
+    ck_assert_uint_eq(core(other)->delivery.passed_over, 1);
+    run_ms(10000);
+    ck_assert(!pubsub_bus_needs_pongs(&core(other)->bus));
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(statistics_reach_all_members_at_a_fixed_rate)
+{
+    start(NODES, 1);
+    for (unsigned i = 0; i < 40; i++) {
+        ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k%u v", i).type, RESP_SIMPLE);
+        run_ms(100);
+    }
+    run_ms(4000);
+    ck_assert_uint_le(frames[MESSAGE_DATASET], 3 * NODES);
+    ck_assert_uint_le(frames[WIRE_SERVER_QUERY], 3 * NODES);
+    ck_assert_uint_eq(quorum_dataset(core(other)->env.quorum)->databases[0].keys, 40);
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(the_status_of_many_members_lists_racks_and_failures)
+{
+    start(33, 1);
+    for (unsigned i = 1; i < 33; i += 3) {
+        cluster_kill(&cluster, i, false /* power */);
+    }
+    run_ms(100);
+    struct bytes reply = cluster_call(&cluster, 0, 0, "RF.STATUS").text;
+    const char *text = arena_printf(&cluster.arena, "%.*s", (int)reply.size, reply.data);
+    ck_assert_ptr_nonnull(strstr(text, "\ndown:and 3 more"));
+    ck_assert_ptr_nonnull(strstr(text, "\nr1    down   0 of 11 "));
+    ck_assert_ptr_nonnull(strstr(text, "\nn0032   down "));
+    ck_assert_ptr_null(strstr(text, "\nn0033 "));
+    ck_assert_ptr_nonnull(strstr(text, "\nand 21 more that are live"));
+    cluster_release(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
+          links_are_watched_once_they_are_used, both_sides_of_a_split_find_all_that_they_have_lost,
+          quiet_members_stay_alive_without_udp,
+          a_commit_is_known_beyond_the_partners_within_a_second,
+          a_jump_of_all_clocks_leaves_none_skewed,
+          a_lost_message_is_passed_over_in_time_and_then_forgotten,
+          statistics_reach_all_members_at_a_fixed_rate,
+          the_status_of_many_members_lists_racks_and_failures)
