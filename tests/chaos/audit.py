@@ -323,19 +323,31 @@ class Audit:
 
     def run(self):
         load, nodes, chaos = self.load, self.chaos.cluster.members(), self.chaos
-        during = self.finding("no reply contradicted an earlier one (sessions, sets, causal sets, counters)")
-        during.looked = len(load.rows())
-        for when, message in load.problems:
-            during.object(f"at {(when - chaos.began) / 1e9:.2f} s {message}")
-        for client in load.clients:
-            late = client.sequence.late_problem()
-            if late is not None:
-                during.object(f"{client.sequence.key} {late}")
+        self.check_replies(chaos.began)
         check_phases(chaos, load.rows(), self.finding(
             "nodes with a quorum served reads and writes; nodes without one acknowledged nothing"))
         copies, need_most, _ = chaos.cluster_quorum()
         if self.is_timed and need_most < copies:
             check_bystanders(chaos, load.rows(), self.finding("while only one node failed, the others gave no error"))
+        self.check_data(nodes, chaos.cluster.directory)
+        self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))
+        if chaos.copies:
+            CopyAudit(chaos.copies, self.finding).run()
+
+    def check_replies(self, began_ns):
+        load = self.load
+        during = self.finding("no reply contradicted an earlier one (sessions, sets, causal sets, counters)")
+        during.looked = len(load.rows())
+        for when, message in load.problems:
+            during.object(f"at {(when - began_ns) / 1e9:.2f} s {message}")
+        for client in load.clients:
+            late = client.sequence.late_problem()
+            if late is not None:
+                during.object(f"{client.sequence.key} {late}")
+
+    def check_data(self, nodes, directory):
+        """Read all keys through `nodes`, and check the history, which is written to `directory`."""
+        load = self.load
         self.converged_s = converge(nodes[0], self.certain_keys(), self.finding(
             "replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)"))
         audit_registers(load, nodes, self.finding("registers can be read through every node"))
@@ -351,11 +363,8 @@ class Audit:
         if load.regional:
             self.check_regional(load.regional, nodes)
         converge(nodes[-1], self.all_keys(), self.finding("replicas hold the same versions of every key (RF.EXPLAIN)"))
-        check_linearizable(load.registers.histories, self.checker, self.history_path(), self.finding(
+        check_linearizable(load.registers.histories, self.checker, os.path.join(directory, "history"), self.finding(
             "SET, GET and DEL are linearizable (check_history)"))
-        self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))
-        if chaos.copies:
-            CopyAudit(chaos.copies, self.finding).run()
 
     def check_transactions(self, records, nodes):
         for node in nodes:
@@ -380,9 +389,6 @@ class Audit:
         records.check(values, time.monotonic_ns(),
                       self.finding("convergent collections lost no element, and no removed one returned"),
                       self.finding("every acknowledged HINCRBY counts exactly once"))
-
-    def history_path(self):
-        return os.path.join(self.chaos.cluster.directory, "history")
 
     def certain_keys(self):
         keys = list(self.load.registers.certain_keys())

@@ -210,10 +210,10 @@ class Client(threading.Thread):
 
 
 class Load:
-    """All clients of a run."""
+    """All clients of a run. `homes` has the index of each client's node, or None for one that roams."""
 
     def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True, collections=False,
-                 pace_s=PACE_S, regional=False):
+                 pace_s=PACE_S, regional=False, homes=None):
         self.nodes = nodes
         self.pace_s = pace_s
         self.seed = seed
@@ -228,8 +228,7 @@ class Load:
         self.causal_writes = set()  # When each RF.SET was invoked.
         self.counters = [Counter(f"{prefix}counter:{number}") for number in range(COUNTERS)]
         self.transactions = Transactions(prefix) if transactions else None
-        homes = [home for home in range(len(nodes)) for _ in range(HOMES_PER_NODE)]
-        homes += [None] * ROAMERS
+        homes = homes or [home for home in range(len(nodes)) for _ in range(HOMES_PER_NODE)] + [None] * ROAMERS
         self.clients = [Client(self, number, home) for number, home in enumerate(homes)]
         self.collections = Collections(self, len(homes)) if collections else None
         self.threads = self.clients + (self.collections.clients if collections else [])

@@ -69,6 +69,8 @@ STEPS = [
     chaos("backup/changes", "The same through flushes, membership changes and their own crashes", "copies copies-and-everything", 3),
     Step("drill", "Accidents, and recoveries by the manual", "./dev drill --minutes {minutes} --seed {seed}", 4,
          counts={"rounds": counted("drill_rounds")}),
+    Step("scale", "A hundred real nodes through failures, joins and leaves", "./dev scale", 4, is_alone=True,
+         counts={"requests": counted("scale_requests")}),
     Step("test", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test --all", 20,
          summary=TOTALS, failure=r"^  NOT PASSED: .*"),
     Step("differ", "Random commands, compared with Redis and Valkey",
