@@ -82,13 +82,17 @@ static const char *address_of(void *context, uint16_t member)
     return member < liveness->members->count ? link_address(liveness->links, member) : NULL;
 }
 
+/* A new member starts gossip only after it has learned of its admission and stored the cluster.
+ * It could not refute a suspicion before that, so it counts as seen. */
 static bool was_seen(void *context, uint16_t member, uint64_t since_ns)
 {
     const struct liveness *liveness = context;
 
     ASSERT(member < CONFIGURATION_MEMBERS_MAX);
     const struct connection *connection = liveness->links->peers[member].connection;
-    return connection != NULL && connection->received_ns >= since_ns;
+    bool is_starting = liveness->members->items[member].status == MEMBER_JOINING &&
+                       gossip_record(liveness->gossip, member)->rumor.incarnation == 0;
+    return is_starting || (connection != NULL && connection->received_ns >= since_ns);
 }
 
 /* -- Starting, and following the members. */

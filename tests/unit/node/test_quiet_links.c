@@ -53,7 +53,7 @@ static void start(unsigned nodes_count, uint8_t feature_level)
 {
     sides[0] = sides[1] = 0;
     drops_datagrams = false;
-    cluster_init(&cluster, nodes_count);
+    cluster_init(&cluster, nodes_count + 1); /* The last host may join. */
     for (unsigned i = 0; i < nodes_count; i++) {
         (void)snprintf(cluster.hosts[i].rack, sizeof(cluster.hosts[i].rack), "r%u", i % 3);
     }
@@ -126,6 +126,18 @@ START_TEST(quiet_members_stay_alive_without_udp)
         run_ms(200);
         ck_assert(liveness_all_alive(&core(i)->liveness));
     }
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(a_new_member_is_not_suspected_before_it_has_started)
+{
+    start(4, 1);
+    (void)cluster_call(&cluster, 0, 0, "RF.JOIN new %s r0 1 LEVEL 1", cluster.hosts[4].address);
+    run_ms(10000);
+    ck_assert_uint_eq(core(0)->members.count, 5);
+    ck_assert(!link_is_up(&core(0)->links, 4));
+    ck_assert(liveness_all_alive(&core(0)->liveness));
     cluster_release(&cluster);
 }
 END_TEST
@@ -217,7 +229,7 @@ END_TEST
 
 UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
           links_are_watched_once_they_are_used, both_sides_of_a_split_find_all_that_they_have_lost,
-          quiet_members_stay_alive_without_udp,
+          quiet_members_stay_alive_without_udp, a_new_member_is_not_suspected_before_it_has_started,
           a_commit_is_known_beyond_the_partners_within_a_second,
           a_jump_of_all_clocks_leaves_none_skewed,
           a_lost_message_is_passed_over_in_time_and_then_forgotten,
