@@ -46,6 +46,7 @@ void output_detach(struct session *session)
         output->session = NULL;
     }
     session->output.held = NULL;
+    splices_release(&session->output.held_payloads);
     list_remove(&session->output.evict_link);
 }
 
@@ -149,34 +150,36 @@ uint64_t output_event_bytes(const struct session *session)
 void output_hold(struct session *session, struct buf *replies)
 {
     session->output.held = replies;
-}
-
-/* Send the replies that a push message must not overtake. */
-static void send_before_push(struct session *session)
-{
-    struct clients *clients = session->clients;
-    struct buf *held = session->output.held;
-
-    output_flush_session(session);
-    if (held != NULL && held->size > 0) {
-        count_sent(session, held->size);
-        clients->io.send(clients->io.context, session->id, buf_bytes(held));
-        buf_clear(held);
-    }
+    session->output.messages.bytes = in_this_event(session->clients, session->output.messages);
 }
 
 void output_release(struct session *session)
 {
-    send_before_push(session);
+    struct splices *payloads = &session->output.held_payloads;
+    size_t at = 0;
+
+    if (session->output.held == NULL) {
+        return;
+    }
+    struct bytes held = buf_bytes(session->output.held);
     session->output.held = NULL;
+    for (uint32_t i = 0; i < payloads->count; at = payloads->items[i++].offset) {
+        output_push(session, (struct bytes){held.data + at, payloads->items[i].offset - at});
+        output_pass(session, payloads->items[i].share, payloads->items[i].bytes);
+    }
+    output_push(session, (struct bytes){held.data + at, held.size - at});
+    splices_release(payloads);
+    session_update_memory(session);
 }
 
 void output_push(struct session *session, struct bytes bytes)
 {
     struct clients *clients = session->clients;
 
-    if (!session->closed) {
-        send_before_push(session);
+    if (session->output.held != NULL) {
+        buf_put_bytes(session->output.held, bytes);
+    } else if (!session->closed) {
+        output_flush_session(session);
         count_sent(session, bytes.size);
         clients->io.send(clients->io.context, session->id, bytes);
     }
@@ -190,7 +193,17 @@ void output_push_message(struct session *session, struct bytes encoded,
     size_t rest_size = message->share != NULL ? message->message.size + CRLF.size : 0;
 
     ASSERT(!session->closed);
-    send_before_push(session);
+    if (session->output.held != NULL) {
+        output_push(session, encoded);
+        if (message->share != NULL) {
+            splices_add(
+                &session->output.held_payloads,
+                (struct splice){session->output.held->size, message->share, message->message});
+            output_push(session, CRLF);
+        }
+        return;
+    }
+    output_flush_session(session);
     count_sent(session, encoded.size + rest_size);
     io->push(io->context, session->id, encoded, rest_size);
     if (message->share != NULL) {
@@ -202,10 +215,13 @@ void output_push_message(struct session *session, struct bytes encoded,
 bool output_reserve_message(struct session *session, size_t size)
 {
     const struct clients *clients = session->clients;
-    uint64_t before = in_this_event(clients, session->output.messages);
+    bool is_held = session->output.held != NULL;
+    uint64_t before =
+        is_held ? session->output.messages.bytes : in_this_event(clients, session->output.messages);
 
     session->output.messages = (struct event_bytes){clients->event_number, before + size};
-    if (before == 0 || before + size <= clients->options->pubsub_output_max_bytes) {
+    if ((before == 0 || before + size <= clients->options->pubsub_output_max_bytes) &&
+        (!is_held || session_may_buffer(session))) {
         return true;
     }
     output_evict_subscriber(session);

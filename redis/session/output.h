@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/list.h"
+#include "base/splices.h"
 
 struct clients;
 struct publication;
@@ -20,10 +21,11 @@ struct event_bytes {
 };
 
 struct session_output {
-    struct event_bytes replies;  /* Flushed replies. */
-    struct event_bytes messages; /* Pub/sub messages. */
-    struct buf *held; /* Borrowed, or NULL: replies that are sent before the next push message. */
-    struct list evict_link; /* Among the subscribers to be closed when the event ends. */
+    struct event_bytes replies;   /* Flushed replies. */
+    struct event_bytes messages;  /* Pub/sub messages. */
+    struct buf *held;             /* Borrowed, or NULL: the output that output_hold delays. */
+    struct splices held_payloads; /* Of the large messages in `held`. */
+    struct list evict_link;       /* Among the subscribers to be closed when the event ends. */
 };
 
 /* Return a new clients->output. */
@@ -59,15 +61,15 @@ void output_push(struct session *session, struct bytes bytes);
 void output_push_message(struct session *session, struct bytes encoded,
                          const struct publication *message);
 /* Count a message of `size` bytes for a subscriber. Return false, and evict the subscriber, if its
- * messages in this event exceed pubsub-output-max-bytes. The first message is always allowed. */
+ * messages in this event or during output_hold exceed pubsub-output-max-bytes. The first message is
+ * always allowed, unless it must be delayed and the node has no memory for that. */
 bool output_reserve_message(struct session *session, size_t size);
 /* Mark a subscriber to be closed when the event ends. */
 void output_evict_subscriber(struct session *session);
 /* Return an open subscriber that is marked to be closed, or NULL. */
 struct session *output_first_evicted(const struct clients *clients);
-/* Collect the session's replies in `replies`, which is borrowed from its only call. They are
- * delayed until output_release, or until a push message would overtake them. Later calls must reply
- * at once. */
+/* Collect the session's replies and push messages in `replies`, which is borrowed from its only
+ * call. They are delayed until output_release. Later calls must reply at once. */
 void output_hold(struct session *session, struct buf *replies);
-/* Send the replies that are still delayed, and end output_hold. */
+/* Send the delayed output, and end output_hold. */
 void output_release(struct session *session);

@@ -309,7 +309,8 @@ void session_update_memory(struct session *session)
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
                     session->calls.request_bytes + session->calls.held_bytes +
                     session->backlog.unread_bytes + multi_queue_memory(session->multi) +
-                    session->watches.keys.capacity;
+                    session->watches.keys.capacity +
+                    (session->output.held != NULL ? session->output.held->size : 0);
 
     size = session->closed ? 0 : size;
     if (size != session->buffer_bytes) {

@@ -1,6 +1,8 @@
 #include "redis/command/data/pubsub.h"
 
 #include "base/refbuf.h"
+#include "base/time_units.h"
+#include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
 #include "redis/session/multi_queue.h"
@@ -13,6 +15,8 @@
 
 /* The channel names of one query to peers. The limit on their number keeps the response small. */
 enum { NUMSUB_SIZE_MAX = 256 * 1024, NUMSUB_NAMES_MAX = 30000 };
+
+enum { BARRIER_RETRY_MS = 10 };
 
 /* Write one subscribe or unsubscribe confirmation, which is a push in RESP3. `name` is NULL if the
  * session had no subscription. */
@@ -90,14 +94,14 @@ static bool check_subscription_limits(struct invocation *in)
 /* Return true if the confirmations of a command wait until the other nodes know of the change. */
 static bool awaits_peers(const struct invocation *in)
 {
-    return in->session->listener_mode != LISTENER_SENTINEL && in->session->multi == NULL &&
+    return in->session->listener_mode != LISTENER_SENTINEL &&
            clients_view(in->clients)->members_count > 1;
 }
 
 /* The first of several pipelined commands holds the replies of all, and awaits one barrier. */
 static void begin_confirmations(struct invocation *in)
 {
-    if (awaits_peers(in) && call_is_oldest(in->call)) {
+    if (awaits_peers(in) && in->session->multi == NULL && call_is_oldest(in->call)) {
         output_hold(in->session, &in->call->args);
     }
     in->reply = call_reply_always(in->call);
@@ -109,9 +113,15 @@ bool pubsub_collects_confirmations(const struct session *session)
            CONTAINER_OF(session->calls.list.next, struct call, link)->pending == 0;
 }
 
+static void await_peers(struct call *call);
+
+/* `answer` is NULL if too many operations were in flight to start the barrier. */
 static void on_confirmed(struct call *call, const void *answer)
 {
-    (void)answer;
+    if (answer == NULL && call->session != NULL && !hold_is_draining(call->clients)) {
+        call_sleep(call, call->clients->now.ns + BARRIER_RETRY_MS * NS_PER_MS, await_peers);
+        return;
+    }
     if (call->session != NULL) {
         output_release(call->session);
     }
@@ -120,15 +130,21 @@ static void on_confirmed(struct call *call, const void *answer)
 
 static void await_peers(struct call *call)
 {
-    operation_await_barrier(call, (struct barrier_request){.members = NULL}, on_confirmed);
+    const struct barrier_request request = {.members = NULL};
+
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_BARRIER, .barrier = &request},
+                    on_confirmed, NULL /* busy */);
 }
 
 static enum run end_confirmations(struct invocation *in)
 {
-    if (in->reply.buf != &in->call->args) {
+    /* Inside MULTI, EXEC keeps the confirmations until this call has finished. */
+    bool delays_exec = in->session->multi != NULL && awaits_peers(in);
+
+    if (in->reply.buf != &in->call->args && !delays_exec) {
         return RUN_REPLIED;
     }
-    if (in->session->input.has_more) {
+    if (in->session->input.has_more && !delays_exec) {
         call_sleep(in->call, in->clients->now.ns, await_peers);
     } else {
         await_peers(in->call);

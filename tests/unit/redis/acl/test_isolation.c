@@ -63,7 +63,8 @@ TEST(keyspace_notifications_follow_the_key_patterns)
     expect_prefix(fake, "PUBLISH __keyspace@0__:session:1 del", "-NOPERM");
     expect(fake, "PUBLISH __keyspace@0__:app:1 del", ":0\r\n");
     expect_of(fake, ADMIN, "CONFIG SET notify-keyspace-events KEA", "+OK\r\n");
-    fake_ask(fake, APP, "PSUBSCRIBE *\r\nSUBSCRIBE __keyevent@0__:set");
+    fake_ask(fake, APP, "PSUBSCRIBE *");
+    fake_ask(fake, APP, "SUBSCRIBE __keyevent@0__:set");
     fake_ask(fake, ADMIN, "SET session:1 v");
     ck_assert_str_eq(fake_read(fake, APP), "");
     fake_ask(fake, ADMIN, "SET app:1 v");

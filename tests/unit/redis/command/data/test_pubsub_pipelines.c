@@ -215,6 +215,8 @@ TEST(no_message_or_reply_overtakes_a_confirmation)
     fake->remote_subscribers = 1;
     fake_send(fake, 1, "SUBSCRIBE a\r\nSUBSCRIBE\r\nSUBSCRIBE b\r\n");
     clients_on_published(fake->clients, fake->now, &message);
+    ck_assert_str_eq(fake_read(fake, 1), "");
+    ck_assert_uint_eq(count_rounds(fake), 1);
     ck_assert_str_eq(fake_read(fake, 1),
                      CONFIRMED("a", "1") ARITY_ERROR CONFIRMED(
                          "b", "2") "*3\r\n$7\r\nmessage\r\n$1\r\nb\r\n$1\r\nm\r\n");
@@ -243,6 +245,47 @@ TEST(subscriptions_to_one_shard_channel_are_confirmed_in_order)
     fake_free(fake);
 }
 
+TEST(exec_waits_for_the_barrier_of_a_subscription)
+{
+    struct fake *fake = new_fake();
+
+    fake->remote_subscribers = 1;
+    fake_send(fake, 1, "MULTI\r\nSUBSCRIBE a\r\nEXEC\r\n");
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n+QUEUED\r\n");
+    ck_assert_uint_eq(count_rounds(fake), 1);
+    ck_assert_str_eq(fake_read(fake, 1), "*1\r\n" CONFIRMED("a", "1"));
+    fake_free(fake);
+}
+
+TEST(messages_behind_a_confirmation_keep_their_payloads_up_to_a_limit)
+{
+    struct fake *fake = new_fake();
+    struct buf payload;
+
+    buf_init(&payload, SIZE_MAX);
+    buf_put_u8(&payload, 'm');
+    struct publication message = {.channel = BYTES_LITERAL("a"),
+                                  .share = refbuf_from_buf(&payload)};
+    message.message = buf_bytes(&message.share->buf);
+    fake->remote_subscribers = 1;
+    fake->options.pubsub_output_max_bytes = 100;
+    fake_send(fake, 1, "SUBSCRIBE a\r\n");
+    clients_on_published(fake->clients, fake->now, &message);
+    ck_assert_uint_eq(count_rounds(fake), 1);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     CONFIRMED("a", "1") "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nm\r\n");
+
+    fake_send(fake, 1, "SUBSCRIBE b\r\n");
+    for (unsigned i = 0; i < 4; i++) {
+        ck_assert(!fake->of[1].closed);
+        clients_on_published(fake->clients, fake->now, &message);
+    }
+    ck_assert(fake->of[1].closed);
+    (void)count_rounds(fake);
+    refbuf_release(message.share);
+    fake_free(fake);
+}
+
 TEST(a_subscriber_may_leave_before_its_barrier)
 {
     struct fake *fake = new_fake();
@@ -255,7 +298,9 @@ TEST(a_subscriber_may_leave_before_its_barrier)
     fake_free(fake);
 }
 
-UNIT_MAIN(a_message_after_each_write_adds_no_round,
+UNIT_MAIN(exec_waits_for_the_barrier_of_a_subscription,
+          messages_behind_a_confirmation_keep_their_payloads_up_to_a_limit,
+          a_message_after_each_write_adds_no_round,
           a_message_waits_for_all_earlier_writes_and_no_later_one,
           events_that_a_write_does_not_cause_add_no_round, a_multi_block_without_data_adds_no_round,
           a_message_is_published_although_its_neighbours_fail,
