@@ -9,8 +9,7 @@ struct barrier_wait {
     struct list link;
     uint64_t number, sent_ns, until_ns;
     struct callback waiter;
-    uint16_t count;
-    uint16_t members[]; /* Those that have yet to answer. */
+    struct member_set members; /* Those that have yet to answer. */
 };
 
 static struct barrier_wait *wait_at(struct list *link)
@@ -47,26 +46,21 @@ static void finish(struct barriers *barriers, struct barrier_wait *wait)
     report(barriers, waiter);
 }
 
-static void stop_awaiting(struct barrier_wait *wait, uint16_t member)
+static bool is_done(const struct barrier_wait *wait)
 {
-    for (uint16_t i = 0; i < wait->count; i++) {
-        if (wait->members[i] == member) {
-            wait->members[i] = wait->members[--wait->count];
-        }
-    }
+    return member_set_is_empty(&wait->members);
 }
 
 /* Give up the members that are down or have shown no sign of the barrier, and wait longer for the
  * others. */
 static void prolong(struct barriers *barriers, struct barrier_wait *wait)
 {
-    for (uint16_t i = wait->count; i-- > 0;) {
-        uint16_t member = wait->members[i];
+    for (uint16_t member = 0; member < barriers->members->count; member++) {
         struct barrier_peer *peer = &barriers->peers[member];
-        if (member != barriers->members->self &&
+        if (member_set_has(&wait->members, member) && member != barriers->members->self &&
             (peer->answered_ns < wait->sent_ns || !link_is_up(barriers->links, member))) {
             peer->is_slow = true;
-            stop_awaiting(wait, member);
+            member_set_remove(&wait->members, member);
         }
     }
     wait->until_ns = node_env_after_ns(barriers->env, BARRIER_WAIT_MS);
@@ -81,12 +75,12 @@ static void on_timer(void *context, struct timer *timer)
 
     while (!list_empty(&barriers->waits)) {
         struct barrier_wait *wait = wait_at(barriers->waits.next);
-        if (wait->count > 0 && wait->until_ns > barriers->env->now.ns) {
+        if (!is_done(wait) && wait->until_ns > barriers->env->now.ns) {
             timer_set_by(barriers->env->timers, timer, wait->until_ns);
             return;
         }
         prolong(barriers, wait);
-        if (wait->count == 0) {
+        if (is_done(wait)) {
             finish(barriers, wait);
         }
     }
@@ -104,9 +98,9 @@ static void on_done(struct barriers *barriers, uint64_t number, uint16_t member)
     struct barrier_wait *wait = map_get(&barriers->by_number, number);
 
     if (wait != NULL) {
-        stop_awaiting(wait, member);
+        member_set_remove(&wait->members, member);
     }
-    if (wait != NULL && wait->count == 0) {
+    if (wait != NULL && is_done(wait)) {
         finish(barriers, wait);
     }
 }
@@ -135,12 +129,15 @@ void barrier_start(struct barriers *barriers, const struct barrier_request *requ
                    struct callback waiter)
 {
     struct node_env *env = barriers->env;
-    uint16_t *awaited = ARENA_ARRAY(&env->step, uint16_t, barriers->members->count), count = 0;
     const struct control control = {.type = WIRE_BARRIER,
                                     .barrier = {.number = ++barriers->number,
                                                 .sent_ns = env->now.ns,
                                                 .follows = request->follows,
                                                 .wants_counts = request->wants_counts}};
+    struct barrier_wait draft = {.number = barriers->number,
+                                 .sent_ns = env->now.ns,
+                                 .until_ns = node_env_after_ns(env, BARRIER_WAIT_MS),
+                                 .waiter = waiter};
 
     for (uint16_t i = 0; i < barriers->members->count; i++) {
         struct connection *connection = barriers->links->peers[i].connection;
@@ -152,24 +149,19 @@ void barrier_start(struct barriers *barriers, const struct barrier_request *requ
         (void)subscribers_send(barriers->subscribers, connection);
         link_send_control(barriers->links, connection, control);
         if (!barriers->peers[i].is_slow && !MUTANT(publish_not_awaited)) {
-            awaited[count++] = i;
+            member_set_add(&draft.members, i);
         }
     }
     if (!admit(barriers, &control.barrier,
                (struct callback){on_delivered_here, barriers, barriers->number})) {
-        awaited[count++] = barriers->members->self;
+        member_set_add(&draft.members, barriers->members->self);
     }
-    if (count == 0) {
+    if (is_done(&draft)) {
         report(barriers, waiter);
         return;
     }
-    struct barrier_wait *wait = mem_alloc(sizeof(*wait) + count * sizeof(awaited[0]));
-    *wait = (struct barrier_wait){.number = barriers->number,
-                                  .sent_ns = env->now.ns,
-                                  .until_ns = node_env_after_ns(env, BARRIER_WAIT_MS),
-                                  .waiter = waiter,
-                                  .count = count};
-    memcpy(wait->members, awaited, count * sizeof(awaited[0]));
+    struct barrier_wait *wait = mem_alloc(sizeof(*wait));
+    *wait = draft;
     list_push_back(&barriers->waits, &wait->link);
     (void)map_set(&barriers->by_number, wait->number, wait);
     timer_set_by(env->timers, &barriers->timer, wait->until_ns);
@@ -196,8 +188,8 @@ void barriers_on_closed(struct barriers *barriers, uint16_t member)
     barriers->peers[member] = (struct barrier_peer){.is_slow = false};
     MAP_FOR (i, &barriers->by_number) {
         struct barrier_wait *wait = barriers->by_number.slots[i].value;
-        stop_awaiting(wait, member);
-        if (wait->count == 0) {
+        member_set_remove(&wait->members, member);
+        if (is_done(wait)) {
             list_remove(&wait->link);
             list_push_front(&barriers->waits, &wait->link);
             timer_set_by(barriers->env->timers, &barriers->timer, barriers->env->now.ns);
@@ -230,11 +222,9 @@ static void on_delivered(void *context, uint64_t connection_id, const void *resu
 
     memcpy(&request, held->message.data, sizeof(request));
     request.sent_ns = 0; /* The first answer has shown this node's speed. */
-    for (uint16_t i = 0; i < barriers->members->count; i++) {
-        struct connection *connection = barriers->links->peers[i].connection;
-        if (connection != NULL && connection->id == connection_id) {
-            answer(barriers, connection, &request);
-        }
+    struct connection *connection = link_find(barriers->links, connection_id);
+    if (connection != NULL && connection->state == CONNECTION_ESTABLISHED) {
+        answer(barriers, connection, &request);
     }
 }
 

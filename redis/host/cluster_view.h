@@ -173,6 +173,11 @@ static inline void member_set_add(struct member_set *set, uint16_t member)
     set->words[member / 64] |= 1ULL << member % 64;
 }
 
+static inline void member_set_remove(struct member_set *set, uint16_t member)
+{
+    set->words[member / 64] &= ~(1ULL << member % 64);
+}
+
 static inline bool member_set_has(const struct member_set *set, uint16_t member)
 {
     return (set->words[member / 64] >> member % 64 & 1) != 0;
