@@ -251,7 +251,7 @@ CONTROL(133, SERVER_QUERY, server_query, server_query_on_request, &node->server_
      * 4: `redis/session/account.h`. */
     FIELD_NUMBER(2, uint8_t, topic))
 
-/* The server's response. */
+/* The server's response, which request 0 does not need. */
 CONTROL(134, SERVER_RESPONSE, server_response, peer_query_on_response, &node->queries, true,
     FIELD_BYTES(1, body, .max = 128 * 1024))
 

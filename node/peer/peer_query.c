@@ -59,6 +59,29 @@ void peer_query_release(struct peer_queries *queries)
     }
 }
 
+/* Return the connection on which a member is asked, or NULL. */
+static struct connection *connection_for(const struct peer_queries *queries,
+                                         const struct peer_query_request *request, unsigned member)
+{
+    const struct link_peer *peer = &queries->links->peers[member];
+    bool is_wanted = request->only_member == NULL || *request->only_member == member;
+
+    return is_wanted && peer->connection != NULL && !peer->connection->blocked && peer->live
+               ? peer->connection
+               : NULL;
+}
+
+void peer_query_notify(struct peer_queries *queries, const struct peer_query_request *request)
+{
+    ASSERT(request->control->request == 0);
+    for (unsigned i = 0; i < queries->members->count; i++) {
+        struct connection *connection = connection_for(queries, request, i);
+        if (connection != NULL) {
+            link_send_control(queries->links, connection, *request->control);
+        }
+    }
+}
+
 void peer_query_start(struct peer_queries *queries, const struct peer_query_request *request)
 {
     struct query *query = mem_alloc_zero(1, sizeof(*query));
@@ -78,12 +101,11 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
     query->members_count = count;
     list_push_back(&queries->queries, &query->link);
     for (unsigned i = 0; i < count; i++) {
-        const struct link_peer *peer = &queries->links->peers[i];
-        bool is_wanted = request->only_member == NULL || *request->only_member == i;
-        if (is_wanted && peer->connection != NULL && !peer->connection->blocked && peer->live) {
-            query->awaited[i] = peer->connection->id;
+        struct connection *connection = connection_for(queries, request, i);
+        if (connection != NULL) {
+            query->awaited[i] = connection->id;
             query->pending++;
-            link_send_control(queries->links, peer->connection, control);
+            link_send_control(queries->links, connection, control);
         }
     }
     if (query->pending == 0) {

@@ -35,6 +35,8 @@ void peer_query_init(struct peer_queries *queries);
 void peer_query_release(struct peer_queries *queries);
 /* Start a query. `request` is borrowed for this call, during which `done` may already be called. */
 void peer_query_start(struct peer_queries *queries, const struct peer_query_request *request);
+/* Send the message of `request` with the number 0, and await no response. `done` is not called. */
+void peer_query_notify(struct peer_queries *queries, const struct peer_query_request *request);
 /* Record a copy of a response, which may be WIRE_UNSUPPORTED. Ignore one that no query awaits. */
 void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
                             const struct control *control);

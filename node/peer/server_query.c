@@ -19,14 +19,18 @@ void server_query_start(struct server_query *server, const struct server_request
 {
     const struct control control = {.type = WIRE_SERVER_QUERY,
                                     .server_query = {request->body, (uint8_t)request->topic}};
+    const struct peer_query_request query = {.control = &control,
+                                             .response_type = WIRE_SERVER_RESPONSE,
+                                             .only_member = request->only_member,
+                                             .timeout_ms = request->timeout_ms,
+                                             .done = on_done,
+                                             .waiter = waiter};
 
-    peer_query_start(server->queries,
-                     &(struct peer_query_request){.control = &control,
-                                                  .response_type = WIRE_SERVER_RESPONSE,
-                                                  .only_member = request->only_member,
-                                                  .timeout_ms = request->timeout_ms,
-                                                  .done = on_done,
-                                                  .waiter = waiter});
+    if (waiter.on_result == NULL) {
+        peer_query_notify(server->queries, &query);
+    } else {
+        peer_query_start(server->queries, &query);
+    }
 }
 
 void server_query_on_request(struct server_query *server, struct connection *connection,
@@ -46,10 +50,10 @@ void server_query_on_request(struct server_query *server, struct connection *con
         response.server_response.body = buf_bytes(&body);
     }
     connection = link_find(server->links, id); /* A client's command may have closed it. */
-    if (connection != NULL && is_valid) {
-        link_send_control(server->links, connection, response);
-    } else if (connection != NULL) {
+    if (connection != NULL && !is_valid) {
         link_close_malformed(server->links, connection, control->type);
+    } else if (connection != NULL && control->request != 0) {
+        link_send_control(server->links, connection, response);
     }
     buf_release(&body);
 }

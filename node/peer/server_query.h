@@ -20,7 +20,8 @@ struct server_query {
 };
 
 /* Start a query. `request` is borrowed for this call. `waiter` receives a struct member_responses
- * within the request's timeout, and possibly during this call. */
+ * within the request's timeout, and possibly during this call. Without a waiter, the members do not
+ * respond. */
 void server_query_start(struct server_query *server, const struct server_request *request,
                         struct callback waiter);
 /* Answer WIRE_SERVER_QUERY. A malformed request closes the connection. */
