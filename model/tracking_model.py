@@ -13,6 +13,7 @@ The rules, with the mutant that removes each:
   6. BCAST announces a write when every read quorum sees it. A write with fewer reports is announced after a time, and
      a later report counts as a new write (announces_early).
   7. An invalidation follows the reply of a read that is in flight (overtakes_reply).
+  8. A feed needs no pings while it has no key or prefix. They resume with the first key (stays_idle).
 
 There is one key on three replicas, and a read asks two of them. Versions are numbers, and a write reaches each replica at
 any time. The hybrid clock is reduced to what rule 1 needs: whether a replica has heard of the current read.
@@ -28,7 +29,7 @@ import sys
 import states
 
 MUTANTS = ("forgets_recent", "gap_ignored", "loss_ignored", "uncovered_cached", "move_ignored", "announces_early",
-           "overtakes_reply")
+           "overtakes_reply", "stays_idle")
 QUORUM = 2
 ADD, GAP = -1, -2  # The other messages are versions. GAP stands for a lost message.
 
@@ -102,7 +103,8 @@ def progress(s, mutant):
         for version in range(replica.version + 1, s.written + 1):
             applied = change(s, i, version=version, late=replica.heard and not s.bcast)
             yield send(applied, i, version) if replica.has_key or s.bcast else applied
-        if replica.queue:
+        is_pinged = s.bcast or (s.cached is not None and mutant != "stays_idle")
+        if replica.queue and (is_pinged or set(replica.queue) != {GAP}):
             yield receive(s, i, mutant)
         if s.read and i in s.read[0]:
             answered = s._replace(read=(s.read[0] - {i}, max(s.read[1], replica.version)))

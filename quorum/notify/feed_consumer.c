@@ -27,12 +27,14 @@ enum link_state { LINK_CLOSED, LINK_OPENING, LINK_OPEN, LINK_BROKEN };
 /* The feed at one member. */
 struct feed_link {
     enum link_state state;
-    bool has_keys;
+    bool has_keys, has_targets;
     bool was_open;
+    bool may_idle; /* Version 2.0 ends any feed that is not pinged. */
     uint64_t id;
     uint64_t sent, received; /* The sequence numbers of the last messages. */
     uint64_t answered_round;
     uint64_t answered_ns; /* When the last answered ping, or else the OPEN, was sent. */
+    uint64_t idle_ns;     /* When pings were last due while the feed was idle. */
 };
 
 struct prefix {
@@ -185,6 +187,14 @@ static void end_rounds(struct feed_consumer *consumer)
     if (consumer->synced_round == round) {
         return;
     }
+    for (; consumer->answered_count < consumer->env->options.members_count;
+         consumer->answered_count++) {
+        const struct feed_link *link = &consumer->links[consumer->answered_count];
+        if (is_usable(link) && link->answered_round <= consumer->synced_round) {
+            return;
+        }
+    }
+    consumer->answered_count = 0;
     for (uint16_t member = 0; member < consumer->env->options.members_count; member++) {
         const struct feed_link *link = &consumer->links[member];
         round = is_usable(link) ? MIN(round, link->answered_round) : round;
@@ -221,23 +231,60 @@ static void raise_losses(struct feed_consumer *consumer)
     }
 }
 
+/* Rule 8. Return true if no client relies on the feed, and no round waits for it. */
+static bool is_idle(const struct feed_consumer *consumer, const struct feed_link *link)
+{
+    return link->may_idle && (!link->has_keys || MUTANT(tracking_stays_idle)) &&
+           !link->has_targets && consumer->prefixes.count == 0 &&
+           link->answered_round >= consumer->round;
+}
+
+static void send_pings(struct feed_consumer *consumer)
+{
+    struct env *env = consumer->env;
+
+    consumer->ping_ns = env->now.ns + FEED_PING_MS * NS_PER_MS;
+    consumer->pings_count++;
+    consumer->previous_ping_hlc = consumer->ping_hlc;
+    consumer->ping_hlc = env->hlc;
+    for (uint16_t member = 0; member < env->options.members_count; member++) {
+        struct feed_link *link = &consumer->links[member];
+        bool idles = is_idle(consumer, link);
+        link->idle_ns = idles ? env->now.ns : link->idle_ns;
+        if (!idles || (consumer->pings_count + member) % (FEED_IDLE_PING_MS / FEED_PING_MS) == 0) {
+            send_request(consumer, member, 0, ping(consumer));
+        }
+    }
+}
+
+/* Break the feeds whose leases have ended, and return when the next lease ends. */
+static uint64_t expire_links(struct feed_consumer *consumer)
+{
+    uint64_t lease_ns = feed_lease_ns(consumer->env), next_ns = UINT64_MAX;
+
+    for (uint16_t member = 0; member < consumer->env->options.members_count; member++) {
+        struct feed_link *link = &consumer->links[member];
+        uint64_t end_ns = MAX(link->answered_ns, link->idle_ns) + lease_ns;
+        if (is_usable(link) && end_ns <= consumer->env->now.ns) {
+            break_link(consumer, link);
+        } else if (is_usable(link)) {
+            next_ns = MIN(next_ns, end_ns);
+        }
+    }
+    return next_ns;
+}
+
 static void on_timer(void *context, struct timer *timer)
 {
     struct feed_consumer *consumer = context;
     struct env *env = consumer->env;
 
     ASSERT(consumer->is_started);
-    for (uint16_t member = 0; member < env->options.members_count; member++) {
-        struct feed_link *link = &consumer->links[member];
-        if (is_usable(link) && env->now.ns - link->answered_ns >= feed_lease_ns(env)) {
-            break_link(consumer, link);
-        }
-    }
+    uint64_t expiry_ns = expire_links(consumer);
     if (env->now.ns >= consumer->ping_ns) {
-        consumer->ping_ns = env->now.ns + FEED_PING_MS * NS_PER_MS;
-        send_to_all(consumer, ping(consumer));
+        send_pings(consumer);
     }
-    timer_set(env->timers, timer, consumer->ping_ns);
+    timer_set(env->timers, timer, MIN(consumer->ping_ns, expiry_ns));
     raise_losses(consumer);
     if (consumer->is_started) {
         open_links(consumer);
@@ -407,6 +454,7 @@ static void on_pong(struct feed_consumer *consumer, struct feed_link *link,
         link->was_open = true;
         consumer->unsure_hlc = consumer->env->hlc;
     }
+    link->may_idle = pong->may_idle;
     link->answered_round = MAX(link->answered_round, pong->hash);
     link->answered_ns = MIN(pong->number, consumer->env->now.ns);
     end_rounds(consumer);
@@ -545,6 +593,22 @@ static bool has_live_replica_without_feed(const struct feed_consumer *consumer, 
     return false;
 }
 
+/* A feed that has been idle may have failed long ago, and only the end of its lease will show that.
+ * Return true if that is too late for a change that has followed the read of `since`. */
+static bool is_too_old(const struct feed_consumer *consumer, uint16_t partition, uint64_t since)
+{
+    unsigned count;
+    const uint16_t *members = replicas_of(consumer->env, partition, &count);
+
+    for (unsigned i = 0; since <= consumer->previous_ping_hlc && i < count; i++) {
+        const struct feed_link *link = &consumer->links[members[i]];
+        if (link->state == LINK_OPEN && link->idle_ns > link->answered_ns) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool feed_consumer_add_key(struct feed_consumer *consumer, struct bytes key, uint64_t since,
                            bool is_weak)
 {
@@ -558,9 +622,14 @@ bool feed_consumer_add_key(struct feed_consumer *consumer, struct bytes key, uin
         (is_weak && has_live_replica_without_feed(consumer, partition))) {
         return false;
     }
+    for (unsigned i = 0; i < count; i++) {
+        consumer->links[members[i]].has_keys = true; /* The next slow read finds no idle feed. */
+    }
+    if (is_too_old(consumer, partition, since)) {
+        return false;
+    }
     consumer->has_keys[partition] = true;
     for (unsigned i = 0; i < count; i++) {
-        consumer->links[members[i]].has_keys = true;
         send_request(consumer, members[i], partition, request);
     }
     return true;
@@ -629,6 +698,7 @@ void feed_consumer_find_target(struct feed_consumer *consumer, uint16_t member, 
                                uint64_t user)
 {
     ASSERT(consumer->is_started);
+    consumer->links[member].has_targets = true;
     send_request(consumer, member, 0,
                  (struct message_track){.kind = TRACK_FIND_TARGET, .hash = user, .number = client});
 }
@@ -637,6 +707,7 @@ void feed_consumer_relay(struct feed_consumer *consumer, uint16_t member, uint64
                          uint64_t user, struct bytes data)
 {
     ASSERT(consumer->is_started);
+    consumer->links[member].has_targets = true;
     send_request(
         consumer, member, 0,
         (struct message_track){.kind = TRACK_RELAY, .hash = user, .number = client, .data = data});
@@ -685,6 +756,7 @@ void feed_consumer_stop(struct feed_consumer *consumer)
     memset(consumer->has_keys, 0, env->options.partitions_count * sizeof(bool));
     consumer->is_started = consumer->has_lost_keys = consumer->has_lost_prefixes = false;
     consumer->synced_round = consumer->round;
+    consumer->answered_count = 0;
     timer_cancel(env->timers, &consumer->timer);
     timer_cancel(env->timers, &consumer->writes_timer);
 }

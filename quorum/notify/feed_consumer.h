@@ -12,6 +12,9 @@
  * (feed_event.h) go to quorum_io.feed_event, which may call this module. Only feed_consumer_poll,
  * feed_consumer_on_message and the timers raise events.
  *
+ * A feed without keys, prefixes or relays is idle, and is pinged only every FEED_IDLE_PING_MS. Its
+ * lease counts from the last ping that was omitted.
+ *
  * The consumer does not store the keys. It does no work per key but to send the messages, and sends
  * nothing while it is stopped. The rule numbers are those of model/tracking_model.py. */
 #pragma once
@@ -33,9 +36,13 @@ struct feed_consumer {
     bool *has_keys;          /* By partition: a key was added since feed_consumer_remove_keys. */
     struct map prefixes;     /* The added prefixes, by feed_prefix_hash. */
     uint64_t round, synced_round;
+    uint16_t
+        answered_count;  /* So many first members do not delay the round after `synced_round`. */
     uint64_t unsure_hlc; /* The hybrid clock at the last change of a feed or of any replicas. */
     bool has_lost_keys, has_lost_prefixes; /* The timer raises these events. */
     uint64_t ping_ns;                      /* When the next pings are due. */
+    uint64_t pings_count;                  /* How often they have been due. */
+    uint64_t ping_hlc, previous_ping_hlc;  /* The hybrid clock on the last two occasions. */
     struct timer timer;
 
     struct list local; /* The unhandled messages of this node's own feed. */
@@ -70,8 +77,8 @@ void feed_consumer_poll(struct feed_consumer *consumer);
 /* Return the value of `since` for a read that is about to begin. It is never 0. */
 uint64_t feed_consumer_begin_read(struct feed_consumer *consumer);
 /* Have the replicas of the encoded key `key` report the changes that the read of `since` may have
- * missed, and all later ones. `is_weak`: the read may have had less than a quorum. Return false,
- * and do nothing, if too few replicas can report. The result of the read must then not be cached.
+ * missed, and all later ones. `is_weak`: the read may have had less than a quorum. Return false
+ * if too few replicas can report in time. The result of the read must then not be cached.
  */
 MUST_CHECK bool feed_consumer_add_key(struct feed_consumer *consumer, struct bytes key,
                                       uint64_t since, bool is_weak);

@@ -16,12 +16,13 @@
 enum {
     RECENT_COUNT = 32768,
     LEASE_MIN_MS = 1500,
+    IDLE_MS = 3 * FEED_IDLE_PING_MS,
     LOCK_AGE_MS = 500, /* An older lock counts as a change. */
     LOCKS_CHECK_MS = 50,
 };
 
 struct feed {
-    struct list link;
+    struct list link, watching_link;
     struct timer timer; /* Expires a feed whose member no longer pings, and later frees it. */
     uint16_t member;
     uint64_t id;
@@ -84,6 +85,16 @@ static void send_broken(struct feeds *feeds, uint16_t member, uint64_t id)
 
 /* -- The life of a feed. */
 
+/* Every write visits the feeds in `watching`, and in a large cluster most feeds are empty. */
+static void update_watching(struct feeds *feeds, struct feed *feed)
+{
+    if (feed->keys.count + feed->prefixes.count == 0) {
+        list_remove(&feed->watching_link);
+    } else if (list_empty(&feed->watching_link)) {
+        list_push_back(&feeds->watching, &feed->watching_link);
+    }
+}
+
 static void remove_keys(struct feeds *feeds, struct feed *feed)
 {
     ASSERT(feeds->keys_count >= feed->keys.count);
@@ -105,6 +116,7 @@ static void free_feed(struct feeds *feeds, struct feed *feed)
     map_release(&feed->prefixes);
     timer_cancel(feeds->env->timers, &feed->timer);
     list_remove(&feed->link);
+    list_remove(&feed->watching_link);
     feeds->by_member[feed->member] = NULL;
     mem_free(feed);
     if (list_empty(&feeds->all)) {
@@ -145,11 +157,14 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
+/* The clients of `has_targets` must learn soon that the member is silent. Any other feed expires
+ * only to free its memory. */
 static void renew(struct feeds *feeds, struct feed *feed)
 {
     struct env *env = feeds->env;
 
-    timer_set(env->timers, &feed->timer, env->now.ns + feed_lease_ns(env));
+    timer_set(env->timers, &feed->timer,
+              env->now.ns + feed_lease_ns(env) + (feed->has_targets ? 0 : IDLE_MS * NS_PER_MS));
 }
 
 static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
@@ -168,6 +183,7 @@ static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
     bool had_targets = former != NULL && former->has_targets;
     *feed = (struct feed){
         .timer = {.fire = on_timer, .context = feeds}, .member = member, .id = id, .received = 1};
+    list_init(&feed->watching_link);
     list_push_back(&feeds->all, &feed->link);
     if (former != NULL) {
         free_feed(feeds, former);
@@ -250,7 +266,10 @@ static void on_relay(struct feeds *feeds, struct feed *feed, const struct messag
                                    .client = request->number,
                                    .hash = request->hash,
                                    .data = request->data});
-    feed->has_targets = feed->has_targets || exists;
+    if (exists && !feed->has_targets) {
+        feed->has_targets = true;
+        renew(feeds, feed);
+    }
     if (exists == is_probe) {
         send_item(feeds, feed,
                   (struct message_feed){.kind = exists ? FEED_TARGET_FOUND : FEED_TARGET_GONE,
@@ -268,8 +287,10 @@ static void on_request(struct feeds *feeds, struct feed *feed, const struct mess
         renew(feeds, feed);
         report_old_locks(feeds);
         send_item(feeds, feed,
-                  (struct message_feed){
-                      .kind = FEED_PONG, .hash = request->hash, .number = request->number});
+                  (struct message_feed){.kind = FEED_PONG,
+                                        .hash = request->hash,
+                                        .number = request->number,
+                                        .may_idle = true});
         break;
     case TRACK_ADD_KEY:
         add_key(feeds, feed, message->partition, request->hash, request->number);
@@ -295,11 +316,12 @@ static void on_request(struct feeds *feeds, struct feed *feed, const struct mess
         break;
     case TRACK_CLOSE:
         free_feed(feeds, feed);
-        break;
+        return;
     case TRACK_OPEN:
         break_feed(feeds, feed);
         break;
     }
+    update_watching(feeds, feed);
 }
 
 void feeds_on_message(struct feeds *feeds, uint16_t from, const struct message *message)
@@ -415,8 +437,8 @@ static void report(struct feeds *feeds, struct bytes key, struct message_feed ch
 
     change.hash = hash_xxh3(key);
     remember(feeds, change.hash, &change.state);
-    LIST_FOR (item, &feeds->all) {
-        struct feed *feed = CONTAINER_OF(item, struct feed, link);
+    LIST_FOR (item, &feeds->watching) {
+        struct feed *feed = CONTAINER_OF(item, struct feed, watching_link);
         bool has_prefix = matches_prefix(feeds, feed, key) && is_in_service(feeds, partition);
         change.key = has_prefix ? key : (struct bytes){NULL, 0};
         if (!feed->is_broken &&
@@ -482,6 +504,7 @@ void feeds_init(struct feeds *feeds, struct vnodes *vnodes)
 {
     *feeds = (struct feeds){.env = vnodes->env, .vnodes = vnodes};
     list_init(&feeds->all);
+    list_init(&feeds->watching);
 }
 
 void feeds_release(struct feeds *feeds)

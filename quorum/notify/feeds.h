@@ -21,6 +21,7 @@ struct vnodes;
 
 enum {
     FEED_PING_MS = 500,
+    FEED_IDLE_PING_MS = 10000, /* For a feed on which no client relies. */
     FEED_PREFIX_SIZE_MAX = 63, /* A replica compares only this many bytes of a prefix. */
     FEED_PREFIXES_MAX = 16384, /* The distinct prefixes of one feed. */
     FEED_KEY_SIZE = 40,        /* What one key counts toward tracking-table-max-bytes. */
@@ -32,6 +33,7 @@ struct feeds {
     const struct locks *locks;
     uint64_t locks_check_ns; /* The locks are not searched again before this time. */
     struct list all;
+    struct list watching; /* The feeds that have keys or prefixes. */
     struct feed **by_member;
     struct recent_change *recent; /* By the hash of the key. NULL without feeds. */
     uint64_t *unsure_hlcs; /* By partition: `recent` lacks changes up to this hybrid clock. */

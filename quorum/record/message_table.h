@@ -693,7 +693,8 @@ MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(4, uint64_t, number)   /* The partition, the client's id, or as in the ping. */
     FIELD_STRUCT(5, key_state, state)
     FIELD_NUMBER(6, bool, is_final)     /* A transaction has written the key, or it has expired. */
-    FIELD_BYTES(7, key, .is_valid = is_client_key) /* Only if its name has one of the prefixes. */)
+    FIELD_BYTES(7, key, .is_valid = is_client_key) /* Only if its name has one of the prefixes. */
+    FIELD_NUMBER(8, bool, may_idle) /* Unless it relays, the feed lasts 30 s without pings. */)
 
 /* The sender's next data message belongs to a trace. A member that does not know this message still
  * handles that one. */

@@ -73,6 +73,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_convergent_replica_expires_version] = PROFILE_CONVERGENT,
     [MUTANT_tracking_forgets_recent] = PROFILE_CACHES,
     [MUTANT_tracking_ignores_loss] = PROFILE_CACHES,
+    [MUTANT_tracking_stays_idle] = PROFILE_CACHES,
     [MUTANT_tracking_announces_early] = PROFILE_CACHES,
     [MUTANT_tracking_overtakes_reply] = PROFILE_CACHES,
     [MUTANT_absent_delete_leaves_nothing] = PROFILE_SETTLING,
