@@ -91,6 +91,8 @@ add_test(NAME script_cache_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/
 add_test(NAME script_cache_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/script_cache_model.py --mutants)
 add_test(NAME message_order_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/message_order_model.py)
 add_test(NAME message_order_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/message_order_model.py --mutants)
+add_test(NAME message_routing_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/message_routing_model.py)
+add_test(NAME message_routing_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/message_routing_model.py --mutants)
 add_test(NAME member_reuse_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py)
 add_test(NAME member_reuse_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py --mutants)
 add_test(NAME feature_level_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/feature_level_model.py)

@@ -17,7 +17,7 @@ struct node *node_new(const struct options *options)
 void node_set_clock(struct node *node, uint64_t (*clock_ns)(void))
 {
     ASSERT(node->clients == NULL);
-    node->clock_ns = clock_ns;
+    node->env.clock_ns = clock_ns;
 }
 
 void node_set_script_timer(struct node *node, void (*watch)(struct vm *vm))

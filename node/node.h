@@ -24,8 +24,9 @@ struct vm;
 
 /* Create a node with a copy of `options`. The node ignores all events before EVENT_START. */
 struct node *node_new(const struct options *options);
-/* Give the node a monotonic clock in nanoseconds, before its first event. The clock times commands
- * and makes long pipelines yield; the protocol never reads it. The default is the events' time. */
+/* Give the node a monotonic clock in nanoseconds, before its first event. The clock times commands,
+ * makes long pipelines yield, and dates pub/sub messages and their leases. No other protocol
+ * reads it. The default is the events' time. */
 void node_set_clock(struct node *node, uint64_t (*clock_ns)(void));
 /* Give the node the means to interrupt a script (redis/script/vm.h), before its first event. */
 void node_set_script_timer(struct node *node, void (*watch)(struct vm *vm));

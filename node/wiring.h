@@ -31,9 +31,9 @@ struct node {
     struct links links;
     struct clock_skew clock_skew;
     struct delivery delivery;
-    struct pubsub_bus bus;
     struct subscribers subscribers;
     struct barriers barriers;
+    struct pubsub_bus bus;
     struct peer_queries queries;
     struct server_query server_query;
     struct shared_query client_counts, key_counts; /* For INFO. */
@@ -75,7 +75,6 @@ struct node {
     /* The client side; NULL before EVENT_START. */
     struct clients *clients;
     uint32_t spare_us;                   /* Of the current event. */
-    uint64_t (*clock_ns)(void);          /* See node_set_clock. */
     void (*watch_script)(struct vm *vm); /* See node_set_script_timer. */
     struct tls_loader tls_loader;
 

@@ -198,6 +198,7 @@ static void send_pong(struct heartbeat *heartbeat, struct connection *connection
                                 .confirmed_ms = clock_skew_confirmed_ms(heartbeat->clock_skew),
                                 .unpublished_ms = pubsub_bus_unpublished_ms(heartbeat->bus)};
 
+    pong.grants_lease = barriers_grant_lease(heartbeat->barriers, connection);
     pong.established =
         duplicate_list_runs(heartbeat->duplicates, CONNECTION_ESTABLISHED, &pong.established_count);
     pong.held = duplicate_list_runs(heartbeat->duplicates, CONNECTION_HELD, &pong.held_count);
@@ -265,7 +266,7 @@ void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connectio
 
     ASSERT(control->type == WIRE_PONG);
     link_on_pong(heartbeat->links, member, sent_ns);
-    pubsub_bus_on_pong(heartbeat->bus, member, sent_ns, pong->unpublished_ms);
+    pubsub_bus_on_pong(heartbeat->bus, member, sent_ns, pong);
     duplicate_on_pong(heartbeat->duplicates, connection, sent_ns);
     if (pong->wall_ms >= 0 && pong->wall_ms <= INT64_MAX / 4) {
         clock_skew_on_pong(heartbeat->clock_skew, member, sent_ns, pong->wall_ms);

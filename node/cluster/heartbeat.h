@@ -4,7 +4,8 @@
  *            disk usage (capacity.h), actor GC state (actor_gc.h),
  *            time of the latest backup (last_backup.h), required level (feature_levels.h),
  *            the master for Sentinel clients (redis/host/master.h)
- *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h)
+ *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h),
+ *            a lease for pub/sub (barrier.h)
  *
  * The request number of a PING is its send time, which the PONG repeats.
  *
@@ -26,6 +27,7 @@
 #include "node/cluster/last_backup.h"
 #include "node/cluster/progress.h"
 #include "node/identity/duplicate.h"
+#include "node/peer/barrier.h"
 #include "node/peer/clock_skew.h"
 #include "node/peer/pubsub_bus.h"
 
@@ -44,6 +46,7 @@ struct heartbeat {
     struct actor_gc *actor_gc;
     struct last_backup *last_backup;
     struct pubsub_bus *bus;
+    struct barriers *barriers;
 
     uint64_t turn;    /* The number of the last turn of rule 2. */
     uint64_t news_ns; /* Each member needs a PING that is sent after this time. */

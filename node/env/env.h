@@ -55,10 +55,11 @@ struct node_env {
     uint64_t value_max;     /* max-value-bytes at startup, which all members share. */
     enum node_state state;
     struct now now;
-    struct timers *timers;    /* The node's one heap, which all layers join. */
-    struct quorum *quorum;    /* NULL before EVENT_START. Startup may replace it. */
-    struct shell_stats shell; /* From the last EVENT_STATS. */
-    unsigned dirty;           /* A set of enum node_dirty. */
+    uint64_t (*clock_ns)(void); /* See node_set_clock. */
+    struct timers *timers;      /* The node's one heap, which all layers join. */
+    struct quorum *quorum;      /* NULL before EVENT_START. Startup may replace it. */
+    struct shell_stats shell;   /* From the last EVENT_STATS. */
+    unsigned dirty;             /* A set of enum node_dirty. */
 
     struct budget budget; /* The memory for clients, limited by maxmemory-clients. */
 
@@ -135,6 +136,14 @@ static inline bool node_env_take(struct node_env *env, enum node_dirty flag)
 static inline uint64_t node_env_after_ns(const struct node_env *env, uint64_t ms)
 {
     return env->now.ns + ms * NS_PER_MS;
+}
+
+/* Return the current monotonic time. Several events share one reading of the clock, and the process
+ * can be paused between them, so `now` may be earlier than the time at which an event's bytes were
+ * sent. */
+static inline uint64_t node_env_read_clock_ns(const struct node_env *env)
+{
+    return env->clock_ns != NULL ? env->clock_ns() : env->now.ns;
 }
 
 /* Return the whole milliseconds since the monotonic time `then_ns`, or 0 if it is in the future. */

@@ -2,14 +2,19 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "ring/feature_level.h"
 
 enum { CHECK_MS = 1000 };
+
+_Static_assert((int)SUBSCRIBERS_LEASE_MS < BARRIER_WAIT_MS, "a lease must end within one wait");
 
 struct barrier_wait {
     struct list link;
     uint64_t number, sent_ns, until_ns;
     struct callback waiter;
     struct member_set members; /* Those that have yet to answer. */
+    uint64_t leases_end_ns;    /* No member is given up before this time. */
+    bool awaits_leases;        /* Some member has a lease, and no answer of it will count. */
 };
 
 static struct barrier_wait *wait_at(struct list *link)
@@ -48,14 +53,17 @@ static void finish(struct barriers *barriers, struct barrier_wait *wait)
 
 static bool is_done(const struct barrier_wait *wait)
 {
-    return member_set_is_empty(&wait->members);
+    return member_set_is_empty(&wait->members) && !wait->awaits_leases;
 }
 
 /* Give up the members that are down or have shown no sign of the barrier, and wait longer for the
  * others. */
 static void prolong(struct barriers *barriers, struct barrier_wait *wait)
 {
-    for (uint16_t member = 0; member < barriers->members->count; member++) {
+    bool may_give_up = barriers->env->now.ns >= wait->leases_end_ns;
+
+    wait->awaits_leases &= !may_give_up;
+    for (uint16_t member = 0; may_give_up && member < barriers->members->count; member++) {
         struct barrier_peer *peer = &barriers->peers[member];
         if (member_set_has(&wait->members, member) && member != barriers->members->self &&
             (peer->answered_ns < wait->sent_ns || !link_is_up(barriers->links, member))) {
@@ -125,6 +133,26 @@ static bool admit(struct barriers *barriers, const struct control_barrier *reque
     return delivery_admit(barriers->delivery, &held, waiter);
 }
 
+/* Send a barrier to a member that can answer it soon. Return true if the answer is awaited, and
+ * will show that the member has all subscriptions. */
+static bool ask(struct barriers *barriers, struct barrier_wait *wait, uint16_t member,
+                const struct control *control)
+{
+    struct connection *connection = barriers->links->peers[member].connection;
+
+    if (connection == NULL || connection->blocked || !link_is_up(barriers->links, member) ||
+        !is_near(barriers, member)) {
+        return false;
+    }
+    bool has_all = subscribers_send(barriers->subscribers, connection);
+    link_send_control(barriers->links, connection, *control);
+    if (barriers->peers[member].is_slow || MUTANT(publish_not_awaited)) {
+        return false;
+    }
+    member_set_add(&wait->members, member);
+    return has_all;
+}
+
 void barrier_start(struct barriers *barriers, const struct barrier_request *request,
                    struct callback waiter)
 {
@@ -140,16 +168,11 @@ void barrier_start(struct barriers *barriers, const struct barrier_request *requ
                                  .waiter = waiter};
 
     for (uint16_t i = 0; i < barriers->members->count; i++) {
-        struct connection *connection = barriers->links->peers[i].connection;
-        if (connection == NULL || connection->blocked || !link_is_up(barriers->links, i) ||
-            !is_near(barriers, i) ||
-            (request->members != NULL && !member_set_has(request->members, i))) {
-            continue;
-        }
-        (void)subscribers_send(barriers->subscribers, connection);
-        link_send_control(barriers->links, connection, control);
-        if (!barriers->peers[i].is_slow && !MUTANT(publish_not_awaited)) {
-            member_set_add(&draft.members, i);
+        bool confirms = (request->members == NULL || member_set_has(request->members, i)) &&
+                        ask(barriers, &draft, i, &control);
+        if (request->outlasts_leases && barriers->peers[i].lease_end_ns > env->now.ns) {
+            draft.leases_end_ns = MAX(draft.leases_end_ns, barriers->peers[i].lease_end_ns);
+            draft.awaits_leases |= !confirms;
         }
     }
     if (!admit(barriers, &control.barrier,
@@ -165,6 +188,35 @@ void barrier_start(struct barriers *barriers, const struct barrier_request *requ
     list_push_back(&barriers->waits, &wait->link);
     (void)map_set(&barriers->by_number, wait->number, wait);
     timer_set_by(env->timers, &barriers->timer, wait->until_ns);
+}
+
+bool barriers_use_leases(const struct barriers *barriers, uint16_t member)
+{
+    const struct link_events *events = &barriers->links->events;
+
+    return events->feature_level(events->context) >= FEATURE_LEVEL_2_1 && is_near(barriers, member);
+}
+
+bool barriers_grant_lease(struct barriers *barriers, struct connection *connection)
+{
+    struct barrier_peer *peer = &barriers->peers[connection->member];
+
+    if (connection->blocked || !barriers_use_leases(barriers, connection->member)) {
+        return false;
+    }
+    if (peer->is_slow) {
+        /* A member counts as slow until it answers a barrier in time, and clients may send none. */
+        const struct control_barrier probe = {.number = ++barriers->number,
+                                              .sent_ns = barriers->env->now.ns};
+        link_send_control(barriers->links, connection,
+                          (struct control){.type = WIRE_BARRIER, .barrier = probe});
+        return false;
+    }
+    if (!subscribers_send(barriers->subscribers, connection)) {
+        return false;
+    }
+    peer->lease_end_ns = node_env_read_clock_ns(barriers->env) + SUBSCRIBERS_LEASE_MS * NS_PER_MS;
+    return true;
 }
 
 void barrier_on_answer(struct barriers *barriers, struct connection *connection,

@@ -8,6 +8,10 @@
  * member that has taken longer is not awaited until it has answered a barrier in time again. One
  * that must hold a barrier says so at once, and is then awaited while it is live.
  *
+ * A member that has a lease from this node discards the messages for which it knows no subscriber
+ * here (pubsub_bus.h). SUBSCRIBE therefore replies only when each member has the subscription or
+ * has lost its lease. A lease is shorter than BARRIER_WAIT_MS, and a slow member gets none.
+ *
  * The numbers of clients travel in the answer if the barrier asks for them. Other regions get
  * no barriers, so they are told of each change within a second. */
 #pragma once
@@ -15,7 +19,7 @@
 #include "node/peer/delivery.h"
 #include "node/peer/subscribers.h"
 
-enum { BARRIER_WAIT_MS = 200 };
+enum { BARRIER_WAIT_MS = 200, SUBSCRIBERS_LEASE_MS = 190 };
 
 struct barrier_events {
     void *context;
@@ -26,7 +30,8 @@ struct barrier_events {
 /* What is known of one member, on the current connection. */
 struct barrier_peer {
     bool is_slow;
-    uint64_t answered_ns; /* When the last barrier was sent that it has answered or holds. */
+    uint64_t answered_ns;  /* When the last barrier was sent that it has answered or holds. */
+    uint64_t lease_end_ns; /* Of the last lease that it was granted. */
     struct client_counts counts;
     struct client_counts sent_counts; /* This node's, if the member is in another region. */
 };
@@ -56,6 +61,12 @@ void barriers_release(struct barriers *barriers);
  * during this call. */
 void barrier_start(struct barriers *barriers, const struct barrier_request *request,
                    struct callback waiter);
+/* Return true if the feature level and the regions let this node and `member` grant each other
+ * leases. */
+bool barriers_use_leases(const struct barriers *barriers, uint16_t member);
+/* Return true if a PONG that is sent now grants a lease, and record that lease. The call may send
+ * frames that must precede the PONG. */
+bool barriers_grant_lease(struct barriers *barriers, struct connection *connection);
 /* Handle WIRE_BARRIER and WIRE_BARRIER_ANSWER. */
 void barrier_on_request(struct barriers *barriers, struct connection *connection,
                         const struct control *control);

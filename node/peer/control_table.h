@@ -168,7 +168,10 @@ CONTROL(5, PONG, pong, on_pong, node, true,
     /* The time by which the sender deletes expired data, in Unix ms; 0: unknown. */
     FIELD_NUMBER(5, uint64_t, confirmed_ms, .max = INT64_MAX / 4)
     /* The sender has sent the pub/sub messages of all transactions that it began longer ago. */
-    FIELD_NUMBER(6, uint32_t, unpublished_ms))
+    FIELD_NUMBER(6, uint32_t, unpublished_ms)
+    /* SUBSCRIBERS has named every topic that needs the messages published until 180 ms after the
+     * PING. From feature level 1. */
+    FIELD_NUMBER(7, bool, grants_lease))
 
 /* The identity of a new cluster, which the receiver stores. */
 CONTROL(6, BOOTSTRAP, bootstrap, bootstrap_on_frame, &node->bootstrap, true,
@@ -211,12 +214,14 @@ CONTROL(13, GOSSIP_STATE, gossip_state, liveness_on_state, &node->liveness, true
     FIELD_BYTES(1, rumors)             /* As in a datagram. */
     FIELD_NUMBER(2, bool, wants_reply) /* The sender asks for the receiver's state. */)
 
-/* A pub/sub message. Its origin sends it to every member. */
+/* A pub/sub message. Its origin sends it to every member that may need it. */
 CONTROL(14, PUBLISH, publish, pubsub_bus_on_message, &node->bus, it->kind != CHANNEL_PATTERN,
     FIELD_NUMBER(1, enum channel_kind, kind, .max = CHANNEL_SHARD)
     FIELD_BYTES(2, channel)
     FIELD_BYTES(3, message)
-    FIELD_STRUCT(4, publication_order, order))
+    FIELD_STRUCT(4, publication_order, order)
+    /* If not 0: for how long the sender has kept it. From feature level 1. */
+    FIELD_NUMBER(5, uint64_t, age_ns))
 
 /* Flow control, sent every 256 KB. The window is 4 MB, plus 16 MB for messages that do not wait. */
 CONTROL(15, PUBLISH_ACK, publish_ack, pubsub_bus_on_ack, &node->bus, true,
@@ -256,7 +261,7 @@ CONTROL(134, SERVER_RESPONSE, server_response, peer_query_on_response, &node->qu
     FIELD_BYTES(1, body, .max = 128 * 1024))
 
 /* The topics of the sender that have changed. On a new connection, those are all. */
-CONTROL(135, SUBSCRIBERS, subscribers, subscribers_on_frame, &node->subscribers, true,
+CONTROL(135, SUBSCRIBERS, subscribers, pubsub_bus_on_subscribers, &node->bus, true,
     FIELD_NUMBER(1, uint64_t, seed) /* Of the hashes. */
     FIELD_LIST(2, control_topic, topics))
 

@@ -18,6 +18,16 @@ enum {
     STALL_FACTOR = 3, /* Times peer-alive-ms. */
 };
 
+enum {
+    /* One step may have to send the kept messages of all members. These limits bound its work. */
+    KEPT_COST_MAX = 8 * 1024 * 1024,
+    KEPT_OVERHEAD = 256,
+    LEASE_USED_MS = SUBSCRIBERS_LEASE_MS - 10, /* The rest allows for clocks of different speeds. */
+    DRIFT_DIVISOR = 512,                  /* For the same reason, an age is reduced by this part. */
+    ASK_INTERVAL_MS = LEASE_USED_MS - 50, /* A new lease arrives before the last one ends. */
+    ASK_AFTER_SENT = 8, /* The two frames of a lease add at most a quarter to so many messages. */
+};
+
 /* The highest possible max-value-bytes, plus a channel name. */
 static const uint64_t LARGE_SIZE_MAX = (512ULL << 20) + KEY_USER_MAX + 1024;
 
@@ -55,13 +65,26 @@ static struct pubsub_large take_queued(struct pubsub_bus *bus)
     return large;
 }
 
+static void stream_init(struct pubsub_stream *stream)
+{
+    *stream = (struct pubsub_stream){0};
+    buf_init(&stream->large_in, SIZE_MAX);
+    buf_init(&stream->unwanted.kept, SIZE_MAX);
+}
+
+static void stream_release(struct pubsub_stream *stream)
+{
+    buf_release(&stream->large_in);
+    buf_release(&stream->unwanted.kept);
+}
+
 void pubsub_bus_init(struct pubsub_bus *bus)
 {
     ASSERT(bus->large.number == 0);
     buf_init(&bus->large.channel, SIZE_MAX);
     list_init(&bus->queued);
     for (size_t i = 0; i < ARRAY_COUNT(bus->streams); i++) {
-        buf_init(&bus->streams[i].large_in, SIZE_MAX);
+        stream_init(&bus->streams[i]);
     }
 }
 
@@ -73,7 +96,7 @@ void pubsub_bus_release(struct pubsub_bus *bus)
         release_large(&bus->large);
     }
     for (uint16_t i = 0; i < bus->members->count; i++) {
-        buf_release(&bus->streams[i].large_in);
+        stream_release(&bus->streams[i]);
     }
 }
 
@@ -147,6 +170,128 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
         }
     }
     return may;
+}
+
+static void send_small(struct pubsub_bus *bus, uint16_t member,
+                       const struct control_publish *publish)
+{
+    link_send_control(bus->links, connection_of(bus, member),
+                      (struct control){.type = WIRE_PUBLISH, .publish = *publish});
+    bus->streams[member].sent += window_size_of(publish);
+}
+
+/* -- Messages without a known subscriber. The rules are those of model/message_routing_model.py. */
+
+static uint64_t cost_of(const struct control_publish *publish)
+{
+    return publish->channel.size + publish->message.size + KEPT_OVERHEAD;
+}
+
+static void keep(struct pubsub_unwanted *unwanted, const struct control_publish *publish,
+                 uint64_t published_ns)
+{
+    buf_put_be64(&unwanted->kept, published_ns);
+    buf_put_u8(&unwanted->kept, (uint8_t)publish->kind);
+    buf_put_varint(&unwanted->kept, publish->channel.size);
+    buf_put_bytes(&unwanted->kept, publish->channel);
+    buf_put_varint(&unwanted->kept, publish->message.size);
+    buf_put_bytes(&unwanted->kept, publish->message);
+    unwanted->kept_cost += cost_of(publish);
+}
+
+/* Read the next kept message, and return when it was published. */
+static uint64_t read_kept(struct reader *in, struct control_publish *publish)
+{
+    uint64_t published_ns = reader_be64(in);
+
+    *publish = (struct control_publish){.kind = reader_u8(in)};
+    publish->channel = reader_bytes(in, reader_varint(in));
+    publish->message = reader_bytes(in, reader_varint(in));
+    ASSERT(!in->failed);
+    return published_ns;
+}
+
+/* Rules 7 to 9. These messages had room in the window when they were kept. */
+static void send_kept(struct pubsub_bus *bus, uint16_t member)
+{
+    struct pubsub_unwanted *unwanted = &bus->streams[member].unwanted;
+    struct control_publish publish;
+
+    if (unwanted->kept_cost == 0) {
+        return;
+    }
+    for (struct reader in = reader_of(buf_bytes(&unwanted->kept)); reader_left(&in) > 0;) {
+        uint64_t published_ns = read_kept(&in, &publish);
+        publish.age_ns = MAX(bus->env->now.ns, published_ns + 1) - published_ns;
+        send_small(bus, member, &publish);
+        unwanted->recent_sent_count++;
+    }
+    buf_release(&unwanted->kept);
+    unwanted->kept_cost = 0;
+}
+
+/* Rules 1 and 2. */
+static void on_lease(struct pubsub_unwanted *unwanted, uint64_t asked_ns)
+{
+    struct buf kept = unwanted->kept;
+    struct control_publish publish;
+
+    *unwanted = (struct pubsub_unwanted){.lease_end_ns = asked_ns + LEASE_USED_MS * NS_PER_MS,
+                                         .asked_ns = MAX(unwanted->asked_ns, asked_ns)};
+    buf_init(&unwanted->kept, SIZE_MAX);
+    for (struct reader in = reader_of(buf_bytes(&kept)); reader_left(&in) > 0;) {
+        uint64_t published_ns = read_kept(&in, &publish);
+        if (published_ns >= unwanted->lease_end_ns) {
+            keep(unwanted, &publish, published_ns);
+        }
+    }
+    buf_release(&kept);
+}
+
+static void ask_for_lease(struct pubsub_bus *bus, uint16_t member)
+{
+    struct pubsub_unwanted *unwanted = &bus->streams[member].unwanted;
+
+    if (node_env_since_ms(bus->env, unwanted->asked_ns) >= ASK_INTERVAL_MS) {
+        unwanted->asked_ns = bus->env->now.ns;
+        unwanted->recent_cost = unwanted->recent_sent_count = 0;
+        link_send_control(bus->links, connection_of(bus, member),
+                          (struct control){.type = WIRE_PING, .request = unwanted->asked_ns});
+    }
+}
+
+/* Discard or keep a message without an id. Return false if the member must be sent it now. */
+static bool omit(struct pubsub_bus *bus, uint16_t member, const struct control_publish *publish,
+                 uint64_t published_ns)
+{
+    struct pubsub_unwanted *unwanted = &bus->streams[member].unwanted;
+    uint64_t cost = cost_of(publish), cost_max = KEPT_COST_MAX / bus->members->count;
+    bool has_lease = published_ns < unwanted->lease_end_ns || MUTANT(subscriber_lease_endless);
+
+    if (!link_is_up(bus->links, member) ||
+        (!has_lease && !barriers_use_leases(bus->barriers, member)) ||
+        subscribers_may_receive(bus->subscribers, member, publish->kind, publish->channel)) {
+        return false;
+    }
+    bool is_kept = !has_lease && unwanted->kept_cost + cost <= cost_max &&
+                   fits_window(bus, member, unwanted->kept_cost + cost, 0 /* overdraft */);
+    if (is_kept) {
+        keep(unwanted, publish, published_ns);
+    }
+    /* A lease is worth its frames if the room may run out soon, or if messages are sent in vain.
+     * One message counts at most like one that was sent. */
+    unwanted->recent_cost += MIN(cost, cost_max / 2 / ASK_AFTER_SENT);
+    if (unwanted->recent_cost >= cost_max / 2 || unwanted->recent_sent_count >= ASK_AFTER_SENT) {
+        ask_for_lease(bus, member);
+    }
+    return has_lease || is_kept;
+}
+
+void pubsub_bus_on_subscribers(struct pubsub_bus *bus, struct connection *connection,
+                               const struct control *control)
+{
+    subscribers_on_frame(bus->subscribers, connection, control);
+    send_kept(bus, connection->member);
 }
 
 /* -- Sending large messages. */
@@ -229,6 +374,7 @@ static void begin_large(struct pubsub_bus *bus)
             bus->dropped++;
             continue;
         }
+        send_kept(bus, i);
         stream->large_number = bus->large.number;
         stream->large_sent = 0;
     }
@@ -300,22 +446,27 @@ bool pubsub_bus_is_busy(const struct pubsub_bus *bus)
 
 static void publish_small(struct pubsub_bus *bus, const struct publication *publication)
 {
-    const struct control control = {.type = WIRE_PUBLISH,
-                                    .publish = {publication->kind, publication->channel,
-                                                publication->message, publication->order}};
-    uint64_t size = window_size_of(&control.publish);
+    const struct control_publish publish = {.kind = publication->kind,
+                                            .channel = publication->channel,
+                                            .message = publication->message,
+                                            .order = publication->order};
+    bool is_for_all = publication->order.id != 0 || publication->is_for_nodes; /* Rule 6. */
+    uint64_t published_ns = is_for_all ? 0 : node_env_read_clock_ns(bus->env);
 
     for (uint16_t i = 0; i < bus->members->count; i++) {
-        struct connection *connection = connection_of(bus, i);
-        if (!is_recipient(bus, i)) {
+        bool is_connected = connection_of(bus, i) != NULL;
+        if (!is_recipient(bus, i) ||
+            (is_connected && !is_for_all && omit(bus, i, &publish, published_ns))) {
             continue;
         }
-        if (connection == NULL || !fits_window(bus, i, size, OVERDRAFT_SIZE)) {
+        if (!MUTANT(kept_message_overtaken)) {
+            send_kept(bus, i);
+        }
+        if (is_connected && fits_window(bus, i, window_size_of(&publish), OVERDRAFT_SIZE)) {
+            send_small(bus, i, &publish);
+        } else {
             bus->dropped++;
-            continue;
         }
-        link_send_control(bus->links, connection, control);
-        bus->streams[i].sent += size;
     }
 }
 
@@ -409,9 +560,8 @@ void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member)
 
     ASSERT(connection_of(bus, member) == NULL);
     (void)abandon_large(bus, stream);
-    buf_release(&stream->large_in);
-    *stream = (struct pubsub_stream){0};
-    buf_init(&stream->large_in, SIZE_MAX);
+    stream_release(stream);
+    stream_init(stream);
     resume(bus);
 }
 
@@ -435,12 +585,15 @@ uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus)
 }
 
 void pubsub_bus_on_pong(struct pubsub_bus *bus, uint16_t member, uint64_t sent_ns,
-                        uint32_t unpublished_ms)
+                        const struct control_pong *pong)
 {
     struct pubsub_stream *stream = &bus->streams[member];
-    uint64_t age_ns = unpublished_ms * NS_PER_MS;
+    uint64_t age_ns = pong->unpublished_ms * NS_PER_MS;
 
     stream->received_ns = MAX(stream->received_ns, sent_ns - MIN(sent_ns, age_ns));
+    if (pong->grants_lease) {
+        on_lease(&stream->unwanted, sent_ns);
+    }
 }
 
 /* A publication that has arrived may still be held, for as long as any transaction lasts that has
@@ -488,6 +641,9 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
     for (uint16_t i = 0; i < bus->members->count; i++) {
         struct connection *connection = connection_of(bus, i);
         struct pubsub_stream *stream = &bus->streams[i];
+        if (stream->unwanted.kept_cost > 0 && !link_is_up(bus->links, i)) {
+            send_kept(bus, i);
+        }
         if (connection == NULL || stream->full_since_ns == 0) {
             continue;
         }
@@ -530,10 +686,15 @@ void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection
             bus->links, connection,
             (struct control){.type = WIRE_PUBLISH_ACK, .publish_ack = {stream->received}});
     }
-    const struct publication publication = {.kind = body->kind,
-                                            .channel = body->channel,
-                                            .message = body->message,
-                                            .order = body->order};
+    struct publication publication = {.kind = body->kind,
+                                      .channel = body->channel,
+                                      .message = body->message,
+                                      .order = body->order};
+    if (body->age_ns != 0) {
+        uint64_t now_ns = node_env_read_clock_ns(bus->env);
+        publication.published_before_ns =
+            now_ns + 1 - MIN(now_ns, body->age_ns - body->age_ns / DRIFT_DIVISOR);
+    }
     if (admit(bus, &publication)) {
         on_due(bus, 0, &publication);
     }

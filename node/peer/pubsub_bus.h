@@ -1,4 +1,4 @@
-/* node/peer/pubsub_bus.h - broadcasts pub/sub messages to the other nodes.
+/* node/peer/pubsub_bus.h - sends pub/sub messages to the nodes that need them.
  *
  * Messages share the peer connections with data, and arrive in order and at most once. A sliding
  * window per connection limits the unacknowledged bytes, so that data never waits long behind
@@ -11,11 +11,20 @@
  * committed cannot wait, so large ones are queued up to a limit, and dropped beyond it. Any message
  * with a `share` counts as large.
  *
+ * A member without a known subscriber is not sent a message (model/message_routing_model.py). Its
+ * subscription may be on the way, however, and SUBSCRIBE does not wait long. The message is
+ * therefore kept, until a PONG of the member grants a lease (barrier.h) that ends after the message
+ * was published. During a lease, nothing needs to be kept. The kept messages are sent after all if
+ * the member's subscriptions change, if it ceases to be live, or before any later message, such as
+ * one for which there is no room. They carry their age, so that later subscribers do not receive
+ * them. Any message can follow one that has an id, so those go to all members.
+ *
  * Every message passes through delivery.h, also on the node that publishes it. Each PONG reports up
  * to which time its sender has published the messages of its transactions. That tells a late
  * message from a lost one (rules 6 and 8 of model/message_order_model.py). */
 #pragma once
 
+#include "node/peer/barrier.h"
 #include "node/peer/delivery.h"
 #include "node/peer/link.h"
 #include "redis/host/cluster_view.h"
@@ -27,6 +36,16 @@ struct pubsub_bus_events {
     void (*deliver)(void *context, const struct publication *publication);
     /* The result of pubsub_bus_may_publish may have changed. */
     void (*resume)(void *context);
+};
+
+/* The messages for which one member has no known subscriber. */
+struct pubsub_unwanted {
+    struct buf kept;       /* Oldest first. */
+    uint64_t kept_cost;    /* Their bytes, plus a fixed amount for each. */
+    uint64_t lease_end_ns; /* The member needs none that is published before this time. */
+    uint64_t asked_ns;     /* When a PING last asked for a lease. */
+    uint64_t recent_cost;  /* Of all such messages since the last request or grant of a lease. */
+    uint64_t recent_sent_count; /* How many of them were sent after all. */
 };
 
 /* Flow control on the current connection to one member. Counters are in bytes. */
@@ -42,6 +61,7 @@ struct pubsub_stream {
     uint64_t received_ns;   /* The messages of its earlier transactions have arrived. */
     bool is_slow;           /* The windows are wide, until the member has caught up. */
     bool stalled;           /* The wait timed out, so publishers no longer wait for the member. */
+    struct pubsub_unwanted unwanted;
 };
 
 /* A large message. Its chunks are `channel` followed by `message`. */
@@ -61,6 +81,8 @@ struct pubsub_bus {
     const struct member_table *members;
     struct links *links;
     struct delivery *delivery;
+    struct subscribers *subscribers;
+    const struct barriers *barriers;
     struct pubsub_bus_events events;
 
     uint64_t dropped;          /* Messages dropped, counted once per member. */
@@ -74,7 +96,7 @@ struct pubsub_bus {
     struct pubsub_stream streams[CONFIGURATION_MEMBERS_MAX];
 };
 
-/* Initialize the bus. The caller has set the first five fields and zeroed the rest. */
+/* Initialize the bus. The caller has set the first seven fields and zeroed the rest. */
 void pubsub_bus_init(struct pubsub_bus *bus);
 /* Free all buffered messages. */
 void pubsub_bus_release(struct pubsub_bus *bus);
@@ -82,8 +104,8 @@ void pubsub_bus_release(struct pubsub_bus *bus);
 /* Return whether a client may publish `size` bytes now; `last` is the number of the client's last
  * large message. After a false result, `resume` signals when to ask again. */
 bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last);
-/* Send a message to all other members. A message that is large or follows others gets an id if it
- * has none. */
+/* Send a message to the members that may need it. A message that is large or follows others gets an
+ * id if it has none. */
 struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication);
 /* Return whether a large message is in flight. */
 bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
@@ -93,10 +115,13 @@ bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
 bool pubsub_bus_needs_pongs(const struct pubsub_bus *bus);
 /* Return the `unpublished_ms` of a PONG that is sent now. */
 uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus);
-/* Record the `unpublished_ms` with which a member has answered a PING that was sent at `sent_ns`.
- */
+/* Record the `unpublished_ms` and the lease with which a member has answered a PING that was sent
+ * at `sent_ns`. */
 void pubsub_bus_on_pong(struct pubsub_bus *bus, uint16_t member, uint64_t sent_ns,
-                        uint32_t unpublished_ms);
+                        const struct control_pong *pong);
+/* Handle WIRE_SUBSCRIBERS, and send the messages that were kept for the member. */
+void pubsub_bus_on_subscribers(struct pubsub_bus *bus, struct connection *connection,
+                               const struct control *control);
 
 /* Handle WIRE_PUBLISH. */
 void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,

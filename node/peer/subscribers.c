@@ -10,6 +10,7 @@ enum {
     CHANNEL_SIZE = 48, /* The memory of a member's channel, in a map that may be a third full. */
     RESEND_MS = 10,    /* The pause between two frames of a long list. */
     MATCH_STEPS = GLOB_STEPS / 8,
+    OMIT_STEPS = 1024, /* If a member's patterns take more work, it is cheaper to send a message. */
 };
 
 /* A channel or pattern of this node, or a pattern of another. */
@@ -232,12 +233,15 @@ void subscribers_on_closed(struct subscribers *subscribers, uint16_t index)
     map_init(&member->channels);
 }
 
-/* Return the member's subscribers of matching patterns, and reduce `*steps` by the work. */
-static uint64_t count_by_patterns(const struct member_subscribers *member, struct bytes channel,
-                                  uint64_t *steps)
+/* Return the member's subscribers that receive a message, and reduce `*steps` by the work. */
+static uint64_t count_at(const struct member_subscribers *member, enum channel_kind kind,
+                         struct bytes channel, uint64_t *steps)
 {
-    uint64_t count = 0;
+    uint64_t count = (uintptr_t)map_get(&member->channels, hash_of(member->seed, kind, channel));
 
+    if (kind != CHANNEL_NAME) {
+        return count;
+    }
     MAP_FOR (i, &member->patterns) {
         const struct topic_count *topic = member->patterns.slots[i].value;
         enum glob_result result = glob_match(topic->pattern, channel, steps);
@@ -261,9 +265,7 @@ uint64_t subscribers_count(const struct subscribers *subscribers, enum channel_k
         if ((member->size == 0 && !member->is_partial) || !link_is_up(subscribers->links, i)) {
             continue;
         }
-        uint64_t count =
-            (uintptr_t)map_get(&member->channels, hash_of(member->seed, kind, channel));
-        count += kind == CHANNEL_NAME ? count_by_patterns(member, channel, &steps) : 0;
+        uint64_t count = count_at(member, kind, channel, &steps);
         if (where != NULL && (count > 0 || member->is_partial || steps == 0)) {
             member_set_add(where, i);
         }
@@ -276,6 +278,16 @@ bool subscribers_exist(const struct subscribers *subscribers)
 {
     return subscribers->members->count > 1 &&
            (subscribers->own_count > 0 || subscribers->remote_size > 0);
+}
+
+bool subscribers_may_receive(const struct subscribers *subscribers, uint16_t index,
+                             enum channel_kind kind, struct bytes channel)
+{
+    const struct member_subscribers *member = &subscribers->of[index];
+    uint64_t steps = OMIT_STEPS;
+
+    return member->is_partial ||
+           (member->size > 0 && (count_at(member, kind, channel, &steps) > 0 || steps == 0));
 }
 
 /* -- Life cycle. */

@@ -3,8 +3,8 @@
  *
  * A node lists its topics in the order of their last change, and sends each member those that it
  * has not had yet. A new connection thus gets all of them, and an established one only the changes.
- * A channel travels as a hash. The counts serve the reply of PUBLISH. Messages go to all nodes in
- * any case, so a count that is late or missing loses none. */
+ * A channel travels as a hash. The counts serve the reply of PUBLISH, and tell which members
+ * need a message (pubsub_bus.h). */
 #pragma once
 
 #include "base/map.h"
@@ -54,10 +54,14 @@ bool subscribers_send(struct subscribers *subscribers, struct connection *connec
  * be too low is added too. */
 uint64_t subscribers_count(const struct subscribers *subscribers, enum channel_kind kind,
                            struct bytes channel, struct member_set *where);
+/* Return false if none of the known subscribers of the member with this index receives a message.
+ * The work on patterns is bounded, and the result is true beyond that bound. */
+bool subscribers_may_receive(const struct subscribers *subscribers, uint16_t index,
+                             enum channel_kind kind, struct bytes channel);
 /* Return true if there are other members, and any node has a subscriber. */
 bool subscribers_exist(const struct subscribers *subscribers);
 
-/* Handle WIRE_SUBSCRIBERS. */
+/* Record the topics of a WIRE_SUBSCRIBERS. */
 void subscribers_on_frame(struct subscribers *subscribers, struct connection *connection,
                           const struct control *control);
 /* Begin to send a member that has connected all of this node's topics. */

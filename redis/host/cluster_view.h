@@ -155,6 +155,10 @@ struct publication {
     struct bytes channel, message;
     struct refbuf *share; /* The refcounted buffer that holds a large message, otherwise NULL. */
     struct publication_order order;
+    bool is_for_nodes; /* Every node needs the message, even without a subscriber. */
+    /* If not 0, only the subscriptions that were confirmed before this monotonic time receive it.
+     */
+    uint64_t published_before_ns;
 };
 
 /* What has become of a message that this node has published. */
@@ -211,8 +215,9 @@ static inline void client_counts_add(struct client_counts *sum, const struct cli
 /* A wait for other nodes to act on this node's messages and subscriptions (node/peer/barrier.h). */
 struct barrier_request {
     const struct member_set *members; /* NULL: all. */
-    uint64_t follows;                 /* published.id of the last message. */
-    bool wants_counts;                /* The result must have current numbers of clients. */
+    bool outlasts_leases; /* Afterwards, no node omits a message for the current subscribers. */
+    uint64_t follows;     /* published.id of the last message. */
+    bool wants_counts;    /* The result must have current numbers of clients. */
 };
 
 /* A publication is large if its channel and message together exceed this many bytes. */

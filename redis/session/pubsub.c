@@ -206,6 +206,7 @@ void pubsub_subscribe(struct session *session, enum channel_kind kind, struct by
     struct subscription *subscription = mem_alloc_zero(1, sizeof(*subscription));
     subscription->topic = topic;
     subscription->session = session;
+    subscription->confirmed_ns = UINT64_MAX;
     subscription->hash = hash_subscription(session, topic);
     subscription->next = map_set(&pubsub->subscriptions, subscription->hash, subscription);
     list_push_back(&topic->subscriptions, &subscription->topic_link);
@@ -215,6 +216,21 @@ void pubsub_subscribe(struct session *session, enum channel_kind kind, struct by
     session->subscriptions.counts[kind]++;
     session->subscriptions.bytes += pubsub_cost(name);
     pubsub->bytes += sizeof(*subscription);
+}
+
+void pubsub_confirm(struct session *session)
+{
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        struct list *all = &session->subscriptions.lists[i];
+        for (struct list *item = all->prev; item != all; item = item->prev) {
+            struct subscription *subscription =
+                CONTAINER_OF(item, struct subscription, session_link);
+            if (subscription->confirmed_ns != UINT64_MAX) {
+                break;
+            }
+            subscription->confirmed_ns = session->clients->now.ns;
+        }
+    }
 }
 
 static void subscription_free(struct subscription *subscription)
@@ -318,7 +334,13 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
         buf_printf(&encoded.buf, "$%zu\r\n", size);
     }
     LIST_FOR (item, &topic->subscriptions) {
-        struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
+        const struct subscription *subscription =
+            CONTAINER_OF(item, struct subscription, topic_link);
+        struct session *session = subscription->session;
+        if (publication->published_before_ns != 0 &&
+            subscription->confirmed_ns >= publication->published_before_ns) {
+            continue;
+        }
         if (names_key && (checked == NULL || session->user != checked->user ||
                           session->database != checked->database)) {
             checked = session;

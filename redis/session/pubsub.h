@@ -35,6 +35,7 @@ struct subscription {
     struct topic *topic;
     struct session *session;
     uint64_t hash;
+    uint64_t confirmed_ns; /* UINT64_MAX until pubsub_confirm. */
 };
 
 struct session_subscriptions {
@@ -86,6 +87,8 @@ void pubsub_attach(struct session *session);
 size_t pubsub_cost(struct bytes name);
 /* Subscribe the session to `name`, which is copied. An existing subscription is left unchanged. */
 void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name);
+/* Record that the client is now told of the session's new subscriptions. */
+void pubsub_confirm(struct session *session);
 /* Remove the session's subscription to `name`, if it has one. */
 void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name);
 /* Remove all subscriptions of the session. */
@@ -115,7 +118,7 @@ uint64_t pubsub_count_receivers(const struct clients *clients, enum channel_kind
  */
 struct publisher pubsub_begin(struct clients *clients, struct session *session,
                               struct publication_order order);
-/* Publish a message to all nodes. Its bytes are borrowed until pubsub_end. */
+/* Publish a message in the cluster. Its bytes are borrowed until pubsub_end. */
 void pubsub_add(struct publisher *publisher, const struct publication *message);
 /* Return how many subscribers of other nodes the reply to a PUBLISH of `message` counts. Cluster
  * mode counts none, as Redis Cluster does. */

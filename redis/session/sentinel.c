@@ -132,7 +132,8 @@ static void share_asker(struct session *session, struct bytes host,
                                            (const char *)host.data, master->name);
         (void)io->publish(io->context, &(struct publication){.kind = CHANNEL_SHARD,
                                                              .channel = ASKED_CHANNEL,
-                                                             .message = bytes_of(message)});
+                                                             .message = bytes_of(message),
+                                                             .is_for_nodes = true});
     }
 }
 

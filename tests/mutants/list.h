@@ -93,6 +93,8 @@
     X(message_not_held, 19, "a message waits for those that it follows")                           \
     X(late_message_passed_over, 19, "a message is awaited while its transaction is in flight")     \
     X(publish_not_awaited, 19, "PUBLISH replies after the other nodes have delivered the message") \
+    X(subscriber_lease_endless, 19, "a message is discarded only under a lease")                   \
+    X(kept_message_overtaken, 19, "the messages kept for a member precede any later one")          \
     X(double_coordination, 17, "a node that forwards a write does not also coordinate it")         \
     X(slow_coordinator_selected, 15, "transactions are not forwarded to a very slow replica")      \
     X(forward_loop, 17, "a replica coordinates a forwarded request itself")                        \

@@ -19,6 +19,7 @@
 #include "tests/sim/check/reconfiguration.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/skew.h"
+#include "tests/sim/check/subscriptions.h"
 #include "tests/sim/check/totals.h"
 #include "tests/sim/check/undo.h"
 #include "tests/sim/faults/net_partition.h"
@@ -154,6 +155,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     scans_begin(sim);
     undo_begin(sim);
     messages_begin(sim);
+    subscriptions_begin(sim);
     evictions_begin(sim);
     backups_begin(sim);
     faults_begin(sim);
@@ -174,6 +176,7 @@ static void end(struct sim *sim)
     scans_release(sim);
     undo_release(sim);
     messages_release(sim);
+    subscriptions_release(sim);
     evictions_release(sim);
     backups_release(sim);
     workload_release(sim);

@@ -119,14 +119,15 @@ struct sim {
     struct sim_workload workload;
     struct sim_transactions transactions;
     struct sim_collections collections;
-    struct sim_caches *caches;         /* NULL if the run has none. */
-    struct sim_scans *scans;           /* NULL if the run has none. */
-    struct sim_messages *messages;     /* Likewise. */
-    struct sim_evictions *evictions;   /* Likewise. */
-    struct sim_convergent *convergent; /* Likewise. */
-    struct sim_backups *backups;       /* Likewise. */
-    struct sim_undo *undo;             /* Likewise. */
-    struct sim_regions *regions;       /* Likewise. */
+    struct sim_caches *caches;               /* NULL if the run has none. */
+    struct sim_scans *scans;                 /* NULL if the run has none. */
+    struct sim_messages *messages;           /* Likewise. */
+    struct sim_subscriptions *subscriptions; /* Likewise. */
+    struct sim_evictions *evictions;         /* Likewise. */
+    struct sim_convergent *convergent;       /* Likewise. */
+    struct sim_backups *backups;             /* Likewise. */
+    struct sim_undo *undo;                   /* Likewise. */
+    struct sim_regions *regions;             /* Likewise. */
     struct sim_excuses *excuses;
     struct sim_invariants invariants;
     struct sim_damage damage;

@@ -123,6 +123,7 @@ static void on_confirmed(struct call *call, const void *answer)
         return;
     }
     if (call->session != NULL) {
+        pubsub_confirm(call->session);
         output_release(call->session);
     }
     call_finish(call);
@@ -130,7 +131,7 @@ static void on_confirmed(struct call *call, const void *answer)
 
 static void await_peers(struct call *call)
 {
-    const struct barrier_request request = {.members = NULL};
+    const struct barrier_request request = {.outlasts_leases = true};
 
     operation_query(call, (struct cluster_query){CLUSTER_QUERY_BARRIER, .barrier = &request},
                     on_confirmed, NULL /* busy */);
@@ -142,6 +143,9 @@ static enum run end_confirmations(struct invocation *in)
     bool delays_exec = in->session->multi != NULL && awaits_peers(in);
 
     if (in->reply.buf != &in->call->args && !delays_exec) {
+        if (in->session->output.held == NULL) {
+            pubsub_confirm(in->session);
+        }
         return RUN_REPLIED;
     }
     if (in->session->input.has_more && !delays_exec) {

@@ -215,8 +215,9 @@ def mass_expiry_completes_promptly(cluster):
 
 
 def a_paused_node_blocks_no_publisher(cluster):
-    with cluster[0].connect() as publisher, cluster[2].connect() as listener:
+    with cluster[0].connect() as publisher, cluster[2].connect() as listener, cluster[2].connect() as flooded:
         listener.call("SUBSCRIBE", "calm")
+        flooded.call("SUBSCRIBE", "flood")
         before = int(publisher.info()["peer_publishes_dropped"])
         cluster[2].pause()
         try:
@@ -227,6 +228,23 @@ def a_paused_node_blocks_no_publisher(cluster):
         finally:
             cluster[2].resume()
         wait_until(lambda: listener_hears(publisher, listener), "messages arrive again")
+
+
+def a_paused_publisher_misses_no_subscription(cluster):
+    """The node finds the PUBLISH first when it resumes, because a part of it has arrived before the subscription."""
+    for channel in ("first", "second", "third"):
+        cluster.wait_all_live()
+        with cluster[0].connect() as publisher, cluster[1].connect() as listener:
+            publisher.pipeline([("PUBLISH", "nobody", b"x" * 100000)] * 20)  # The node asks for leases.
+            request = encode("PUBLISH", channel, "1") + encode("PUBLISH", channel, "2")
+            cluster[0].pause()
+            try:
+                publisher.send(request[:1])
+                listener.call("SUBSCRIBE", channel)
+                publisher.send(request[1:])
+            finally:
+                cluster[0].resume()
+            check_equal([listener.read()[2] for _ in range(2)], [b"1", b"2"], "the messages")
 
 
 def listener_hears(publisher, listener):
@@ -256,7 +274,7 @@ def body():
                     an_idle_subscriber_receives_a_message_of_any_size, python_redis_listens,
                     a_stalled_subscriber_is_disconnected, keyspace_events_are_published_once,
                     mass_expiry_completes_promptly,
-                    a_paused_node_blocks_no_publisher,
+                    a_paused_publisher_misses_no_subscription, a_paused_node_blocks_no_publisher,
                     a_message_that_cannot_be_sent_is_counted], cluster)
 
 

@@ -9,6 +9,7 @@
 #include "tests/sim/check/latency.h"
 #include "tests/sim/check/messages.h"
 #include "tests/sim/check/scans.h"
+#include "tests/sim/check/subscriptions.h"
 #include "tests/sim/check/undo.h"
 #include "tests/sim/sim.h"
 
@@ -186,6 +187,10 @@ void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
         evictions_on_open(sim, index);
         return;
     }
+    if (index >= SUBSCRIPTIONS_FIRST_CLIENT) {
+        subscriptions_on_change(sim, index, true /* is_open */);
+        return;
+    }
     if (index >= MESSAGES_FIRST_CLIENT) {
         messages_on_open(sim, index);
         return;
@@ -232,6 +237,10 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
     }
     if (index >= EVICTIONS_FIRST_CLIENT) {
         evictions_on_bytes(sim, index, bytes);
+        return;
+    }
+    if (index >= SUBSCRIPTIONS_FIRST_CLIENT) {
+        subscriptions_on_bytes(sim, index, bytes);
         return;
     }
     if (index >= MESSAGES_FIRST_CLIENT) {
@@ -287,6 +296,10 @@ void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
     }
     if (index >= EVICTIONS_FIRST_CLIENT) {
         evictions_on_closed(sim, index);
+        return;
+    }
+    if (index >= SUBSCRIPTIONS_FIRST_CLIENT) {
+        subscriptions_on_change(sim, index, false /* is_open */);
         return;
     }
     if (index >= MESSAGES_FIRST_CLIENT) {

@@ -1,6 +1,7 @@
 /* tests/unit/node/test_message_counts.c - the messages that commands cost among many members. */
 #include "base/time_units.h"
 #include "node/peer/wire.h"
+#include "ring/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -46,19 +47,26 @@ static unsigned count_in_output(const char *text)
     return count;
 }
 
-static void start(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count)
+static void start_at_level(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count,
+                           uint8_t feature_level)
 {
     cluster_init(cluster, nodes_count);
     cluster_set_members(cluster, nodes_count);
     cluster->options->partitions = partitions_count;
     cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
     for (unsigned i = 0; i < nodes_count; i++) {
+        cluster->hosts[i].feature_level = feature_level;
         cluster_start(cluster, i);
     }
     cluster_run(cluster, 2 * NS_PER_SECOND);
     cluster->hooks.effect = observe;
     buf_init(&output, SIZE_MAX);
     reset_counts();
+}
+
+static void start(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count)
+{
+    start_at_level(cluster, nodes_count, partitions_count, feature_level_supported());
 }
 
 static void stop(struct cluster *cluster)
@@ -258,7 +266,256 @@ TEST(a_round_of_info_survives_a_hung_member_and_clients_that_leave)
 }
 END_TEST
 
-UNIT_MAIN(a_round_of_info_survives_a_hung_member_and_clients_that_leave,
+/* -- PUBLISH. */
+
+enum { REPEATS = 40 };
+
+/* Send the first node a command every 10 ms, and count anew. */
+static void repeat(struct cluster *cluster, const char *line)
+{
+    reset_counts();
+    for (unsigned i = 0; i < REPEATS; i++) {
+        send_line(cluster, 0, line);
+        cluster_run(cluster, 10 * NS_PER_MS);
+    }
+}
+
+TEST(a_message_goes_only_to_the_members_with_a_subscriber)
+{
+    static const struct {
+        const char *line;
+        unsigned members_count;
+    } CASES[] = {{"PUBLISH other text\r\n", 0},  {"PUBLISH news text\r\n", 2},
+                 {"PUBLISH nails text\r\n", 1},  {"SPUBLISH news text\r\n", 1},
+                 {"SPUBLISH nails text\r\n", 0}, {"GET text\r\n", 1}};
+    struct cluster cluster;
+
+    start(&cluster, NODES, 64);
+    send_line(&cluster, 0, "CONFIG SET notify-keyspace-events Em$\r\n");
+    repeat(&cluster, "PUBLISH other text\r\n");
+    ck_assert_uint_eq(frames[WIRE_PUBLISH], 0);
+    repeat(&cluster, "SET k v\r\n");
+    ck_assert_uint_eq(frames[WIRE_PUBLISH], 0);
+
+    send_line(&cluster, 1, "SUBSCRIBE news\r\n");
+    send_line(&cluster, 2, "PSUBSCRIBE n*\r\n");
+    send_line(&cluster, 3, "SSUBSCRIBE news\r\n");
+    send_line(&cluster, 4, "SUBSCRIBE __keyevent@0__:keymiss\r\n");
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        repeat(&cluster, CASES[i].line); /* This may bring along the messages of the last case. */
+        repeat(&cluster, CASES[i].line);
+        ck_assert_uint_eq(frames[WIRE_PUBLISH], REPEATS * CASES[i].members_count);
+        ck_assert_uint_eq(count_in_output("text"), REPEATS * CASES[i].members_count);
+    }
+    stop(&cluster);
+}
+END_TEST
+
+TEST(a_lone_message_costs_nothing_from_the_feature_level_on)
+{
+    for (uint8_t level = 0; level <= FEATURE_LEVEL_2_1; level++) {
+        struct cluster cluster;
+        start_at_level(&cluster, 3, 4, level);
+        for (unsigned i = 0; i < REPEATS; i++) {
+            unsigned pings_count = frames[WIRE_PING];
+            send_line(&cluster, 0, "PUBLISH other text\r\n");
+            ck_assert_uint_eq(frames[WIRE_PING], pings_count);
+            cluster_run(&cluster, 330 * NS_PER_MS);
+        }
+        ck_assert_uint_eq(frames[WIRE_PUBLISH], level == 0 ? 2 * REPEATS : 0);
+        stop(&cluster);
+    }
+}
+END_TEST
+
+/* Publish 8 MB without subscribers in 400 ms, which is more than a node keeps. */
+static void flood(struct cluster *cluster)
+{
+    const char *line = arena_printf(&cluster->arena, "PUBLISH other %020000d\r\n", 0);
+    uint64_t id = cluster_connect(cluster, 0, LISTENER_STANDALONE);
+
+    reset_counts();
+    for (unsigned ms = 0; ms < 400; ms++) {
+        cluster_send(cluster, 0, id, bytes_of(line));
+        cluster_run(cluster, NS_PER_MS);
+    }
+}
+
+TEST(a_flood_without_subscribers_costs_a_few_pings)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    flood(&cluster);
+    ck_assert_uint_eq(frames[WIRE_PUBLISH], 0);
+    ck_assert_uint_le(frames[WIRE_PING], 14);
+    cluster_pause(&cluster, 1, cluster.now_ns + NS_PER_SECOND);
+    flood(&cluster);
+    ck_assert_uint_ge(frames[WIRE_PUBLISH], 100); /* The room for a silent member is limited. */
+    stop(&cluster);
+}
+END_TEST
+
+TEST(messages_for_others_do_not_keep_following_the_wanted_ones)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    send_line(&cluster, 1, "SUBSCRIBE c0\r\n");
+    for (unsigned i = 0; i < 1000; i++) {
+        cluster_run(&cluster, NS_PER_MS);
+        send_line(&cluster, 0, arena_printf(&cluster.arena, "PUBLISH c%u text\r\n", i % 10));
+    }
+    ck_assert_uint_eq(count_in_output("text"), 100);
+    ck_assert_uint_le(frames[WIRE_PUBLISH], 200);
+    stop(&cluster);
+}
+END_TEST
+
+static struct route delay_second_to_first(struct cluster *cluster, unsigned from, unsigned to)
+{
+    return (struct route){.delay_ns = from == 1 && to == 0 ? 600 * NS_PER_MS : cluster->network_ns};
+}
+
+TEST(a_late_subscription_gets_exactly_the_later_messages_in_order)
+{
+    for (unsigned has_second = 0; has_second <= 1; has_second++) {
+        struct cluster cluster;
+        start(&cluster, 3, 4);
+        send_line(&cluster, 1, "SUBSCRIBE old\r\n");
+        cluster_run(&cluster, 10 * NS_PER_MS);
+        cluster.hooks.route = delay_second_to_first;
+        cluster_run(&cluster, 200 * NS_PER_MS);
+        send_line(&cluster, 0, "PUBLISH news early\r\n");
+        send_line(&cluster, 1, "SUBSCRIBE news\r\n");
+        cluster_run(&cluster, 201 * NS_PER_MS);
+        ck_assert_uint_eq(count_in_output("subscribe"), 2);
+        send_line(&cluster, 0,
+                  has_second ? "PUBLISH news first\r\nPUBLISH old second\r\n"
+                             : "PUBLISH news first\r\n");
+        cluster_run(&cluster, 410 * NS_PER_MS);
+        ck_assert_uint_eq(frames[WIRE_PUBLISH], 2 + has_second);
+        ck_assert_uint_eq(count_in_output("early"), 0);
+        ck_assert_uint_eq(count_in_output("first"), 1);
+        ck_assert_uint_eq(count_in_output("first\r\n*3\r\n$7\r\nmessage\r\n$3\r\nold"), has_second);
+        stop(&cluster);
+    }
+}
+END_TEST
+
+TEST(a_subscription_gets_no_earlier_message)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    for (unsigned i = 0; i < REPEATS; i++) {
+        send_line(&cluster, 0, arena_printf(&cluster.arena, "PUBLISH c%u early\r\n", i));
+        send_line(&cluster, 1,
+                  arena_printf(&cluster.arena,
+                               i % 2 == 0 ? "SUBSCRIBE c%u\r\n"
+                                          : "HELLO 3\r\nMULTI\r\nSUBSCRIBE c%u\r\nEXEC\r\n",
+                               i));
+        cluster_run(&cluster, 10 * NS_PER_MS);
+    }
+    ck_assert_uint_ge(frames[WIRE_PUBLISH], 2);
+    ck_assert_uint_eq(count_in_output("early"), 0);
+    stop(&cluster);
+}
+END_TEST
+
+TEST(a_subscription_that_the_publisher_has_not_seen_misses_no_message)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    flood(&cluster);
+    cluster_block(&cluster, 1, 0, true /* on */);
+    uint64_t begin_ns = cluster.now_ns;
+    send_line(&cluster, 1, "SUBSCRIBE news\r\n");
+    while (count_in_output("subscribe") == 0) {
+        ck_assert(cluster_step(&cluster, begin_ns + 201 * NS_PER_MS));
+    }
+    repeat(&cluster, "PUBLISH news text\r\n");
+    cluster_block(&cluster, 1, 0, false /* on */);
+    cluster_run(&cluster, 20 * NS_PER_MS);
+    ck_assert_uint_eq(count_in_output("text"), REPEATS);
+    stop(&cluster);
+}
+END_TEST
+
+TEST(a_member_that_was_slow_gets_leases_again)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    cluster_pause(&cluster, 0, cluster.now_ns + 500 * NS_PER_MS);
+    send_line(&cluster, 1, "SUBSCRIBE news\r\n");
+    cluster_run(&cluster, 3 * NS_PER_SECOND);
+    flood(&cluster);
+    flood(&cluster);
+    ck_assert_uint_eq(frames[WIRE_PUBLISH], 0);
+    stop(&cluster);
+}
+END_TEST
+
+TEST(a_member_with_too_many_patterns_gets_every_message)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    uint64_t id = cluster_connect(&cluster, 1, LISTENER_STANDALONE);
+    for (unsigned i = 0; i < 1000; i++) {
+        cluster_send(&cluster, 1, id,
+                     bytes_of(arena_printf(&cluster.arena, "PSUBSCRIBE *%u*\r\n", i)));
+    }
+    repeat(&cluster, "PUBLISH other text\r\n");
+    repeat(&cluster, "PUBLISH other text\r\n");
+    ck_assert_uint_eq(frames[WIRE_PUBLISH], REPEATS);
+    stop(&cluster);
+}
+END_TEST
+
+/* -- Tracking and users. */
+
+TEST(only_the_feeds_in_use_are_pinged_often)
+{
+    struct cluster cluster;
+
+    start(&cluster, NODES, 64);
+    send_line(&cluster, 0, "HELLO 3\r\nCLIENT TRACKING ON\r\nGET k\r\n");
+    cluster_run(&cluster, NS_PER_SECOND);
+    reset_counts();
+    cluster_run(&cluster, 10 * NS_PER_SECOND);
+    ck_assert_uint_le(frames[MESSAGE_TRACK], 3 * 20 + NODES);
+    ck_assert_uint_eq(count_in_output("invalidate"), 0);
+    stop(&cluster);
+}
+END_TEST
+
+TEST(the_reports_on_users_get_no_responses)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    send_line(&cluster, 0, "GET k\r\n");
+    cluster_run(&cluster, 2 * NS_PER_SECOND);
+    ck_assert_uint_eq(frames[WIRE_SERVER_QUERY], 2);
+    ck_assert_uint_eq(frames[WIRE_SERVER_RESPONSE], 0);
+    stop(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(a_message_goes_only_to_the_members_with_a_subscriber,
+          a_lone_message_costs_nothing_from_the_feature_level_on,
+          a_flood_without_subscribers_costs_a_few_pings,
+          messages_for_others_do_not_keep_following_the_wanted_ones,
+          a_late_subscription_gets_exactly_the_later_messages_in_order,
+          a_subscription_gets_no_earlier_message,
+          a_subscription_that_the_publisher_has_not_seen_misses_no_message,
+          a_member_that_was_slow_gets_leases_again,
+          a_member_with_too_many_patterns_gets_every_message,
+          only_the_feeds_in_use_are_pinged_often, the_reports_on_users_get_no_responses,
+          a_round_of_info_survives_a_hung_member_and_clients_that_leave,
           a_small_count_does_not_make_batches_small, a_batch_on_slow_disks_ends_in_time,
           a_batch_keeps_the_partitions_before_those_of_a_slow_member,
           a_burst_of_clients_shares_the_rounds_of_info,
