@@ -211,13 +211,14 @@ static uint64_t read_kept(struct reader *in, struct control_publish *publish)
     return published_ns;
 }
 
-/* Rules 7 to 9. These messages had room in the window when they were kept. */
+/* Rules 7 to 9. These messages had room in the window when they were kept. The loss of a
+ * connection can resume a publisher before pubsub_bus_on_closed has discarded them. */
 static void send_kept(struct pubsub_bus *bus, uint16_t member)
 {
     struct pubsub_unwanted *unwanted = &bus->streams[member].unwanted;
     struct control_publish publish;
 
-    if (unwanted->kept_cost == 0) {
+    if (unwanted->kept_cost == 0 || connection_of(bus, member) == NULL) {
         return;
     }
     for (struct reader in = reader_of(buf_bytes(&unwanted->kept)); reader_left(&in) > 0;) {

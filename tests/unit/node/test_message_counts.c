@@ -443,6 +443,31 @@ TEST(a_subscription_that_the_publisher_has_not_seen_misses_no_message)
 }
 END_TEST
 
+TEST(a_command_that_a_lost_link_resumes_may_publish)
+{
+    static const char *const WAITING[] = {"GET k", "SET k v", "DBSIZE", "SCAN 0",
+                                          "CLIENT TRACKING ON"};
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    cluster_pause(&cluster, 1, cluster.now_ns + NS_PER_SECOND);
+    cluster_pause(&cluster, 2, cluster.now_ns + NS_PER_SECOND);
+    cluster_run(&cluster, 200 * NS_PER_MS);
+    send_line(&cluster, 0, "PUBLISH other kept\r\n");
+    for (size_t i = 0; i < ARRAY_COUNT(WAITING); i++) {
+        send_line(&cluster, 0,
+                  arena_printf(&cluster.arena, "%s\r\nRESET\r\nPUBLISH other text\r\nPING\r\n",
+                               WAITING[i]));
+    }
+    cluster_run(&cluster, 10 * NS_PER_MS);
+    cluster_reset(&cluster, 0, 1);
+    cluster_reset(&cluster, 0, 2);
+    cluster_run(&cluster, 5 * NS_PER_SECOND);
+    ck_assert_uint_eq(count_in_output("PONG"), ARRAY_COUNT(WAITING));
+    stop(&cluster);
+}
+END_TEST
+
 TEST(a_member_that_was_slow_gets_leases_again)
 {
     struct cluster cluster;
@@ -505,7 +530,8 @@ TEST(the_reports_on_users_get_no_responses)
 }
 END_TEST
 
-UNIT_MAIN(a_message_goes_only_to_the_members_with_a_subscriber,
+UNIT_MAIN(a_command_that_a_lost_link_resumes_may_publish,
+          a_message_goes_only_to_the_members_with_a_subscriber,
           a_lone_message_costs_nothing_from_the_feature_level_on,
           a_flood_without_subscribers_costs_a_few_pings,
           messages_for_others_do_not_keep_following_the_wanted_ones,
