@@ -62,6 +62,7 @@ void shutdown_begin(struct node *node)
         node_env_move(env, NODE_STOPPING);
         node_env_mark(env, DIRTY_VIEW);
         node->shutdown.began_ns = env->now.ns;
+        pubsub_bus_drain(&node->bus);
         heartbeat_ping_all(&node->heartbeat);
         clients_drain(node->clients, env->now, was_serving);
         quorum_drain(env->quorum, env->now, node_env_after_ns(env, DRAIN_MS));

@@ -274,7 +274,8 @@ static bool omit(struct pubsub_bus *bus, uint16_t member, const struct control_p
         subscribers_may_receive(bus->subscribers, member, publish->kind, publish->channel)) {
         return false;
     }
-    bool is_kept = !has_lease && unwanted->kept_cost + cost <= cost_max &&
+    bool is_kept = !has_lease && bus->env->state != NODE_STOPPING &&
+                   unwanted->kept_cost + cost <= cost_max &&
                    fits_window(bus, member, unwanted->kept_cost + cost, 0 /* overdraft */);
     if (is_kept) {
         keep(unwanted, publish, published_ns);
@@ -293,6 +294,14 @@ void pubsub_bus_on_subscribers(struct pubsub_bus *bus, struct connection *connec
 {
     subscribers_on_frame(bus->subscribers, connection, control);
     send_kept(bus, connection->member);
+}
+
+void pubsub_bus_drain(struct pubsub_bus *bus)
+{
+    ASSERT(bus->env->state == NODE_STOPPING);
+    for (uint16_t i = 0; i < bus->members->count; i++) {
+        send_kept(bus, i);
+    }
 }
 
 /* -- Sending large messages. */

@@ -107,6 +107,8 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last);
 /* Send a message to the members that may need it. A message that is large or follows others gets an
  * id if it has none. */
 struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication);
+/* Send all kept messages. The node must be stopping, and keeps no further ones in that state. */
+void pubsub_bus_drain(struct pubsub_bus *bus);
 /* Return whether a large message is in flight. */
 bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
 

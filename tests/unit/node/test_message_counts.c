@@ -403,6 +403,25 @@ TEST(a_late_subscription_gets_exactly_the_later_messages_in_order)
 }
 END_TEST
 
+TEST(a_node_that_stops_sends_what_it_has_kept)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 4);
+    cluster_block(&cluster, 1, 0, true /* on */);
+    send_line(&cluster, 1, "SUBSCRIBE news\r\n");
+    cluster_run(&cluster, 201 * NS_PER_MS);
+    ck_assert_uint_eq(count_in_output("subscribe"), 1);
+    send_line(&cluster, 0, "PUBLISH news text\r\n");
+    send_line(&cluster, 0, "MULTI\r\nSET k v\r\nPUBLISH news text\r\nEXEC\r\n");
+    cluster_deliver(&cluster, 0, &(struct event){.type = EVENT_STOP});
+    cluster_run(&cluster, 2 * NS_PER_SECOND);
+    ck_assert_ptr_null(cluster.hosts[0].core);
+    ck_assert_uint_eq(count_in_output("text"), 2);
+    stop(&cluster);
+}
+END_TEST
+
 TEST(a_subscription_gets_no_earlier_message)
 {
     struct cluster cluster;
@@ -530,7 +549,7 @@ TEST(the_reports_on_users_get_no_responses)
 }
 END_TEST
 
-UNIT_MAIN(a_command_that_a_lost_link_resumes_may_publish,
+UNIT_MAIN(a_node_that_stops_sends_what_it_has_kept, a_command_that_a_lost_link_resumes_may_publish,
           a_message_goes_only_to_the_members_with_a_subscriber,
           a_lone_message_costs_nothing_from_the_feature_level_on,
           a_flood_without_subscribers_costs_a_few_pings,
