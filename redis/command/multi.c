@@ -2,6 +2,7 @@
 
 #include "base/time_units.h"
 #include "redis/command/admin/monitor.h"
+#include "redis/command/data/pubsub.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/path.h"
 #include "redis/command/result.h"
@@ -339,13 +340,18 @@ enum session_block multi_continue_exec(struct invocation *in)
     call_trace_attach(in->call, multi->trace);
     multi->trace = (struct call_trace){.is_root = false};
     dispatch_announce(in);
+    bool has_subscribed = pubsub_hold_exec(in->call);
     struct reply reply = call_reply(in->call);
     if (!multi->aborted) {
         reply_array(&reply, multi->count);
     }
     call_reply_spliced(in->call, buf_bytes(&multi->replies), &multi->shared_replies);
     multi_queue_end(session);
-    call_finish(in->call);
+    if (has_subscribed) {
+        pubsub_await_peers(in->call);
+    } else {
+        call_finish(in->call);
+    }
     return BLOCK_NONE;
 }
 

@@ -118,7 +118,10 @@ void output_pass(struct session *session, struct refbuf *share, struct bytes byt
     struct clients *clients = session->clients;
 
     output_flush_session(session);
-    if (!session->closed) {
+    if (session->output.held != NULL) {
+        splices_add(&session->output.held_payloads,
+                    (struct splice){session->output.held->size, share, bytes});
+    } else if (!session->closed) {
         session->output.replies =
             (struct event_bytes){clients->event_number, output_event_bytes(session) + bytes.size};
         count_sent(session, bytes.size);
@@ -164,10 +167,14 @@ void output_release(struct session *session)
     struct bytes held = buf_bytes(session->output.held);
     session->output.held = NULL;
     for (uint32_t i = 0; i < payloads->count; at = payloads->items[i++].offset) {
-        output_push(session, (struct bytes){held.data + at, payloads->items[i].offset - at});
+        if (payloads->items[i].offset > at) {
+            output_push(session, (struct bytes){held.data + at, payloads->items[i].offset - at});
+        }
         output_pass(session, payloads->items[i].share, payloads->items[i].bytes);
     }
-    output_push(session, (struct bytes){held.data + at, held.size - at});
+    if (held.size > at) {
+        output_push(session, (struct bytes){held.data + at, held.size - at});
+    }
     splices_release(payloads);
     session_update_memory(session);
 }
@@ -196,9 +203,7 @@ void output_push_message(struct session *session, struct bytes encoded,
     if (session->output.held != NULL) {
         output_push(session, encoded);
         if (message->share != NULL) {
-            splices_add(
-                &session->output.held_payloads,
-                (struct splice){session->output.held->size, message->share, message->message});
+            output_pass(session, message->share, message->message);
             output_push(session, CRLF);
         }
         return;

@@ -113,13 +113,11 @@ bool pubsub_collects_confirmations(const struct session *session)
            CONTAINER_OF(session->calls.list.next, struct call, link)->pending == 0;
 }
 
-static void await_peers(struct call *call);
-
 /* `answer` is NULL if too many operations were in flight to start the barrier. */
 static void on_confirmed(struct call *call, const void *answer)
 {
     if (answer == NULL && call->session != NULL && !hold_is_draining(call->clients)) {
-        call_sleep(call, call->clients->now.ns + BARRIER_RETRY_MS * NS_PER_MS, await_peers);
+        call_sleep(call, call->clients->now.ns + BARRIER_RETRY_MS * NS_PER_MS, pubsub_await_peers);
         return;
     }
     if (call->session != NULL) {
@@ -129,7 +127,7 @@ static void on_confirmed(struct call *call, const void *answer)
     call_finish(call);
 }
 
-static void await_peers(struct call *call)
+void pubsub_await_peers(struct call *call)
 {
     const struct barrier_request request = {.outlasts_leases = true};
 
@@ -139,21 +137,44 @@ static void await_peers(struct call *call)
 
 static enum run end_confirmations(struct invocation *in)
 {
-    /* Inside MULTI, EXEC keeps the confirmations until this call has finished. */
-    bool delays_exec = in->session->multi != NULL && awaits_peers(in);
-
-    if (in->reply.buf != &in->call->args && !delays_exec) {
-        if (in->session->output.held == NULL) {
+    if (in->reply.buf != &in->call->args) {
+        if (in->session->output.held == NULL && (in->session->multi == NULL || !awaits_peers(in))) {
             pubsub_confirm(in->session);
         }
         return RUN_REPLIED;
     }
-    if (in->session->input.has_more && !delays_exec) {
-        call_sleep(in->call, in->clients->now.ns, await_peers);
+    if (in->session->input.has_more) {
+        call_sleep(in->call, in->clients->now.ns, pubsub_await_peers);
     } else {
-        await_peers(in->call);
+        pubsub_await_peers(in->call);
     }
     return RUN_STARTED;
+}
+
+/* The unconfirmed subscriptions are the newest of their kinds. */
+static bool has_unconfirmed(const struct session *session)
+{
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        const struct list *all = &session->subscriptions.lists[i];
+        if (!list_empty(all) &&
+            CONTAINER_OF(all->prev, struct subscription, session_link)->confirmed_ns ==
+                UINT64_MAX) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool pubsub_hold_exec(struct call *call)
+{
+    if (!has_unconfirmed(call->session)) {
+        return false;
+    }
+    call_set_exclusive(call);
+    if (!call->trace.wraps_reply) { /* Such a reply stays in its call until the trace has ended. */
+        output_hold(call->session, &call->args);
+    }
+    return true;
 }
 
 enum run run_subscribe(struct invocation *in)

@@ -28,3 +28,10 @@ MUST_CHECK bool pubsub_numsub_respond(struct clients *clients, struct bytes requ
 /* Return true if the session's exclusive call has changed its subscriptions, and has yet to tell
  * the other nodes. Further changes can then share its wait. */
 bool pubsub_collects_confirmations(const struct session *session);
+/* Return true if the queue of the EXEC in `call` has added subscriptions that other nodes must
+ * learn first. The session's output is then delayed, and the caller must write the reply and pass
+ * the call to pubsub_await_peers. */
+bool pubsub_hold_exec(struct call *call);
+/* Wait until no node omits a message for the session's subscriptions. Then send its delayed output
+ * and finish `call`, possibly before this function returns. */
+void pubsub_await_peers(struct call *call);

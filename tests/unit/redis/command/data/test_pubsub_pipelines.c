@@ -286,6 +286,24 @@ TEST(messages_behind_a_confirmation_keep_their_payloads_up_to_a_limit)
     fake_free(fake);
 }
 
+TEST(a_message_waits_behind_the_exec_that_subscribes)
+{
+    const struct publication message = {.channel = BYTES_LITERAL("a"),
+                                        .message = BYTES_LITERAL("m")};
+    struct fake *fake = new_fake();
+
+    fake->remote_subscribers = 1;
+    fake_send(fake, 1, "MULTI\r\nSUBSCRIBE a\r\nSUBSCRIBE b\r\nEXEC\r\n");
+    clients_on_published(fake->clients, fake->now, &message);
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
+    unsigned rounds_count = count_rounds(fake);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     "*2\r\n" CONFIRMED("a", "1")
+                         CONFIRMED("b", "2") "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nm\r\n");
+    ck_assert_uint_eq(rounds_count, 1);
+    fake_free(fake);
+}
+
 TEST(a_subscriber_may_leave_before_its_barrier)
 {
     struct fake *fake = new_fake();
@@ -298,7 +316,8 @@ TEST(a_subscriber_may_leave_before_its_barrier)
     fake_free(fake);
 }
 
-UNIT_MAIN(exec_waits_for_the_barrier_of_a_subscription,
+UNIT_MAIN(a_message_waits_behind_the_exec_that_subscribes,
+          exec_waits_for_the_barrier_of_a_subscription,
           messages_behind_a_confirmation_keep_their_payloads_up_to_a_limit,
           a_message_after_each_write_adds_no_round,
           a_message_waits_for_all_earlier_writes_and_no_later_one,
