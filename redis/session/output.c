@@ -185,6 +185,7 @@ void output_push(struct session *session, struct bytes bytes)
 
     if (session->output.held != NULL) {
         buf_put_bytes(session->output.held, bytes);
+        session_update_memory(session);
     } else if (!session->closed) {
         output_flush_session(session);
         count_sent(session, bytes.size);
@@ -226,7 +227,8 @@ bool output_reserve_message(struct session *session, size_t size)
 
     session->output.messages = (struct event_bytes){clients->event_number, before + size};
     if ((before == 0 || before + size <= clients->options->pubsub_output_max_bytes) &&
-        (!is_held || session_may_buffer(session))) {
+        (!is_held || session->mode.no_evict ||
+         (session_may_buffer(session) && !budget_is_exceeded(clients->io.budget)))) {
         return true;
     }
     output_evict_subscriber(session);

@@ -304,6 +304,31 @@ TEST(a_message_waits_behind_the_exec_that_subscribes)
     fake_free(fake);
 }
 
+TEST(the_copies_behind_confirmations_count_as_client_memory)
+{
+    enum { FIRST = 3, COUNT = 40 };
+    static const uint8_t PAYLOAD[200 * 1024];
+    const struct publication message = {.channel = BYTES_LITERAL("a"),
+                                        .message = {PAYLOAD, sizeof(PAYLOAD)}};
+    struct fake *fake = new_fake();
+    unsigned open_count = 0;
+
+    fake->remote_subscribers = 1;
+    fake->options.clients_max_bytes = 10 * sizeof(PAYLOAD);
+    for (unsigned id = FIRST; id < FIRST + COUNT; id++) {
+        fake_open(fake, id, LISTENER_STANDALONE);
+        fake_send(fake, id, "SUBSCRIBE a\r\n");
+    }
+    clients_on_published(fake->clients, fake->now, &message);
+    for (unsigned id = FIRST; id < FIRST + COUNT; id++) {
+        open_count += !fake->of[id].closed;
+    }
+    ck_assert_uint_eq(open_count, 9);
+    ck_assert_uint_le(fake->budget.peak, 11 * sizeof(PAYLOAD));
+    (void)count_rounds(fake);
+    fake_free(fake);
+}
+
 TEST(a_subscriber_may_leave_before_its_barrier)
 {
     struct fake *fake = new_fake();
@@ -316,7 +341,8 @@ TEST(a_subscriber_may_leave_before_its_barrier)
     fake_free(fake);
 }
 
-UNIT_MAIN(a_message_waits_behind_the_exec_that_subscribes,
+UNIT_MAIN(the_copies_behind_confirmations_count_as_client_memory,
+          a_message_waits_behind_the_exec_that_subscribes,
           exec_waits_for_the_barrier_of_a_subscription,
           messages_behind_a_confirmation_keep_their_payloads_up_to_a_limit,
           a_message_after_each_write_adds_no_round,
