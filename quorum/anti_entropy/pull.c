@@ -85,6 +85,11 @@ uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
     uint64_t missing = 0;
 
     ASSERT(count <= VNODE_REPLICAS_MAX);
+    /* A dot set shrinks only when its reports are discarded, so it keeps covering the same ones. */
+    if (!partition->lags && !partition->has_new_report &&
+        (pull->truncated_by | pull->unverified | pull->doubted) == 0) {
+        return 0;
+    }
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] == env->options.self || !partition->report_valid[i]) {
             continue;
@@ -208,10 +213,13 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
     struct pull_state *pull = &anti_entropy->pulls[index];
     unsigned count;
     const uint16_t *replicas = replicas_of(anti_entropy->env, index, &count);
-    uint32_t sources = takes_pulls(anti_entropy, index) ? overdue_sources(anti_entropy, index) : 0;
+    uint32_t sources = overdue_sources(anti_entropy, index);
 
     ASSERT(pull->requested_ns == 0);
-    for (unsigned step = 0; step < count && sources != 0; step++) {
+    if (sources == 0 || !takes_pulls(anti_entropy, index)) {
+        return;
+    }
+    for (unsigned step = 0; step < count; step++) {
         /* Rotate through the replicas, because one may be unable to read the records. */
         unsigned i = (unsigned)((step + anti_entropy->vnodes->round) % count);
         if ((sources >> i & 1) == 0) {

@@ -209,6 +209,7 @@ void vnode_join_vector(struct vnode *vnode, const struct dotset *theirs)
 void vnode_set_lags(struct vnode *vnode, bool lags)
 {
     vnode->lags = lags;
+    vnode->has_new_report = false;
 }
 
 bool vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *vector,
@@ -222,7 +223,7 @@ bool vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset
     bool has_grown =
         !vnode->report_valid[replica] || dotset_covers(vector, &vnode->reports[replica]);
     dotset_copy(&vnode->reports[replica], vector);
-    vnode->report_valid[replica] = true;
+    vnode->report_valid[replica] = vnode->has_new_report = true;
     vnode->reports_changed |= 1U << replica;
     vnode->tombstones_due = true;
     return has_grown;

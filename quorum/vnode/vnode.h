@@ -58,7 +58,8 @@ struct vnode {
     unsigned closed_generation;
     struct dotset reports[VNODE_REPLICAS_MAX]; /* By replica index. */
     bool report_valid[VNODE_REPLICAS_MAX];
-    bool lags; /* At the last anti-entropy round, `vector` lacked dots of some report. */
+    bool lags;           /* At the last anti-entropy round, `vector` lacked dots of some report. */
+    bool has_new_report; /* A report has changed since then. */
     uint64_t report_ns[VNODE_REPLICAS_MAX];    /* When each report last arrived. */
     uint64_t vector_version;                   /* Increases with every change of `vector`. */
     uint64_t sent_version[VNODE_REPLICAS_MAX]; /* The vector_version last sent to each replica. */
