@@ -12,8 +12,7 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
-/* Compute the average remaining TTL of this node's expiring keys, per database. */
-static void average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATABASES])
+void quorum_average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATABASES])
 {
     double expires[QUORUM_DATABASES] = {0}, ends_ms[QUORUM_DATABASES] = {0};
 
@@ -60,7 +59,6 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats)
     *stats = quorum->env.stats;
     stats->sync_eta_s =
         quorum->transfers.catching_up_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
-    average_ttl(quorum, stats->ttl_ms);
     add_partitions(quorum, stats);
 #define SAMPLE(name, value, ...) stats->name = (value);
     QUORUM_METRICS(METRIC_SKIP, SAMPLE, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)

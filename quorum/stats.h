@@ -23,6 +23,9 @@ struct replica_stats {
 
 /* Fill in `stats` with the current statistics. */
 void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats);
+/* Set `ttl_ms` to the average remaining TTL of this node's expiring keys in each database, or to 0
+ * if it has none. The cost is proportional to the number of partitions. */
+void quorum_average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATABASES]);
 /* Fill in `out`. The cost is proportional to the number of partitions. */
 void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out);
 /* Return the keys and the logical size of each database over the whole cluster, borrowed until the

@@ -401,6 +401,5 @@ struct quorum_stats {
     uint64_t transfer_bytes_by_reason[TRANSFER_REASONS];
     /* One request of each kind per member is timed at a time: see latency.h. */
     struct duration_histogram round_trips[LATENCY_KINDS], ping_round_trips;
-    uint64_t ttl_ms[QUORUM_DATABASES]; /* The mean TTL of the local keys that have one. */
-    uint32_t sync_eta_s;               /* Time until no vnode is catching up; or ETA_UNKNOWN. */
+    uint32_t sync_eta_s; /* Time until no vnode is catching up; or ETA_UNKNOWN. */
 };

@@ -1,6 +1,7 @@
 #include "redis/info/redis_sections.h"
 
 #include "base/time_units.h"
+#include "quorum/stats.h"
 #include "redis/info/command_stats.h"
 #include "redis/resp/slot_map.h"
 #include "redis/script/scripts.h"
@@ -411,13 +412,16 @@ void redis_sections_put_keyspace(struct clients *clients, enum listener_mode lis
                                  const struct count_result *counts, struct buf *out)
 {
     struct slot_share share = slot_share_of(clients_view(clients), listener_mode);
-    struct quorum_stats stats;
+    const struct quorum *quorum = clients_quorum(clients);
+    uint64_t ttl_ms[QUORUM_DATABASES] = {0};
 
     if (counts == NULL || counts->outcome != OUTCOME_DONE) {
         return;
     }
-    clients->io.quorum_stats(clients->io.context, &stats);
+    if (quorum != NULL) {
+        quorum_average_ttl(quorum, ttl_ms);
+    }
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
-        put_database(i, counts->keys[i], counts->expires[i], stats.ttl_ms[i], share, out);
+        put_database(i, counts->keys[i], counts->expires[i], ttl_ms[i], share, out);
     }
 }
