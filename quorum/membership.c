@@ -240,6 +240,16 @@ bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition)
     return vnode_has_quorum(&quorum->vnode.vnodes, partition);
 }
 
+uint64_t quorum_status_changes(const struct quorum *quorum)
+{
+    return quorum->env.status_changes;
+}
+
+uint32_t quorum_lost_data_count(const struct quorum *quorum)
+{
+    return quorum->vnode.vnodes.lost_data_count;
+}
+
 bool quorum_partition_behind(struct quorum *quorum, uint16_t partition)
 {
     ASSERT(partition < quorum->env.options.partitions_count);

@@ -96,3 +96,8 @@ unsigned quorum_partition_local_count(const struct quorum *quorum, uint16_t part
 /* Return true if this node is a replica of a partition and has not caught up
  * (vnode/readiness.h). */
 bool quorum_partition_behind(struct quorum *quorum, uint16_t partition);
+/* Return a number that increases whenever a partition may have got other replicas, lost its quorum
+ * or fallen behind. It need not increase when a partition recovers. */
+uint64_t quorum_status_changes(const struct quorum *quorum);
+/* Return the number of vnodes that are being rebuilt after a data loss. */
+uint32_t quorum_lost_data_count(const struct quorum *quorum);

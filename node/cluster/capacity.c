@@ -27,22 +27,34 @@ uint64_t capacity_used_bytes(const struct capacity *capacity)
     return storage->disk_bytes + storage->unflushed_bytes;
 }
 
-uint64_t capacity_partition_bytes(const struct capacity *capacity)
+uint64_t capacity_bytes_per_replica(const struct capacity *capacity, uint32_t replicas_count)
 {
-    uint64_t bytes = capacity_used_bytes(capacity), replicas = 0;
+    uint64_t bytes = capacity_used_bytes(capacity);
 
     for (uint16_t i = 0; i < capacity->members->count; i++) {
         bytes += capacity->links->peers[i].live && member_table_stores(capacity->members, i)
                      ? capacity->reports[i].used_bytes
                      : 0;
     }
+    return bytes / MAX(replicas_count, 1U);
+}
+
+uint32_t capacity_count_live_replicas(const struct capacity *capacity)
+{
+    uint32_t replicas = 0;
+
     for (uint32_t p = 0; p < capacity->topology->latest.partitions_count; p++) {
         const struct configured_set *set = topology_complete_replicas(capacity->topology, p);
         for (unsigned i = 0; i < set->count; i++) {
             replicas += link_is_up(capacity->links, set->members[i]);
         }
     }
-    return bytes / MAX(replicas, (uint64_t)1);
+    return replicas;
+}
+
+uint64_t capacity_partition_bytes(const struct capacity *capacity)
+{
+    return capacity_bytes_per_replica(capacity, capacity_count_live_replicas(capacity));
 }
 
 uint32_t capacity_incoming(struct capacity *capacity, uint16_t member)

@@ -33,6 +33,10 @@ struct capacity {
 uint64_t capacity_available_bytes(const struct capacity *capacity, uint16_t member);
 /* Return the size of this node's store in bytes. */
 uint64_t capacity_used_bytes(const struct capacity *capacity);
+/* Return the number of complete replicas on the live members. This visits every partition. */
+uint32_t capacity_count_live_replicas(const struct capacity *capacity);
+/* Return the bytes that the live members store, divided by `replicas_count` unless that is 0. */
+uint64_t capacity_bytes_per_replica(const struct capacity *capacity, uint32_t replicas_count);
 /* Return the average size of a partition on the live members in bytes, which may be 0. */
 uint64_t capacity_partition_bytes(const struct capacity *capacity);
 /* Return how many partitions a member has yet to receive. */

@@ -153,19 +153,16 @@ static const char *rebuilding_reason(const struct view_cache *cache)
 {
     const struct durability *durability = cache->durability;
     struct arena *arena = &cache->env->step;
-    struct quorum_stats stats;
 
     ASSERT(durability->rebuilding);
     if (durability->no_replicas) {
         return arena_printf(arena, "unavailable after data loss: %s; see `ringfort help recover`",
                             durability->reason);
     }
-    quorum_stats(cache->env->quorum, &stats);
-    uint64_t done = stats.by_reason[TRANSFER_TRUNCATED] + stats.by_reason[TRANSFER_SUSPECT] +
-                    stats.by_reason[TRANSFER_NONE];
+    unsigned left = quorum_lost_data_count(cache->env->quorum);
+    unsigned total = MAX(cache->view.partitions_count, left);
     return arena_printf(
-        arena, "rebuilding after data loss: %llu of %llu partitions caught up%s",
-        (unsigned long long)done, (unsigned long long)(done + stats.by_reason[TRANSFER_DATA_LOSS]),
+        arena, "rebuilding after data loss: %u of %u partitions caught up%s", total - left, total,
         durability->deadlocked ? ", but too many nodes have lost data: see `ringfort help recover`"
         : durability->is_unsynced
             ? "; if several nodes have lost power, all members must be started"
@@ -246,7 +243,9 @@ static void fill_partitions(struct view_cache *cache)
 
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
     view->unserved = view->local_n = cache->catching_up = cache->served_count = 0;
-    view->is_regional = options_any_regional(&cache->env->options);
+    view->moving = change_moving(&cache->topology->latest);
+    cache->live_replicas_count = capacity_count_live_replicas(cache->capacity);
+    cache->status_changes = quorum_status_changes(quorum);
     cache->map = mem_resize(cache->map, count + 1);
     for (uint32_t p = 0; p < count; p++) {
         const struct replica_sets *replicas = quorum_replica_sets(quorum, (uint16_t)p);
@@ -268,6 +267,15 @@ static void fill_partitions(struct view_cache *cache)
     }
     cache->map[count] = '\0';
     view->map = cache->map;
+}
+
+/* A partition can recover without notice, but it cannot leave the healthy state without one. */
+static bool partitions_may_have_changed(const struct view_cache *cache)
+{
+    const struct cluster_view *view = &cache->view;
+
+    return view->lost > 0 || view->partitions_behind > 0 ||
+           cache->status_changes != quorum_status_changes(cache->env->quorum);
 }
 
 /* A rebuilding member that has just connected has not named its incomplete partitions yet, so they
@@ -331,7 +339,8 @@ static void rebuild(struct view_cache *cache)
     const struct configuration *latest = &cache->topology->latest;
     struct node_env *env = cache->env;
     struct cluster_view *view = &cache->view;
-    uint64_t partition_bytes = MAX(capacity_partition_bytes(cache->capacity), (uint64_t)1);
+    uint64_t partition_bytes =
+        MAX(capacity_bytes_per_replica(cache->capacity, cache->live_replicas_count), (uint64_t)1);
 
     ASSERT(latest->partitions_count == env->options.partitions);
     if (view->members_count != cache->members->count) {
@@ -349,7 +358,6 @@ static void rebuild(struct view_cache *cache)
     view->members = cache->entries;
     view->members_count = cache->members->count;
     view->self = cache->members->self;
-    view->moving = change_moving(latest);
     view->copies_left = latest->copies;
     view->stuck = view->moving > 0 ? progress_count_stuck(cache->progress) : 0;
     view->can_agree = force_recover_has_majority(cache->force_recover);
@@ -359,7 +367,7 @@ static void rebuild(struct view_cache *cache)
     view->agreed = latest;
     view->configuration = cache->topology->effective;
     memcpy(view->cluster_name, env->options.cluster_name, sizeof(view->cluster_name));
-    fill_partitions(cache);
+    view->is_regional = options_any_regional(&env->options);
     fill_small_share(cache);
     /* A node without partitions is useful if it can forward to any partition. */
     bool has_quorum = view->partitions_count == 0 ? view->unserved < env->options.partitions
@@ -435,10 +443,13 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     struct cluster_view *view = &cache->view;
     uint8_t n, r, w;
 
-    bool is_outdated =
-        node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
-        env->now.ns - cache->built_ns > MAX(view->members_count, (unsigned)MAX_AGE_MS) * NS_PER_MS;
+    bool is_dirty = node_env_take(env, DIRTY_VIEW) || view->members == NULL;
+    bool is_outdated = is_dirty || env->now.ns - cache->built_ns >
+                                       MAX(view->members_count, (unsigned)MAX_AGE_MS) * NS_PER_MS;
     if (is_outdated) {
+        if (is_dirty || partitions_may_have_changed(cache)) {
+            fill_partitions(cache);
+        }
         rebuild(cache);
     }
     view->has_duplicate = link_is_refused(cache->links);

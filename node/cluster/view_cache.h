@@ -1,8 +1,8 @@
 /* node/cluster/view_cache.h - builds the snapshot of the cluster that the client side reads.
  *
  * The per-member and per-partition parts are expensive, and are rebuilt only when DIRTY_VIEW is set
- * or they are older than 100 ms and than a millisecond for each member. The other fields are
- * refreshed on every call. */
+ * or they are older than 100 ms and than a millisecond for each member. Age alone does not rebuild
+ * the part of healthy partitions. The other fields are refreshed on every call. */
 #pragma once
 
 #include "node/cluster/disk_space.h"
@@ -38,14 +38,16 @@ struct view_cache {
 
     struct cluster_view view;
     uint64_t built_ns;
-    uint64_t shares_number;      /* The configuration that view.small_share describes. */
-    bool had_quorum;             /* Some partition has had a live quorum since the start. */
-    uint64_t had_quorum_ns;      /* When had_quorum was set. */
-    bool keeps_master;           /* The node reports its choice of the Sentinel master. */
-    unsigned catching_up;        /* Local partitions that have a quorum and are behind. */
-    unsigned served_count;       /* Local partitions in which some database has a quorum. */
-    char *map;                   /* The memory of view.map. */
-    struct view_member *entries; /* The memory of view.members. */
+    uint64_t status_changes;      /* quorum_status_changes when the partitions were last visited. */
+    uint32_t live_replicas_count; /* capacity_count_live_replicas at that time. */
+    uint64_t shares_number;       /* The configuration that view.small_share describes. */
+    bool had_quorum;              /* Some partition has had a live quorum since the start. */
+    uint64_t had_quorum_ns;       /* When had_quorum was set. */
+    bool keeps_master;            /* The node reports its choice of the Sentinel master. */
+    unsigned catching_up;         /* Local partitions that have a quorum and are behind. */
+    unsigned served_count;        /* Local partitions in which some database has a quorum. */
+    char *map;                    /* The memory of view.map. */
+    struct view_member *entries;  /* The memory of view.members. */
 };
 
 /* Free the snapshot. */

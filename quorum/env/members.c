@@ -155,6 +155,7 @@ void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fr
     if (live && !member->live) {
         member->live_since_ns = env->now.ns;
     }
+    env->status_changes += member->live != live;
     member->live = live;
     member->silent = reach == REACH_SUSPECT;
 }

@@ -29,6 +29,7 @@ static void build_replica_list(struct env *env, uint16_t partition)
     struct replica_list *list = &env->replicas[partition];
 
     env->newest_epoch = MAX(env->newest_epoch, sets->epoch);
+    env->status_changes++;
     *list = (struct replica_list){.self = -1, .epoch = sets->epoch};
     for (unsigned i = 0; i < sets->new.count; i++) {
         list->members[i] = sets->new.members[i];
@@ -240,6 +241,7 @@ bool placement_shrink_leaving(struct env *env, uint16_t partition,
     uint8_t before = known->leaving_count, kept = 0;
 
     ASSERT(update->epoch == known->epoch);
+    env->status_changes++;
     for (unsigned i = 0; i < before; i++) {
         if (replica_sets_is_leaving(update, known->leaving[i])) {
             known->leaving[kept++] = known->leaving[i];

@@ -265,6 +265,7 @@ void health_note_peer_excluded(struct health *health, uint16_t partition, uint16
     int replica = peer_replica_index(health, partition, member);
 
     ASSERT(member < health->env->options.members_count);
+    health->env->status_changes += on;
     if (replica >= 0 &&
         vnode_set_peer_excluded(&health->vnodes->partitions[partition], (unsigned)replica, on)) {
         orphan_set_retry(health->orphans);

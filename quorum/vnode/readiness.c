@@ -40,6 +40,7 @@ void readiness_reset(struct readiness *readiness, uint16_t partition, bool wait)
     uint64_t wait_ms = wait ? env->config->anti_entropy_interval_ms + REPORT_MARGIN_MS : 0;
 
     ASSERT(partition < env->options.partitions_count);
+    env->status_changes++;
     readiness->by_partition[partition] = (struct vnode_readiness){
         .behind = list->self >= 0 && list->count > 1,
         .not_before_ns = env->now.ns + wait_ms * NS_PER_MS,

@@ -639,6 +639,7 @@ void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
            vnode_transfer_reason(vnodes, partition) != TRANSFER_DATA_LOSS);
     vnodes->lost_data_count -= vnode_transfer_reason(vnodes, partition) == TRANSFER_DATA_LOSS;
     vnodes->partitions[partition].transfer = transfer;
+    vnodes->env->status_changes++;
     vnodes->lost_data_count += vnode_transfer_reason(vnodes, partition) == TRANSFER_DATA_LOSS;
     ASSERT(vnodes->lost_data_count <= vnodes->env->options.partitions_count);
 }
