@@ -70,6 +70,13 @@ static int check_configuration(struct node *node, const struct configuration *co
                        env->options.data_dir);
         return -1;
     }
+    if (env->options.partitions != configuration->partitions_count &&
+        !identity_has_default_partitions(&env->options)) {
+        node_env_log(
+            env, LOG_WARNING,
+            "the option partitions = %u has no effect, because the cluster was created with %u",
+            env->options.partitions, configuration->partitions_count);
+    }
     if (env->options.members_count > 0 && host_is_first(env->options.node_name) &&
         memcmp(configuration->bootstrap_hash, node->identity.bootstrap_hash, 16) != 0) {
         node_env_log(env, LOG_INFO,
@@ -137,15 +144,9 @@ static void require_record(struct node *node, enum err err, const char *what, ui
 /* Load a record whose name is one letter and the number of a partition or a member. */
 static void load_numbered(struct node *node, uint8_t kind, uint16_t number, struct bytes value)
 {
-    const struct options *options = &node->env.options;
     struct quorum *quorum = node->env.quorum;
 
-    if ((kind == 'a' || kind == 'c') && number >= options->partitions) {
-        node_env_fatal(&node->env,
-                       "the data directory %s was created with more than %u partitions: use the "
-                       "original value, or a new data-dir",
-                       options->data_dir, options->partitions);
-    } else if (kind == 'c') {
+    if (kind == 'c') {
         suspect_corruption(node, quorum_recover_checkpoint(quorum, number, value),
                            "the version vector of a partition");
     } else if (kind == 'a') {
@@ -190,12 +191,23 @@ static void check_name(struct node_env *env, struct bytes name)
 
 static void load_cluster(struct node *node, struct bytes record)
 {
-    if (!identity_load_cluster(&node->identity, record, node->topology.latest.number > 1)) {
+    const struct options *options = &node->env.options;
+
+    if (identity_load_cluster(&node->identity, record, node->topology.latest.number > 1)) {
+        return;
+    }
+    uint32_t partitions = identity_stored_partitions(options, record);
+    if (partitions != 0 && partitions != options->partitions) {
+        node_env_fatal(&node->env,
+                       "partitions is %u, but the data directory %s belongs to a cluster that was "
+                       "created with %u: remove the option, or use a new data-dir",
+                       options->partitions, options->data_dir, partitions);
+    } else {
         node_env_fatal(&node->env,
                        "the data directory %s belongs to a cluster that was created with other "
                        "members, racks, weights, partitions, n, r, w or cluster-name: use the "
                        "original options, or a new data-dir",
-                       node->env.options.data_dir);
+                       options->data_dir);
     }
 }
 

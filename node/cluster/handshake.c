@@ -67,7 +67,10 @@ void handshake_forget_member(struct handshake *handshake, uint16_t member)
 
 /* -- Sending. */
 
-static void send_hello(struct handshake *handshake, struct connection *connection)
+/* An answer repeats the dialer's `bootstrap_hash`. That is this node's own, unless the dialer's
+ * cluster may be its former one (rejoin.h) and has another number of partitions. */
+static void send_hello(struct handshake *handshake, struct connection *connection,
+                       const uint8_t bootstrap_hash[16])
 {
     const struct identity *identity = handshake->identity;
     struct node_env *env = handshake->env;
@@ -82,7 +85,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
     own_cluster_ip(handshake, connection->local_ip, cluster_ip);
     struct control_hello hello = {
         .cluster_name = bytes_of(env->options.cluster_name),
-        .bootstrap_hash = {identity->bootstrap_hash, sizeof(identity->bootstrap_hash)},
+        .bootstrap_hash = {bootstrap_hash, sizeof(identity->bootstrap_hash)},
         .cluster_id = {identity->cluster_id, has_cluster ? sizeof(identity->cluster_id) : 0},
         .node_name = bytes_of(env->options.node_name),
         .node_id = {identity->node_id, NODE_ID_SIZE},
@@ -118,7 +121,7 @@ void handshake_on_opened(struct handshake *handshake, struct connection *connect
 {
     ASSERT(connection->state == CONNECTION_OPENED);
     if (connection->dialed) {
-        send_hello(handshake, connection);
+        send_hello(handshake, connection, handshake->identity->bootstrap_hash);
     }
 }
 
@@ -198,6 +201,14 @@ static const char *cluster_problem(const struct handshake *handshake,
     }
     if (memcmp(hello->bootstrap_hash.data, identity->bootstrap_hash,
                sizeof(identity->bootstrap_hash)) != 0) {
+        uint32_t own = handshake->env->options.partitions;
+        uint32_t theirs = identity_find_partitions(identity, hello->bootstrap_hash);
+        if (theirs != 0 && theirs != own) {
+            return arena_printf(&handshake->env->step,
+                                "it has partitions = %u, but %s has %u: use the number that the "
+                                "cluster was created with",
+                                theirs, handshake->env->options.node_name, own);
+        }
         return "it was started with other initial-members, racks, weights, partitions, n, r or w";
     }
     if (hello->cluster_id.size > 0 && identity->phase >= PHASE_STORED &&
@@ -324,7 +335,7 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
                           (struct control){.type = WIRE_ACCEPT, .accept = accept});
         on_accepted(handshake, connection, hello.clock, control->flags);
     } else {
-        send_hello(handshake, connection);
+        send_hello(handshake, connection, hello.bootstrap_hash.data);
     }
 }
 

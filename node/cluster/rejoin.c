@@ -89,14 +89,23 @@ static bool may_rejoin(const struct rejoin *rejoin)
     return rejoin->topology->latest.number == 1 && (is_empty(rejoin) || is_new);
 }
 
+/* Return whether the sender's cluster was created with this node's options. */
+static bool has_same_origin(const struct rejoin *rejoin, const struct control_hello *hello)
+{
+    const struct options *options = &rejoin->env->options;
+    uint32_t partitions = identity_find_partitions(rejoin->identity, hello->bootstrap_hash);
+
+    return partitions == options->partitions ||
+           (partitions != 0 && identity_has_default_partitions(options));
+}
+
 bool rejoin_is_candidate(const struct rejoin *rejoin, const struct control_hello *hello)
 {
     const struct options *options = &rejoin->env->options;
 
     ASSERT(hello->bootstrap_hash.size == sizeof(rejoin->identity->bootstrap_hash));
     return may_rejoin(rejoin) && hello->phase == PHASE_SERVING && hello->cluster_id.size > 0 &&
-           memcmp(hello->bootstrap_hash.data, rejoin->identity->bootstrap_hash,
-                  hello->bootstrap_hash.size) == 0 &&
+           has_same_origin(rejoin, hello) &&
            bytes_equal(hello->cluster_name, bytes_of(options->cluster_name)) &&
            !bytes_equal(hello->node_name, bytes_of(options->node_name));
 }

@@ -8,7 +8,7 @@
  *     start --> no gossip datagram for 1.5 s --> create a cluster and serve
  *                 | a datagram arrives: wait up to 8 s
  *                 v
- *     an unknown member with the same bootstrap hash authenticates --> restart and join
+ *     a member of a cluster with these options authenticates --> restart and join
  *
  * A node with the default peer-listen is unreachable from other machines and does not wait. A node
  * that has already served may hold acknowledged writes and never discards them: within its first

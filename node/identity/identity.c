@@ -2,28 +2,69 @@
 
 #include "base/hash.h"
 #include "config/secret.h"
+#include "ring/slot.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 enum { RECORD_HAS_KEY = 0x80 };
 
-static void compute_bootstrap_hash(struct identity *identity)
+static void compute_bootstrap_hash(const struct options *options,
+                                   const struct member_table *members, uint32_t partitions,
+                                   uint8_t hash[16])
 {
     static const uint8_t key[16] = "ringfort genesis";
-    const struct options *options = &identity->env->options;
     char regions[REGION_COUNTS_TEXT_SIZE];
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    buf_printf(&text, "%s|%u|%u|%u|%u", options->cluster_name, options->partitions, options->n,
-               options->r, options->w);
-    for (unsigned i = 0; i < identity->members->count; i++) {
-        const struct ring_member *ring = &identity->members->items[i].ring;
+    buf_printf(&text, "%s|%u|%u|%u|%u", options->cluster_name, partitions, options->n, options->r,
+               options->w);
+    for (unsigned i = 0; i < members->count; i++) {
+        const struct ring_member *ring = &members->items[i].ring;
         buf_printf(&text, "|%s@%s*%u", ring->name, ring->rack, ring->weight);
     }
     buf_printf(&text, "%s", region_counts_format(&options->regions, regions));
-    hash_siphash128(buf_bytes(&text), key, identity->bootstrap_hash);
+    hash_siphash128(buf_bytes(&text), key, hash);
     buf_release(&text);
+}
+
+/* Until the membership changes, only the hash records the number of partitions. That number is a
+ * power of two, so there are few to try. Return 0 if none gives `hash`. */
+static uint32_t find_partitions(const struct options *options, const struct member_table *members,
+                                struct bytes hash)
+{
+    uint8_t tried[16];
+
+    for (uint32_t partitions = 1; partitions <= SLOTS_COUNT; partitions *= 2) {
+        compute_bootstrap_hash(options, members, partitions, tried);
+        if (bytes_equal(hash, (struct bytes){tried, sizeof(tried)})) {
+            return partitions;
+        }
+    }
+    return 0;
+}
+
+uint32_t identity_find_partitions(const struct identity *identity, struct bytes bootstrap_hash)
+{
+    return find_partitions(&identity->env->options, identity->members, bootstrap_hash);
+}
+
+uint32_t identity_stored_partitions(const struct options *options, struct bytes record)
+{
+    struct member_table *members = mem_alloc_zero(1, sizeof(*members));
+    struct reader in = reader_of(record);
+
+    member_table_init(members, options, "" /* own_address */);
+    (void)reader_bytes(&in, 16);
+    uint32_t partitions = find_partitions(options, members, reader_bytes(&in, 16));
+    mem_free(members);
+    return partitions;
+}
+
+bool identity_has_default_partitions(const struct options *options)
+{
+    return options->partitions == strtoul(options_default(options_index("partitions")), NULL, 10);
 }
 
 void identity_start(struct identity *identity)
@@ -32,7 +73,8 @@ void identity_start(struct identity *identity)
     uint8_t mac[SECRET_MAC_SIZE];
 
     ASSERT(identity->run_id == 0);
-    compute_bootstrap_hash(identity);
+    compute_bootstrap_hash(&env->options, identity->members, env->options.partitions,
+                           identity->bootstrap_hash);
     /* Node ids expose the output of node_env_random, so the key must not come from it. */
     hash_hmac_sha256((struct bytes){env->seed, sizeof(env->seed)}, BYTES_LITERAL("token key"), mac);
     memcpy(identity->token_key, mac, sizeof(identity->token_key));

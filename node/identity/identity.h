@@ -53,6 +53,14 @@ MUST_CHECK bool identity_load_cluster(struct identity *identity, struct bytes re
                                       bool has_configuration);
 /* Return the number of node ids in a record "cluster", or 0 if it is malformed. */
 unsigned identity_count_members(struct bytes record);
+/* Return the number of partitions with which this node's other options and its members give
+ * `bootstrap_hash`, or 0 if something else differs. */
+uint32_t identity_find_partitions(const struct identity *identity, struct bytes bootstrap_hash);
+/* Return the number of partitions of the cluster in a record "cluster". Return 0 if the record is
+ * malformed, or if another of the `options` differs from those that created the cluster. */
+uint32_t identity_stored_partitions(const struct options *options, struct bytes record);
+/* Return whether the option `partitions` has its default, which yields to an existing cluster. */
+bool identity_has_default_partitions(const struct options *options);
 /* Rewrite a record "cluster" that lacks the token key. */
 void identity_upgrade_record(struct identity *identity);
 /* Add the record "cluster" with a higher phase to the open batch. The phase takes effect when the

@@ -354,22 +354,27 @@ static void join_if_needed(struct server *server)
     }
 }
 
-/* Return how many entries of initial-members the core should use. With `join`, nodes may have been
- * appended to the list, but configuration 1 is not stored and must be derived from the original. */
-static unsigned count_initial_members(struct server *server)
+/* Configuration 1 is not stored, so the core derives it from the options that created the cluster.
+ * Restore those that may have changed: with `join`, nodes may have been appended to
+ * initial-members, and `partitions` may have been left out. */
+static void restore_first_options(struct server *server, struct options *options)
 {
-    unsigned count = server->options->members_count;
     struct buf record;
 
     buf_init(&record, SIZE_MAX);
-    if (server->options->join[0] != '\0' && !knows_cluster(server) &&
+    if (!knows_cluster(server) &&
         storage_get(server->datadir.storage, STORAGE_META, BYTES_LITERAL("cluster"),
                     STORAGE_TIER_ALL, &record) == OK) {
-        unsigned original = identity_count_members(buf_bytes(&record));
-        count = original > 0 ? MIN(count, original) : count;
+        unsigned members_count = identity_count_members(buf_bytes(&record));
+        if (options->join[0] != '\0' && members_count > 0) {
+            options->members_count = MIN(options->members_count, members_count);
+        }
+        uint32_t partitions = identity_stored_partitions(options, buf_bytes(&record));
+        if (identity_has_default_partitions(options) && partitions > 0) {
+            options->partitions = partitions;
+        }
     }
     buf_release(&record);
-    return count;
 }
 
 /* Create the core. Clients and the log use its copy of the options, which CONFIG SET changes. */
@@ -381,7 +386,7 @@ static void create_node(struct server *server)
     }
     struct options *options = mem_alloc(sizeof(*options));
     *options = *server->options;
-    options->members_count = count_initial_members(server);
+    restore_first_options(server, options);
     server->node = node_new(options);
     mem_free(options);
     node_set_script_timer(server->node, script_timer_watch);

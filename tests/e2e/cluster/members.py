@@ -7,6 +7,7 @@
 * A single node grows into a cluster and shrinks again without errors for cluster-mode clients.
 * The first node rejoins its cluster after losing its data directory.
 * The consistency of each database survives restarts and joins with other options.
+* So does the number of partitions, also when a node has lost its data.
 """
 
 import contextlib
@@ -22,7 +23,7 @@ from redis.exceptions import RedisClusterException, RedisError
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Connection, Failed, Node, arguments, check, check_equal, count, exit_of, main, read_text,
-                     reserve_ports, run, run_claims, stop, tail, wait_until)
+                     reserve_ports, run, run_claims, served, stop, tail, wait_until)
 from load import Load, StrictClient, audit
 
 logging.getLogger("redis").addHandler(logging.NullHandler())  # Silence the retry messages.
@@ -241,6 +242,11 @@ class Alone(Node):
                         "--request-timeout-ms", "5000", *more]  # Other tests can keep the disk busy for a second.
         self.launch(self.command)
 
+    def omit_partitions(self):
+        """Leave the option out of later starts."""
+        self.command.remove("--partitions")
+        self.command.remove("16")
+
     def lose_everything(self):
         """Wipe the data directory and restart with the original command."""
         self.kill()
@@ -384,6 +390,8 @@ def a_wiped_first_node_is_found_by_its_cluster(binary):
                 wait_members(nodes)
                 # While running, it would still provide the member list.
                 check_equal(gone.process.wait(20), 0, "exit status of the node that left")
+            else:
+                nodes[0].omit_partitions()
             is_found_again(nodes)
             if begins == 1:
                 a_node_that_has_served_keeps_its_data(nodes)
@@ -434,11 +442,61 @@ def nodes_adopt_the_consistency_of_their_cluster(binary):
         shutil.rmtree(root, ignore_errors=True)
 
 
+def initial_members_keep_their_partitions_without_the_option(binary):
+    """No node stores a configuration until the first one is rebuilt."""
+    root = tempfile.mkdtemp(prefix="ringfort-e2e-")
+    base = reserve_ports()
+    listed = ",".join(f"a{number}@127.0.0.1:{base + 1000 + number}" for number in (1, 2, 3))
+    nodes = [Alone(binary, root, base, number, more=["--initial-members", listed]) for number in (1, 2, 3)]
+
+    def start_and_check(node):
+        node.launch(node.command)
+        wait_members(nodes)
+        with Connection(node.port) as connection:
+            check_equal(connection.call("CONFIG", "GET", "partitions")[1], b"16", f"the partitions of {node.name}")
+            check_equal(served(connection, "GET", "key"), b"value", f"the value at {node.name}")
+        wait_until(lambda: all(other.info().get("partitions_behind") == "0" for other in nodes), "all have caught up")
+
+    try:
+        wait_members(nodes)
+        with Connection(nodes[0].port) as connection:
+            served(connection, "SET", "key", "value")
+        for node in nodes:
+            node.omit_partitions()
+        nodes[1].terminate()
+        status, output = exit_of([*nodes[1].command, "--partitions", "1"], 60)
+        check(status != 0 and re.search("partitions is 1, but .* created with 16", output), output)
+        start_and_check(nodes[1])
+        # The first member dials the others, and the last one is dialed.
+        for node, lost in (nodes[0], ""), (nodes[2], "store"):
+            node.terminate()
+            shutil.rmtree(os.path.join(node.directory, lost))
+            os.truncate(node.log, 0)
+            node.launch([*node.command, "--partitions", "32"])
+            wait_until(lambda: re.search(r"partitions = (32, but a\d has 16|16, but a\d has 32)", read_text(node.log)),
+                       "the refusal has both numbers")
+            node.terminate()
+            start_and_check(node)
+            node.terminate()
+            start_and_check(node)
+        nodes.append(Alone(binary, root, base, 4, nodes[0], ["--partitions", "32"]))
+        wait_until(lambda: "the cluster was created with 16" in read_text(nodes[3].log), "a joining node warns")
+    except Failed:
+        for node in nodes:
+            print(f"--- {node.name}\n{tail(node.log)}", flush=True)
+        raise
+    finally:
+        for node in nodes:
+            stop(node.process)
+        shutil.rmtree(root, ignore_errors=True)
+
+
 def body():
     given = arguments()
     run_claims([cluster_clients_see_no_errors_during_membership_changes,
                 a_wiped_first_node_is_found_by_its_cluster,
-                nodes_adopt_the_consistency_of_their_cluster], given.ringfort)
+                nodes_adopt_the_consistency_of_their_cluster,
+                initial_members_keep_their_partitions_without_the_option], given.ringfort)
     with Cluster(given.ringfort, 4, OPTIONS) as left:
         right = Cluster(given.ringfort, 4, OPTIONS)
         right.base = left.base + 4

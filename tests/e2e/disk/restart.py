@@ -265,7 +265,7 @@ def options_that_contradict_the_data_are_refused(cluster):
         refuses(cluster, {"initial-members": value}, r"created with other members")
     refuses(cluster, {"n": "2", "r": "2", "w": "2"}, r"other members, racks, weights, partitions, n")
     for partitions in ("64", "2048"):
-        refuses(cluster, {"partitions": partitions}, r"other members, racks, weights, partitions|more than 64 partitions")
+        refuses(cluster, {"partitions": partitions}, f"partitions is {partitions}, but .* created with 1024")
     refuses(cluster, {"cluster-name": "elsewhere"}, r"cluster-name")
     cluster[0].start()
     node.start()
@@ -431,7 +431,7 @@ def a_broken_demo_explains_how_to_start_from_scratch(cluster):
     stop(first)
     status, output = exit_of([*command, "--partitions", "8"], REFUSES_S)
     check_equal(status, 1, f"exit status; output: {output}")
-    for part in ("n1 exited during startup", "was created with other", f"to start without the data of earlier demos, delete {directory} "):
+    for part in ("n1 exited during startup", "was created with 1024", f"to start without the data of earlier demos, delete {directory} "):
         check(part in output, f"the output contains '{part}':\n{output}")
 
 
