@@ -385,7 +385,9 @@ static bool try_variant(struct sim *sim, enum excuse excuse, const struct inject
 {
     const struct example *example = &EXAMPLES[excuse][variant == OTHER_SYMPTOM];
     struct sim_key *key = first_key(sim, example->class != 0 ? example->class : injection->class);
-    struct subject subject = subject_of_name(sim, key->name);
+    /* The publishers have keys of their own. */
+    struct subject subject =
+        subject_of_name(sim, injection->kind == ANOMALY_LATE_MESSAGE ? "0" : key->name);
     enum excuse_scope scope = excuses_row(excuse)->scope;
 
     subject.nodes = 1U << NODE;

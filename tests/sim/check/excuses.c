@@ -203,6 +203,10 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                                      false, NULL, GUARANTEES,
                                      "A late message can be overtaken if its client's node is "
                                      "considered down meanwhile"},
+    /* At this moment, a replica of the partition starts again. */
+    [EXCUSE_REPLICA_RESTARTS] =
+        {"replica_restarts", ANOMALY_LATE_MESSAGE, SCOPE_PARTITION, false, NULL, GUARANTEES,
+         "The same holds if a replica of the key restarts or is replaced meanwhile"},
     /* The one node that fails is a replica of the partition, and some nodes are not. */
     [EXCUSE_FORWARDED_WRITE] = {"forwarded_write", ANOMALY_ERROR, SCOPE_PARTITION, false,
                                 is_unrepeatable_write, GUARANTEES,
@@ -588,6 +592,24 @@ static void observe_clocks(struct sim *sim)
     set_cluster_cause(sim, EXCUSE_COLLECTION_HIDDEN, deferral_ms > POLLING_MS);
 }
 
+/* Note a cause for the partitions of the one node that fails. */
+static void note_victim(struct sim *sim, enum excuse excuse, uint64_t from_ns, uint64_t until_ns)
+{
+    const struct swarm *swarm = &sim->swarm;
+    struct subject subject = {0};
+
+    for (unsigned p = 0; p < swarm->partitions; p++) {
+        const uint16_t *replicas = place_replicas(sim->invariants.place, p);
+        for (unsigned i = 0; i < place_replicas_count(sim->invariants.place); i++) {
+            bool may_hold = replicas[i] == swarm->victim || members_replicas_change(sim);
+            subject.partitions |= (uint32_t)may_hold << p;
+        }
+    }
+    if (subject.partitions != 0) {
+        excuses_note(sim, excuse, subject, from_ns, until_ns);
+    }
+}
+
 void excuses_observe(struct sim *sim, unsigned node)
 {
     const struct sim_node *machine = &sim->nodes[node];
@@ -600,6 +622,9 @@ void excuses_observe(struct sim *sim, unsigned node)
         view->is_running = false;
         excuses_note(sim, EXCUSE_NODE_STARTS, subject, machine->boot_at_ns,
                      machine->boot_at_ns + START_MS * NS_PER_MS);
+        if (sim->swarm.has_victim && node == sim->swarm.victim && machine->boots > 1) {
+            note_victim(sim, EXCUSE_REPLICA_RESTARTS, sim->now_ns, sim->now_ns);
+        }
     }
     set_cause(sim, EXCUSE_NODE_STOPS, subject, &view->is_stopping,
               machine->core != NULL && machine->core->env.state == NODE_STOPPING);
@@ -672,23 +697,6 @@ void excuses_on_data_loss(struct sim *sim)
         if (key->on_fallbacks && sim->data_losses - key->data_losses == sim->swarm.shape.w) {
             excuses_note_lasting(sim, EXCUSE_HINTS_LOST, subject_of_name(sim, key->name));
         }
-    }
-}
-
-static void note_victim(struct sim *sim)
-{
-    const struct swarm *swarm = &sim->swarm;
-    struct subject subject = {0};
-
-    for (unsigned p = 0; p < swarm->partitions; p++) {
-        const uint16_t *replicas = place_replicas(sim->invariants.place, p);
-        for (unsigned i = 0; i < place_replicas_count(sim->invariants.place); i++) {
-            bool may_hold = replicas[i] == swarm->victim || members_replicas_change(sim);
-            subject.partitions |= (uint32_t)may_hold << p;
-        }
-    }
-    if (subject.partitions != 0) {
-        excuses_note(sim, EXCUSE_FORWARDED_WRITE, subject, swarm->faults_from_ns, UINT64_MAX);
     }
 }
 
@@ -779,7 +787,7 @@ void excuses_init(struct sim *sim)
     sim->excuses = mem_alloc_zero(1, sizeof(*sim->excuses));
     excuses_note(sim, EXCUSE_CLUSTER_STARTS, (struct subject){0}, 0, START_MS * NS_PER_MS);
     if (sim->swarm.has_victim && sim->swarm.shape.nodes > sim->swarm.shape.n) {
-        note_victim(sim);
+        note_victim(sim, EXCUSE_FORWARDED_WRITE, sim->swarm.faults_from_ns, UINT64_MAX);
     }
 }
 

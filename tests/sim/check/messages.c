@@ -59,7 +59,8 @@ static void send_line(struct sim *sim, struct message_client *connection, const 
     net_send(sim, connection->id, bytes_of(arena_printf(&sim->messages->arena, "%s\r\n", line)));
 }
 
-/* A message is a number. That of the victim is followed by a space and the time of its command. */
+/* A message is a number. That of a script is followed by a space and the time of its command, which
+ * is negated unless the node is the victim. */
 static void publish(struct sim *sim, unsigned index)
 {
     static const char SCRIPT[] = "local n = redis.call('incr', KEYS[1]) "
@@ -68,8 +69,8 @@ static void publish(struct sim *sim, unsigned index)
     struct message_client *connection = &messages->connections[index];
     bool may_relay = !messages->is_relaying && !is_at_victim(sim, index);
     unsigned series = (unsigned)prng_below(&messages->prng, KEYS_COUNT + (unsigned)may_relay);
-    const char *time =
-        is_at_victim(sim, index) ? arena_printf(&messages->arena, "%" PRIu64, sim->now_ns) : "";
+    const char *time = arena_printf(&messages->arena, "%s%" PRIu64,
+                                    is_at_victim(sim, index) ? "" : "-", sim->now_ns);
 
     connection->awaited++;
     connection->series = series;
@@ -163,7 +164,7 @@ void messages_on_closed(struct sim *sim, unsigned index)
     resp_client_init(&connection->parser, REPLY_SIZE_MAX);
 }
 
-/* `*sent_ns` is 0 unless the message is one of the victim. */
+/* `*sent_ns` is 0 unless the message is one of a script. */
 static bool parse_message(struct bytes text, int64_t *number, int64_t *sent_ns)
 {
     const uint8_t *space = text.size > 0 ? memchr(text.data, ' ', text.size) : NULL;
@@ -186,9 +187,10 @@ static void on_message(struct sim *sim, unsigned index, const struct resp_value 
         return;
     }
     watch_victim(sim);
-    const struct anomaly late = {.kinds = ANOMALY_LATE_MESSAGE,
-                                 .subject.nodes = 1U << sim->swarm.victim,
-                                 .from_ns = (uint64_t)sent_ns};
+    struct anomaly late = {ANOMALY_LATE_MESSAGE,
+                           subject_of_name(sim, (char[]){(char)('0' + series), '\0'}),
+                           .from_ns = (uint64_t)imaxabs(sent_ns)};
+    late.subject.nodes = sent_ns > 0 ? 1U << sim->swarm.victim : ~(1U << sim->swarm.victim);
     if (number <= connection->received[series] && (sent_ns == 0 || !excuses_allow(sim, &late))) {
         sim_fail(sim, CHECK_MESSAGES,
                  "the subscriber of n%u has received %" PRId64 " after %" PRId64
@@ -196,7 +198,7 @@ static void on_message(struct sim *sim, unsigned index, const struct resp_value 
                  index / 2 + 1, number, connection->received[series], series);
     }
     connection->received[series] = MAX(connection->received[series], number);
-    connection->counts[series] += sent_ns == 0;
+    connection->counts[series] += sent_ns <= 0;
 }
 
 static void on_reply(struct sim *sim, unsigned index, const struct resp_value *reply)

@@ -6,7 +6,8 @@
  * fails has two publishers that only run the script. Checked are:
  *
  *   - Every subscriber receives each series in ascending order. A message of the node that fails
- *     may be late only if another node has taken it for down since its command was sent.
+ *     may be late only if another node has taken it for down since its command was sent. Any
+ *     message may be late if a replica of its key has restarted since then.
  *   - Every subscriber receives all messages of the other nodes.
  *   - PUBLISH counts all subscribers.
  *   - No command of the other nodes fails. */
