@@ -667,14 +667,19 @@ void excuses_on_corruption(struct sim *sim, unsigned node, struct bytes stored)
 }
 
 /* Replicas that are damaged at once first send their writes to an intact one. That fails only if
- * the logs are too short, a link is cut, or no replica is intact. */
+ * the logs are too short, a link is cut, reads fail, or no replica is intact. */
 static void note_corrupt_keys(struct sim *sim)
 {
     struct sim_excuses *excuses = sim->excuses;
     struct causes *keys = &excuses->corrupt_keys;
     const uint64_t *marks = sim->marks.counts;
-    bool may_lag = sim->swarm.log_small || marks[MARK_LINK_CUT] + marks[MARK_LINK_CUT_ONE_WAY] > 0;
+    bool may_lag = sim->swarm.log_small ||
+                   marks[MARK_LINK_CUT] + marks[MARK_LINK_CUT_ONE_WAY] > 0 ||
+                   sim->damage.failing_nodes != 0;
 
+    for (enum mark split = MARK_ISOLATE_ONE; split <= MARK_FLAPPING; split++) {
+        may_lag |= marks[split] > 0;
+    }
     for (size_t i = keys->count; i-- > 0;) {
         const struct cause key = keys->items[i];
         unsigned p = (unsigned)__builtin_ctz(key.subject.partitions);
