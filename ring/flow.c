@@ -78,9 +78,9 @@ static int32_t flow_reach(const struct flow *flow, unsigned from, unsigned cost_
     return flow->distance[from] + ((int32_t)cost_index - 1) * ((int32_t)flow->nodes_count + 1) + 1;
 }
 
-/* Relax the edges that leave `from`, and queue the nodes that come closer. Return the number of
- * neighbors examined. */
-static unsigned flow_relax(struct flow *flow, unsigned from, unsigned *tail)
+/* Relax the edges that leave `from`, and queue the nodes that come closer. None of the edges
+ * gives a distance below `least`. Return the number of neighbors examined. */
+static unsigned flow_relax(struct flow *flow, unsigned from, int32_t least, unsigned *tail)
 {
     size_t words = flow_row_words(flow->nodes_count);
     unsigned examined = 0;
@@ -88,9 +88,12 @@ static unsigned flow_relax(struct flow *flow, unsigned from, unsigned *tail)
     for (unsigned word = 0; word < words; word++) {
         for (uint64_t bits = flow->adjacent[from * words + word]; bits != 0; bits &= bits - 1) {
             unsigned to = word * 64 + (unsigned)__builtin_ctzll(bits);
+            examined++;
+            if (flow->distance[to] <= least) {
+                continue;
+            }
             const uint16_t *edges = flow_edges(flow, from, to);
             unsigned cost_index = flow_cheapest((const uint32_t[]){edges[0], edges[1], edges[2]});
-            examined++;
             if (cost_index == FLOW_COSTS_COUNT ||
                 flow_reach(flow, from, cost_index) >= flow->distance[to]) {
                 continue;
@@ -140,7 +143,7 @@ static void flow_search(struct flow *flow, const uint32_t *give_above, const uin
         head = (head + 1) % (n + 1);
         flow->queued[from] = false;
         if (cheapest < FLOW_COSTS_COUNT && flow_reach(flow, from, cheapest) < farthest) {
-            examined += flow_relax(flow, from, &tail);
+            examined += flow_relax(flow, from, flow_reach(flow, from, cheapest), &tail);
         }
         if (examined >= n) { /* Tightening the bound costs no more than the work since then. */
             examined = 0;

@@ -205,10 +205,9 @@ void plan_fill(struct plan *plan)
 
 /* Return the cost index of a step: 0 if it saves a copy, 1 if it is neutral, 2 if it adds a
  * copy. */
-static unsigned balance_cost(const struct plan *plan, uint32_t partition, unsigned from,
-                             unsigned to)
+static uint8_t balance_cost(bool giver_held, bool taker_held)
 {
-    return 1u + !plan_held(plan, partition, to) - !plan_held(plan, partition, from);
+    return (uint8_t)(1 + giver_held - taker_held);
 }
 
 /* The edges of one member to unrelated members: those that hold the partition neither in the plan
@@ -253,7 +252,7 @@ static void balance_count_replica(const struct plan *plan, struct flow *flow, ui
     }
 }
 
-/* Build the same graph as balance_count for every partition, without visiting every member for
+/* Build the graph, with an edge for each allowed move, without visiting every member for
  * every vnode. */
 static void balance_count_all(const struct plan *plan, struct flow *flow)
 {
@@ -276,7 +275,9 @@ static void balance_count_all(const struct plan *plan, struct flow *flow)
                 for (enum domain_level level = DOMAIN_RACK; level < DOMAIN_MEMBER; level++) {
                     count -= all[from].blocked[level][plan_domain(plan, level, to)][cost];
                 }
-                flow_count_edge(flow, (struct flow_step){from, to, cost}, count);
+                if (count > 0) {
+                    flow_count_edge(flow, (struct flow_step){from, to, cost}, count);
+                }
             }
         }
         mem_free(all[from].blocked[DOMAIN_RACK]);
@@ -337,25 +338,66 @@ static void search_note(const struct plan *plan, struct search *search, unsigned
     search->first[cost] = (uint16_t)MIN((uint32_t)search->first[cost], at);
 }
 
-/* Add (sign 1) or remove (sign -1) the edges that `partition` contributes to the flow graph, and
- * update the cursors for those that are added. */
-static void balance_count(const struct plan *plan, struct flow *flow, struct search *searches,
-                          uint32_t partition, uint32_t sign)
+/* Set bit i of places[m] if member m may take the place of replica i of `partition`. */
+static void find_places(const struct plan *plan, uint32_t partition, uint16_t *places)
 {
     const uint16_t *replicas = plan_replicas(plan, partition);
 
-    for (uint16_t to = 0; to < plan->members_count; to++) {
-        bool has_room = plan_may_move(plan, partition, PLAN_VACANT, to);
+    _Static_assert(PLACE_N_MAX <= 16, "a bit for each replica");
+    for (unsigned m = 0; m < plan->members_count; m++) {
+        places[m] = (uint16_t)((1U << plan->replicas_count) - 1);
+    }
+    for (enum domain_level level = DOMAIN_RACK; level < DOMAIN_MEMBER; level++) {
+        const struct domains *domains = &plan->share.domains[level];
+        /* A member of a domain that is at its limit may replace only a replica in that domain. */
+        uint16_t closed[RING_MEMBERS_MAX] = {0};
         for (unsigned i = 0; i < plan->replicas_count; i++) {
-            uint16_t from = replicas[i];
-            if (has_room ||
-                (plan_domain(plan, DOMAIN_RACK, from) == plan_domain(plan, DOMAIN_RACK, to) &&
-                 plan_may_move(plan, partition, from, to))) {
-                unsigned cost = balance_cost(plan, partition, from, to);
-                flow_count_edge(flow, (struct flow_step){from, to, (uint8_t)cost}, sign);
-                if (sign == 1) {
-                    search_note(plan, search_of(plan, searches, from, to), cost, partition);
-                }
+            for (unsigned j = 0; j < plan->replicas_count; j++) {
+                bool is_closed = !limit_allows(plan, level, partition, replicas[i], replicas[j]);
+                closed[domains->of[replicas[j]]] |= (uint16_t)(is_closed << i);
+            }
+        }
+        for (unsigned m = 0; m < plan->members_count; m++) {
+            places[m] &= (uint16_t)~closed[domains->of[m]];
+        }
+    }
+    for (unsigned i = 0; i < plan->replicas_count; i++) {
+        places[replicas[i]] = 0;
+    }
+}
+
+/* Apply `step` to `partition`. Update the edges of the flow graph that this changes, and the
+ * cursors for those that it adds. */
+static void balance_move(struct plan *plan, struct flow *flow, struct search *searches,
+                         uint32_t partition, struct flow_step step)
+{
+    uint16_t before[RING_MEMBERS_MAX], after[RING_MEMBERS_MAX];
+    bool held[RING_MEMBERS_MAX] = {false};
+
+    for (unsigned i = 0; i < plan->former_count; i++) {
+        uint16_t member = plan->former[(size_t)partition * plan->former_count + i];
+        if (member != PLAN_VACANT) {
+            held[member] = true;
+        }
+    }
+    find_places(plan, partition, before);
+    plan_move(plan, partition, step.from, step.to);
+    find_places(plan, partition, after);
+    for (unsigned i = 0; i < plan->replicas_count; i++) {
+        uint16_t is = plan_replicas(plan, partition)[i], was = is == step.to ? step.from : is;
+        for (uint16_t to = 0; to < plan->members_count; to++) {
+            bool had_edge = before[to] >> i & 1, has_edge = after[to] >> i & 1;
+            if (was == is && had_edge == has_edge) {
+                continue;
+            }
+            if (had_edge) {
+                uint8_t cost = balance_cost(held[was], held[to]);
+                flow_count_edge(flow, (struct flow_step){was, to, cost}, (uint32_t)-1);
+            }
+            if (has_edge) {
+                uint8_t cost = balance_cost(held[is], held[to]);
+                flow_count_edge(flow, (struct flow_step){is, to, cost}, 1);
+                search_note(plan, search_of(plan, searches, is, to), cost, partition);
             }
         }
     }
@@ -370,11 +412,10 @@ static void balance_step(struct plan *plan, struct flow *flow, struct search *se
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
         uint32_t p = search_partition(plan, search, i);
         if (plan_holds(plan, p, step.from) && plan_may_move(plan, p, step.from, step.to) &&
-            balance_cost(plan, p, step.from, step.to) == step.cost_index) {
+            balance_cost(plan_held(plan, p, step.from), plan_held(plan, p, step.to)) ==
+                step.cost_index) {
             search->first[step.cost_index] = (uint16_t)i;
-            balance_count(plan, flow, searches, p, (uint32_t)-1);
-            plan_move(plan, p, step.from, step.to);
-            balance_count(plan, flow, searches, p, 1);
+            balance_move(plan, flow, searches, p, step);
             return;
         }
     }
