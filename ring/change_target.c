@@ -86,9 +86,24 @@ static uint64_t digest_input(const struct configuration *configuration)
     return digest | 1;
 }
 
+/* The record comes from a peer or from the disk. If it named a member that is leaving, that member
+ * could be retired, and the next configuration would be malformed. */
+static bool record_holds(const struct configuration *configuration)
+{
+    bool holds = configuration->target_digest == digest_input(configuration);
+
+    for (uint32_t p = 0; p < configuration->partitions_count && holds; p++) {
+        const struct configured_set *set = &configuration->partitions[p].target;
+        for (unsigned i = 0; i < set->count && holds; i++) {
+            holds = configured_member_stores(&configuration->members[set->members[i]]);
+        }
+    }
+    return holds;
+}
+
 void change_target(const struct configuration *configuration, struct place *target)
 {
-    if (configuration->target_digest != digest_input(configuration)) {
+    if (!record_holds(configuration)) {
         compute_target(configuration, target);
         return;
     }

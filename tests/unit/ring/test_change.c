@@ -948,7 +948,55 @@ TEST(a_change_with_copysets_copies_what_its_plan_has_announced)
     configuration_release(&now);
 }
 
+TEST(reshaping_ends_whatever_interrupts_it)
+{
+    static const enum change_kind KINDS[] = {CHANGE_RESHAPE, CHANGE_CANCEL, CHANGE_REMOVE,
+                                             CHANGE_LEAVE,   CHANGE_JOIN,   CHANGE_PAUSE};
+    struct prng prng;
+
+    prng_init(&prng, 2);
+    for (unsigned round = 0; round < 40; round++) {
+        unsigned n = 2 + round % 4, active = 0;
+        struct configuration now;
+        first(&now, 12, (uint8_t)n);
+        now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
+        for (unsigned i = 0; i < 5; i++) {
+            enum change_kind kind = KINDS[i == 0 ? 0 : prng_below(&prng, ARRAY_COUNT(KINDS))];
+            struct change_request request = wish_of(kind, kind == CHANGE_JOIN ? 20 + i : 1 + i);
+            request.feature_level = FEATURE_LEVEL_2_1;
+            go_on(&now, request, &prng, 1 + (unsigned)prng_below(&prng, 8));
+        }
+        settle(&now, (struct change_request){.kind = CHANGE_RESUME}, &prng);
+        ck_assert(now.uses_copysets == now.settled_uses_copysets);
+        for (unsigned m = 0; m < now.members_count; m++) {
+            active += now.members[m].status == MEMBER_ACTIVE;
+        }
+        check_loads(&now, active, n);
+        configuration_release(&now);
+    }
+}
+
+TEST(a_recorded_target_that_names_a_leaving_member_is_planned_again)
+{
+    const struct change_request leave = wish_of(CHANGE_LEAVE, 1);
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 3);
+    first(&now, 12, 3);
+    now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
+    now.uses_copysets = true;
+    go_on(&now, leave, &prng, 1);
+    now.partitions[0].target.members[0] =
+        (uint16_t)configuration_find(&now, leave.member.ring.name);
+    settle(&now, leave, &prng);
+    check_loads(&now, 11, 3);
+    configuration_release(&now);
+}
+
 UNIT_MAIN(
+    a_recorded_target_that_names_a_leaving_member_is_planned_again,
+    reshaping_ends_whatever_interrupts_it,
     a_change_with_copysets_copies_what_its_plan_has_announced,
     racks_that_are_set_during_other_changes_end_with_a_replica_in_each,
     a_joiner_is_not_activated_because_the_former_member_is_live,
