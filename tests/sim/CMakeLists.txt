@@ -34,6 +34,8 @@ if(TARGET ringfort-sim)
   sim_regression(new_member_not_connected --aim members --nodes 4 --shape 3,1,3)
   # An empty node takes the name and the index of a member that has left.
   sim_regression(index_reused --aim members --nodes 4 --shape 3,2,2 --ops 10)
+  # An upgraded cluster moves to copysets while nodes join and leave.
+  sim_regression(RESHAPED --aim copysets)
   # A node that starts during set-n must use the same replicas as the other nodes.
   sim_regression(start_during_set_n --aim members --with kill --nodes 4 --shape 3,2,2 --ops 10)
   # A node whose clone has advanced their store epoch must be told to rebuild.

@@ -67,6 +67,7 @@
     X(LEAVE, "node left the cluster")                                                              \
     X(REMOVED, "permanently failed node removed")                                                  \
     X(REPLACED, "node replaced another node")                                                      \
+    X(RESHAPED, "upgraded cluster began to move to copysets")                                      \
     X(CHANGE_CANCELLED, "change of N requested and cancelled")                                     \
     X(CLIENT_DROP, "client disconnected with commands in flight")                                  \
     X(CLIENT_LOST, "client lost its connection")                                                   \

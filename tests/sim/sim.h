@@ -151,6 +151,8 @@ struct sim {
         struct map chosen; /* Configuration number -> nonzero hash. */
         bool leaving;      /* A leave or remove is in progress. */
         unsigned turn;     /* Index of the next cluster-wide change. */
+        bool is_upgraded;
+        unsigned reshape_turn; /* Index of the next change that follows the upgrade. */
     } members;
     struct replica_moves *moves;
     struct sim_event fault, starvation;

@@ -57,6 +57,13 @@ bool member_may_run(const struct sim *sim, unsigned index)
                                        sim->nodes[index].configuration.size > 0);
 }
 
+uint8_t member_feature_level(const struct sim *sim, unsigned index)
+{
+    return sim->swarm.reshapes && (index > 0 || sim->members.is_upgraded)
+               ? feature_level_supported()
+               : swarm_feature_level(&sim->swarm);
+}
+
 struct bytes member_configuration(struct sim *sim, unsigned index)
 {
     struct buf known;
@@ -373,6 +380,35 @@ static void change_step(struct sim *sim)
     }
 }
 
+/* Upgrade n1, and then request copysets. Return false if nothing remains to be done. */
+static bool reshape_step(struct sim *sim)
+{
+    static const enum change_kind KINDS[] = {CHANGE_FEATURE_LEVEL, CHANGE_RESHAPE, CHANGE_CANCEL,
+                                             CHANGE_RESHAPE};
+    struct change_result result;
+
+    if (!sim->members.is_upgraded) {
+        bool may_kill =
+            sim->swarm.faults_any && sim->swarm.faults[FAULT_KILL] && !sim->faults_ended;
+        if (may_kill && serves(sim, 0)) {
+            sim->members.is_upgraded = true;
+            node_crash(sim, 0, false /* power */);
+            node_start(sim, 0);
+        }
+        return may_kill;
+    }
+    if (sim->members.reshape_turn == ARRAY_COUNT(KINDS)) {
+        return false;
+    }
+    struct change_request change = {.kind = KINDS[sim->members.reshape_turn],
+                                    .feature_level = feature_level_supported(),
+                                    .force = true};
+    if (submit(sim, &change, 0, &result) && ++sim->members.reshape_turn == ARRAY_COUNT(KINDS)) {
+        sim_mark(sim, MARK_RESHAPED);
+    }
+    return true;
+}
+
 /* Fail the last region, and remove all its nodes at once, because each removal waits for the
  * others. */
 static void lose_region_step(struct sim *sim)
@@ -440,6 +476,10 @@ static void members_run(struct sim *sim, struct sim_event *event)
         }
     }
     if (!joins && !leaves && sim->members.turn == ARRAY_COUNT(CHANGES)) {
+        return;
+    }
+    if (sim->swarm.reshapes && reshape_step(sim)) {
+        sim_after(sim, event, RETRY_MS * NS_PER_MS);
         return;
     }
     if (removes_region(sim) && sim->members.turn < ARRAY_COUNT(CHANGES)) {

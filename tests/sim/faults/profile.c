@@ -447,6 +447,17 @@ static void profile_members(struct swarm *swarm, struct prng *prng, bool any_sha
         swarm->faults[FAULT_CORRUPTION] && !swarm->faults[FAULT_DATA_LOSS];
 }
 
+/* The clusters of profile_members are too small to have copysets. */
+static void profile_copysets(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (any_shape) {
+        swarm->shape = (struct shape){8, 3, 2, 2};
+    }
+    profile_members(swarm, prng, false /* any_shape */);
+    swarm->reshapes = swarm_feature_level(swarm) == 0 || prng_chance(prng, 2);
+    swarm->faults_any = swarm->faults[FAULT_KILL] = true;
+}
+
 static void profile_racks(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     profile_members(swarm, prng, any_shape);
@@ -1088,6 +1099,7 @@ static const struct {
     [PROFILE_QUIET] = {"quiet", profile_quiet},
     [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
     [PROFILE_TRANSFERS] = {"transfers", profile_transfers},
+    [PROFILE_COPYSETS] = {"copysets", profile_copysets},
     [PROFILE_RACKS] = {"racks", profile_racks},
 };
 

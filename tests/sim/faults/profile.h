@@ -57,6 +57,7 @@ enum profile {
     PROFILE_HUNG_DISK,       /* The disk of that node hangs, while all nodes lack CPU. */
     PROFILE_QUIET,           /* That node is one of many, of which few are partners. */
     PROFILE_EVICTIONS,       /* Keys are evicted while they are written. See check/evictions.h. */
+    PROFILE_COPYSETS,        /* Nodes join and leave a cluster that has copysets or gets them. */
     PROFILE_RACKS,           /* Nodes restart with other racks, while others join and leave. */
     PROFILE_TRANSFERS,       /* Siblings are transferred slowly, by replicas that are behind too. */
     PROFILE_UNDO,            /* The undo of flushes meets the faults that the seed generates. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 enum { PROFILE_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
+enum { COPYSETS_ONE_IN = 11 }; /* Among the seeds that change the members. */
 enum { REGIONS_ONE_IN = 25, CONVERGENT_ONE_IN = 8 };
 
 /* Every shape has R + W > N, which the checked guarantees need. Repeated entries are chosen more
@@ -25,7 +26,7 @@ static const struct shape LARGE[] = {
 uint8_t swarm_feature_level(const struct swarm *swarm)
 {
     /* A quarter of the seeds run a cluster whose upgrade has not been finalized. */
-    return swarm->seed % 4 == 0 ? 0 : feature_level_supported();
+    return swarm->seed % 4 == 0 || swarm->reshapes ? 0 : feature_level_supported();
 }
 
 bool percent(struct prng *prng, unsigned percent)
@@ -462,12 +463,13 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     } else if (profile == PROFILE_RANDOM && prng_chance(&prng, PROFILE_ONE_IN)) {
         profile = (enum profile)(1 + prng_below(&prng, PROFILE_MEMBERS - 1));
     } else if (draw_members(options)) {
-        profile = PROFILE_MEMBERS;
+        profile = options->seed % COPYSETS_ONE_IN == 0 ? PROFILE_COPYSETS : PROFILE_MEMBERS;
     }
     profile_apply(profile, swarm, &prng, options->shape.nodes == 0);
     add_faults(swarm, options->with);
     swarm->layout.is_calm &= options->with == 0;
-    profile = options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS
+    profile = options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS ||
+                      options->profile == PROFILE_COPYSETS
                   ? PROFILE_RANDOM
                   : profile; /* --aim members uses all key classes. */
     draw_sloppy(swarm, profile);

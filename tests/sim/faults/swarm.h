@@ -98,6 +98,7 @@ struct swarm {
     struct layout layout;
     unsigned late, leavers; /* Number of nodes that join later, and that leave. */
     bool leaver_dies;       /* A leaving node fails permanently and is removed. */
+    bool reshapes;          /* The cluster is created at feature level 0, upgraded and reshaped. */
     bool changes_racks;     /* Each start of a node draws its option `rack`. */
     bool leaver_returns;    /* An empty node joins under the name of the last leaving node. */
     bool leaver_replaced;   /* The last joining node replaces the leaving node. */
@@ -180,7 +181,7 @@ struct swarm_options {
 
 /* Generate a configuration from options->seed, then apply the overrides. */
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options);
-/* Return the highest feature level that the nodes support. */
+/* Return the feature level at which the cluster is created. */
 uint8_t swarm_feature_level(const struct swarm *swarm);
 
 /* Return the command-line name of a fault kind, as a static string. */

@@ -535,7 +535,7 @@ void node_start(struct sim *sim, unsigned index)
     sim_after(sim, &node->events->stats, 1000000000);
     struct event start = {.type = EVENT_START,
                           .start = {.seed = (const uint8_t *)seed,
-                                    .feature_level = swarm_feature_level(&sim->swarm),
+                                    .feature_level = member_feature_level(sim, index),
                                     .commit_marker = disk_marker(sim, index),
                                     .last_commit = disk_shared_marker(sim, index),
                                     .configuration = member_configuration(sim, index)}};
