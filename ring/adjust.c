@@ -7,19 +7,18 @@
 enum {
     COST_MOVE = 1,
     COST_COPY = 16,
-    COST_PARTNER =
-        24, /* Of the last partner within the limit. The one before costs half, and so on. */
-    COST_EXCESS =
-        100,          /* Of the first partner beyond the limit. The next costs double, and so on. */
-    COST_LANE = 1000, /* Of a replica outside the lane of its partition. */
+    COST_PARTNER = 24, /* Of the last partner within the limit; half for the one before, etc. */
+    COST_EXCESS = 100, /* Of the first partner beyond the limit; double for the next, etc. */
+    COST_LANE = 1000,  /* Of a replica outside the lane of its partition. */
     COST_NONE = INT32_MAX / 2,
 };
 
 enum {
-    LARGE_PART = 8,  /* A transfer of at least this part of a share is large. */
-    SAMPLE_MAX = 4,  /* The members that are tried besides the partners of partners. */
-    SEARCH_MAX = 64, /* After this many members, a search settles for the best that it has. */
-    ROUNDS_MAX = 16, /* Of step 4. */
+    LARGE_PART = 8,       /* A transfer of at least this part of a share is large. */
+    SAMPLE_MAX = 4,       /* The members that are tried besides the partners of partners. */
+    WIDE_SAMPLE_MAX = 64, /* Likewise, if each of those would exceed a limit of partners. */
+    SEARCH_MAX = 4096,    /* After this many moves, a search takes any path below COST_EXCESS. */
+    ROUNDS_MAX = 16,      /* Of step 4. */
 };
 
 struct move {
@@ -46,6 +45,7 @@ struct search {
     unsigned ends_count;
     int want_min; /* Of the ends. */
     bool stays_in_pool;
+    unsigned tried;   /* Moves. */
     uint16_t nearest; /* The nearest end so far, or else the origin. */
 };
 
@@ -244,13 +244,19 @@ static void vacate_surplus(struct adjustment *all)
 
 /* -- Step 2: filling. */
 
-/* Like price, for a vacancy. A member that does not need the vnode may have to pass one on. */
-static struct move price_fill(const struct adjustment *all, uint32_t partition, uint16_t to)
+/* Return the cheaper of `best` and the fill of a vacancy by `to`. */
+static struct move cheaper_fill(const struct adjustment *all, uint32_t partition, uint16_t to,
+                                struct move best)
 {
-    struct move move = price(all, partition, PLAN_VACANT, to);
+    /* A member that does not need the vnode may have to pass one on. */
+    int later = COST_COPY / (want(all->plan, to, 1) + 1);
 
-    move.cost += COST_COPY / (want(all->plan, to, 1) + 1);
-    return move;
+    if (copy_cost(all->plan, partition, PLAN_VACANT, to) + later >= best.cost) {
+        return best;
+    }
+    struct move move = price(all, partition, PLAN_VACANT, to);
+    move.cost += later;
+    return cheaper(best, move);
 }
 
 /* Return the cheaper of `best` and the fills by a sample of the lane, and by its neediest member.
@@ -263,11 +269,11 @@ static struct move sample_fills(struct adjustment *all, uint32_t partition, stru
 
     for (unsigned i = 0; i < plan->members_count; i++) {
         m = m + 1 < plan->members_count ? m + 1 : 0;
-        bool is_sampled = tried < (best.cost < COST_EXCESS ? SAMPLE_MAX : SEARCH_MAX);
+        bool is_sampled = tried < (best.cost < COST_EXCESS ? SAMPLE_MAX : WIDE_SAMPLE_MAX);
         if (all->lanes.of_member[m] == all->lanes.of_partition[partition] &&
             (is_sampled || want(plan, m, 1) > most) &&
             plan_may_move(plan, partition, PLAN_VACANT, m)) {
-            best = cheaper(best, price_fill(all, partition, (uint16_t)m));
+            best = cheaper_fill(all, partition, (uint16_t)m, best);
             most = MAX(most, want(plan, m, 1));
             tried++;
         }
@@ -284,7 +290,7 @@ static uint16_t choose_replica(struct adjustment *all, uint32_t partition)
     for (unsigned i = 0; i < all->plan->replicas_count; i++) {
         uint16_t other = plan_replicas(all->plan, partition)[i];
         for (unsigned k = 0; other != PLAN_VACANT && k < all->sets.partners[other].count; k++) {
-            best = cheaper(best, price_fill(all, partition, all->sets.partners[other].items[k]));
+            best = cheaper_fill(all, partition, all->sets.partners[other].items[k], best);
         }
         if (best.cost <= COST_MOVE + COST_COPY + COST_COPY / 2) {
             return best.to; /* That is the price of a partner that has room. */
@@ -383,7 +389,13 @@ static void relax(struct adjustment *all, uint16_t member, uint16_t next, uint32
     struct visit *visit = &all->visits[next];
     uint16_t from = search->sign > 0 ? member : next, to = search->sign > 0 ? next : member;
     int distance = all->visits[member].distance, bound = distance_of(all, next) - distance;
+    /* A path that cannot end here will probably need another copy. */
+    int rest = is_end(all, next) ? 0 : COST_COPY;
 
+    search->tried++;
+    if (search->nearest != search->origin) { /* The search ends before it examines a longer path. */
+        bound = MIN(bound, distance_of(all, search->nearest) + 1 - rest - distance);
+    }
     if (bound <= COST_MOVE || !may_visit(all, next) ||
         bound <= copy_cost(all->plan, partition, from, to)) {
         return;
@@ -395,9 +407,7 @@ static void relax(struct adjustment *all, uint16_t member, uint16_t next, uint32
     distance += move.cost;
     heap_remove(&all->queue, &visit->item);
     *visit = (struct visit){.search = search->number, .distance = distance, .last = move};
-    /* A path that cannot end here will probably need another copy. */
-    heap_insert(&all->queue, &visit->item,
-                (uint64_t)distance + (is_end(all, next) ? 0 : COST_COPY));
+    heap_insert(&all->queue, &visit->item, (uint64_t)distance + (uint64_t)rest);
     if (is_end(all, next) &&
         (search->nearest == search->origin || distance < distance_of(all, search->nearest))) {
         search->nearest = next;
@@ -409,10 +419,15 @@ static void examine_giver(struct adjustment *all, uint16_t member)
 {
     for (unsigned s = 0; s < all->sets.of[member].count; s++) {
         uint32_t partition = all->sets.of[member].items[s];
+        bool is_tried[RING_MEMBERS_MAX] = {false};
         for (unsigned i = 0; i < all->plan->replicas_count; i++) {
             uint16_t other = plan_replicas(all->plan, partition)[i];
             for (unsigned k = 0; other != member && k < all->sets.partners[other].count; k++) {
-                relax(all, member, all->sets.partners[other].items[k], partition);
+                uint16_t next = all->sets.partners[other].items[k];
+                if (!is_tried[next]) {
+                    relax(all, member, next, partition);
+                }
+                is_tried[next] = true;
             }
         }
     }
@@ -506,12 +521,14 @@ static uint16_t find_path(struct adjustment *all, uint16_t origin)
     search->origin = search->nearest = origin;
     search->sign = want(all->plan, origin, -1) > 1 ? 1 : -1;
     all->visits[origin] = (struct visit){.search = ++search->number};
+    search->tried = 0;
     list_ends(all);
     examine(all, origin);
-    for (unsigned count = 0; heap_first(&all->queue) != NULL; count++) {
+    while (heap_first(&all->queue) != NULL) {
         uint16_t member = pop(all);
-        is_found = is_found || member == search->nearest ||
-                   (search->nearest != origin && count >= SEARCH_MAX);
+        bool is_good = search->nearest != origin && distance_of(all, search->nearest) < COST_EXCESS;
+        is_found =
+            is_found || member == search->nearest || (is_good && search->tried >= SEARCH_MAX);
         if (!is_found) {
             examine(all, member);
         }

@@ -5,12 +5,12 @@
  *
  *   1. Vacate the replicas that are outside their lane (ring/lanes.h). If some members need load,
  *      also vacate whole partitions whose replicas all have too much.
- *   2. Fill the vacancies, if possible with partners of the other replicas. Whole partitions go to
- * a new copyset of the neediest members. If there are fewer than N, others complete it.
- *   3. Balance the loads along cheapest paths (Dijkstra, 1959), where copies and new partners have
- * a cost. That depends on the earlier moves, so ring/flow.h cannot do this.
+ *   2. Fill the vacancies, if possible with partners of the other replicas. Whole partitions go
+ *      to a new copyset of the neediest members. If there are fewer than N, others complete it.
+ *   3. Balance the loads along cheapest paths (Dijkstra, 1959), where copies and new partners
+ *      have a cost. That depends on the earlier moves, so ring/flow.h cannot do this.
  *   4. Separate a member with too many partners from the least important ones, and return to
- * step 2.
+ *      step 2.
  *
  *     before X joins    ABC  DEF  ...
  *     after step 2      ABC  DEF  ...  XCF              XCF has partitions from all copysets.
