@@ -586,7 +586,18 @@ static void explain_return(struct search *s, struct step *step)
     s->next = live;
 }
 
-static enum lin_verdict sweep(struct search *s, struct lin_report *out)
+static size_t used_count(const struct config *c)
+{
+    return (size_t)__builtin_popcountll(c->linear) + c->removes + c->unread;
+}
+
+static int compare_used(const void *a, const void *b)
+{
+    return (used_count(a) > used_count(b)) - (used_count(a) < used_count(b));
+}
+
+/* After each return, keep the `width` configurations that have used the fewest operations. */
+static enum lin_verdict sweep(struct search *s, size_t width, struct lin_report *out)
 {
     struct config first = {.state = NIL};
     offer(s, &s->live, &first);
@@ -602,6 +613,10 @@ static enum lin_verdict sweep(struct search *s, struct lin_report *out)
             return LIN_GAVE_UP;
         }
         out->configs_max = MAX(out->configs_max, s->live.count);
+        if (s->live.count > width) {
+            qsort(s->live.items, s->live.count, sizeof(*s->live.items), compare_used);
+            s->live.count = width;
+        }
         if (s->live.count == 0) {
             return LIN_NOT;
         }
@@ -845,8 +860,8 @@ static void sort_out(struct search *s)
     keys_sort(&s->unread);
 }
 
-enum lin_verdict lin_check(const struct lin_op *ops, size_t count, struct arena *arena,
-                           struct lin_report *out)
+static enum lin_verdict search_within(size_t width, const struct lin_op *ops, size_t count,
+                                      struct arena *arena, struct lin_report *out)
 {
     struct search s = {.arena = arena};
     *out = (struct lin_report){0};
@@ -861,7 +876,21 @@ enum lin_verdict lin_check(const struct lin_op *ops, size_t count, struct arena 
         pools[i]->capacity = 16;
         pools[i]->items = ARENA_ARRAY(arena, struct config, pools[i]->capacity);
     }
-    return sweep(&s, out);
+    return sweep(&s, width, out);
+}
+
+/* If the full search is too large, one that keeps only some configurations may still find an order
+ * of the operations. That proves the history linearizable, whereas its failure proves nothing. */
+enum lin_verdict lin_check(const struct lin_op *ops, size_t count, struct arena *arena,
+                           struct lin_report *out)
+{
+    enum lin_verdict verdict = search_within(SIZE_MAX, ops, count, arena, out);
+    struct lin_report narrow;
+
+    for (size_t width = 16; verdict == LIN_GAVE_UP && width <= 1024; width *= 4) {
+        verdict = search_within(width, ops, count, arena, &narrow) == LIN_OK ? LIN_OK : verdict;
+    }
+    return verdict;
 }
 
 /* Give operations an unknown outcome. This never makes a linearizable history non-linearizable. */
