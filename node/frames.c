@@ -87,6 +87,7 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
 static void on_ping(struct node *node, struct connection *connection, const struct control *control)
 {
     on_status(node, connection->member, control->flags);
+    handshake_on_ping(&node->handshake, connection);
     heartbeat_on_ping(&node->heartbeat, connection, control);
 }
 

@@ -351,6 +351,7 @@ static void record_hello(struct handshake *handshake, const struct connection *c
         member_table_set_id(handshake->members, connection->member, hello->node_id.data);
     }
     peer->boot = hello->boot;
+    peer->store_epoch = hello->store_epoch;
     peer->differing = common_options_compare(buf_bytes(&handshake->options), hello->options);
     for (size_t i = 0; i < ADDRESSES_COUNT; i++) {
         copy_text(peer->advertise[i], sizeof(peer->advertise[i]),
@@ -405,6 +406,21 @@ static void establish(struct handshake *handshake, struct connection *connection
     link_update(links, member);
     liveness_on_established(handshake->liveness, connection);
     bootstrap_step(handshake->bootstrap);
+}
+
+void handshake_on_ping(struct handshake *handshake, const struct connection *connection)
+{
+    uint16_t member = connection->member;
+    const struct peer_record *record = &handshake->records->items[member];
+    const struct peer_record claimed = {.epoch = handshake->peers[member].store_epoch,
+                                        .boot = handshake->peers[member].boot,
+                                        .run_id = connection->run_id};
+
+    if (record->run_id != claimed.run_id && handshake->identity->phase >= PHASE_STORED &&
+        handshake->links->peers[member].status.phase >= PHASE_STORED &&
+        !peer_record_is_rollback(record, &claimed)) {
+        peer_record_on_hello(handshake->records, member, &claimed, 0 /* durable */);
+    }
 }
 
 /* `clock` and `flags` are from the peer's last frame. Unlike a dialer's HELLO, that frame cannot be

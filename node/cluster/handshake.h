@@ -20,6 +20,7 @@
 /* What a member's last handshake revealed. */
 struct handshake_peer {
     uint64_t boot;
+    uint32_t store_epoch;
     char advertise[ADDRESSES_COUNT][128];
     char cluster_ip[48]; /* The IP address of the cluster-mode listener; "" if unknown. */
     char refusal[160];   /* The member's last logged reason for refusing this node. */
@@ -76,6 +77,10 @@ void handshake_on_other_version(struct handshake *handshake, struct connection *
  * if the reason is its feature level. */
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
                           const struct control *control);
+/* Record the process (peer_record.h) of a member that was empty at its handshake, once both nodes
+ * have durably stored the cluster. Before that, a crash may lose the boot count without harm. Call
+ * this function after the flags of a PING have been handled, and before its content. */
+void handshake_on_ping(struct handshake *handshake, const struct connection *connection);
 /* Forget the last handshake of a member whose index passes to a new member. */
 void handshake_forget_member(struct handshake *handshake, uint16_t member);
 /* Write the IP address of a member's cluster-mode listener, or "" if it is unknown. The member may

@@ -93,11 +93,7 @@ void peer_record_on_hello(struct peer_records *records, uint16_t member,
     }
     bool is_new =
         !record->known || claimed->epoch != record->epoch || claimed->run_id != record->run_id;
-    if (is_new) {
-        /* The initial members have met with empty directories, and that leaves no record. */
-        record->has_lasted = !record->known && claimed->boot == 1 && claimed->epoch == 0 &&
-                             records->members->items[member].admitted == 0;
-    }
+    record->has_lasted = record->has_lasted && !is_new;
     record->known = true;
     record->epoch = claimed->epoch;
     record->boot = claimed->boot;
