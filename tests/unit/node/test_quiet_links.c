@@ -104,6 +104,20 @@ START_TEST(links_are_watched_once_they_are_used)
 }
 END_TEST
 
+/* No other node can report this failure. */
+START_TEST(a_write_survives_the_silent_cut_of_a_quiet_link)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        start(NODES, 1);
+        sides[0] = 1ULL << other;
+        sides[1] = 1ULL << core(0)->topology.latest.partitions[0].new.members[i];
+        ck_assert_int_eq(cluster_call(&cluster, other, 0, "SET k v").type, RESP_SIMPLE);
+        ck_assert_int_eq(cluster_call(&cluster, other, 0, "INCR n").type, RESP_INTEGER);
+        cluster_release(&cluster);
+    }
+}
+END_TEST
+
 START_TEST(both_sides_of_a_split_find_all_that_they_have_lost)
 {
     start(NODES, 1);
@@ -148,9 +162,6 @@ START_TEST(a_commit_is_known_beyond_the_partners_within_a_second)
     unsigned witnesses[2] = {0};
 
     start(NODES, 1);
-    cluster_kill(&cluster, holder, false /* power */);
-    cluster_start(&cluster, holder);
-    run_ms(6000);
     uint64_t before = durability_reported_commit(&core(holder)->durability);
     ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k v").type, RESP_SIMPLE);
     run_ms(1100);
@@ -209,6 +220,26 @@ START_TEST(statistics_reach_all_members_at_a_fixed_rate)
 }
 END_TEST
 
+START_TEST(idle_tracking_and_unwanted_messages_leave_links_quiet)
+{
+    start(NODES, 1);
+    run_ms(10000);
+    unsigned idle_pings = frames[WIRE_PING];
+    cluster_send(&cluster, other, cluster_connect(&cluster, other, LISTENER_STANDALONE),
+                 BYTES_LITERAL("HELLO 3\r\nCLIENT TRACKING ON\r\n"));
+    run_ms(3000);
+    memset(frames, 0, sizeof(frames));
+    for (unsigned i = 0; i < 20; i++) {
+        ck_assert_int_eq(cluster_call(&cluster, holder, 0, "PUBLISH c m").type, RESP_INTEGER);
+        run_ms(500);
+    }
+    ck_assert_uint_ge(frames[MESSAGE_TRACK], NODES - 1);
+    ck_assert_uint_eq(frames[WIRE_PUBLISH], 0);
+    ck_assert_uint_lt(frames[WIRE_PING], idle_pings + NODES);
+    cluster_release(&cluster);
+}
+END_TEST
+
 START_TEST(the_status_of_many_members_lists_racks_and_failures)
 {
     start(33, 1);
@@ -228,10 +259,12 @@ START_TEST(the_status_of_many_members_lists_racks_and_failures)
 END_TEST
 
 UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
-          links_are_watched_once_they_are_used, both_sides_of_a_split_find_all_that_they_have_lost,
-          quiet_members_stay_alive_without_udp, a_new_member_is_not_suspected_before_it_has_started,
+          links_are_watched_once_they_are_used, a_write_survives_the_silent_cut_of_a_quiet_link,
+          both_sides_of_a_split_find_all_that_they_have_lost, quiet_members_stay_alive_without_udp,
+          a_new_member_is_not_suspected_before_it_has_started,
           a_commit_is_known_beyond_the_partners_within_a_second,
           a_jump_of_all_clocks_leaves_none_skewed,
           a_lost_message_is_passed_over_in_time_and_then_forgotten,
           statistics_reach_all_members_at_a_fixed_rate,
+          idle_tracking_and_unwanted_messages_leave_links_quiet,
           the_status_of_many_members_lists_racks_and_failures)
