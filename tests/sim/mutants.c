@@ -200,6 +200,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_tracking_stays_idle] = true,
     [MUTANT_log_hold_ignored] = true,
     [MUTANT_changes_listed_anywhere] = true,
     [MUTANT_copy_gets_new_rank] = true,
