@@ -339,7 +339,12 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     while (find_selected(iterator, &filter) && scanned.count < range->entries_max &&
            scanned.bytes + skipped_bytes(&scanned, context, skipped) <= range->bytes_max) {
         scanned_add(&scanned, arena, iterator);
-        rocksdb_iter_next(iterator);
+        uint8_t next[STORAGE_SKIP_SIZE];
+        if (storage_skips_after(range, scanned.entries[scanned.count - 1].key, next)) {
+            rocksdb_iter_seek(iterator, (const char *)next, sizeof(next));
+        } else {
+            rocksdb_iter_next(iterator);
+        }
     }
     bool valid = find_selected(iterator, &filter);
     /* An iterator becomes invalid both at the end and at a corrupt block. */

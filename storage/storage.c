@@ -55,7 +55,20 @@ enum err storage_scan(struct storage *storage, const struct storage_range *range
     ASSERT(range->family < STORAGE_FAMILIES_COUNT);
     ASSERT(range->entries_max > 0);
     ASSERT(range->bytes_max > 0);
+    ASSERT(range->skipped_database < UINT8_MAX);
     return storage->functions->scan(storage, range, arena, entries, entries_count, more);
+}
+
+bool storage_skips_after(const struct storage_range *range, struct bytes key,
+                         uint8_t next[STORAGE_SKIP_SIZE])
+{
+    if (range->skipped_database == 0 || key.size < STORAGE_SKIP_SIZE ||
+        key.data[STORAGE_SKIP_SIZE - 1] != range->skipped_database) {
+        return false;
+    }
+    memcpy(next, key.data, STORAGE_SKIP_SIZE);
+    next[STORAGE_SKIP_SIZE - 1]++;
+    return true;
 }
 
 void storage_stats(struct storage *storage, struct storage_stats *out)

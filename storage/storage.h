@@ -62,7 +62,13 @@ struct storage_range {
     /* The scan stops once keys and values exceed this size (> 0). It may stop sooner, after at
      * least two entries, if it skips thousands of deleted keys. */
     size_t bytes_max;
+    /* A key of STORAGE_DATA begins with its slot u16 and its database u8. Of this database, from 1
+     * to 254, the scan reads only the first key that it meets in each slot. That key is returned,
+     * so that the limits bound the number of seeks. 0: none. */
+    uint8_t skipped_database;
 };
+
+enum { STORAGE_SKIP_SIZE = 3 };
 
 /* Counters since the store was opened, and current gauges. */
 struct storage_stats {
@@ -130,6 +136,10 @@ MUST_CHECK enum err storage_sync(struct storage *storage);
 MUST_CHECK enum err storage_scan(struct storage *storage, const struct storage_range *range,
                                  struct arena *arena, struct storage_entry **entries,
                                  size_t *entries_count, bool *more);
+/* For implementations: return true if a scan of `range` skips the keys that follow `key`, and set
+ * `next` to the key at which it continues. */
+bool storage_skips_after(const struct storage_range *range, struct bytes key,
+                         uint8_t next[STORAGE_SKIP_SIZE]);
 /* Fill in *out. */
 void storage_stats(struct storage *storage, struct storage_stats *out);
 /* Return a log message for the last failure, borrowed from the store and never NULL. */

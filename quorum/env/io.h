@@ -73,9 +73,10 @@ struct quorum_io {
     void (*send)(void *context, uint16_t member, const struct message *message);
     /* Read one record of the data family; quorum_on_read delivers the result. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
-    /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. */
+    /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. With
+     * `skips_pages`, it may leave out the pages of a slot after the first. */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
-                 uint32_t entries_max, uint32_t bytes_max);
+                 uint32_t entries_max, uint32_t bytes_max, bool skips_pages);
     /* Scan another family in the key range [from, to); quorum_on_scan delivers the result. */
     void (*scan_family)(void *context, uint64_t id, int family, struct bytes from, struct bytes to,
                         uint32_t entries_max, uint32_t bytes_max);

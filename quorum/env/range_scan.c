@@ -39,7 +39,15 @@ void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range ra
     const struct quorum_io *io = &env->options.io;
 
     io->scan(io->context, add_waiter(env, waiter), range.from, range.to, range.entries_max,
-             range.bytes_max);
+             range.bytes_max, false /* skips_pages */);
+}
+
+void range_scan_keys(struct env *env, struct scan_waiter waiter, struct scan_range range)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    io->scan(io->context, add_waiter(env, waiter), range.from, range.to, range.entries_max,
+             range.bytes_max, true /* skips_pages */);
 }
 
 void range_scan_family(struct env *env, int family, struct scan_waiter waiter,

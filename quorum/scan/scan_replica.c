@@ -497,8 +497,8 @@ static void read_start(struct key_scans *scans, struct local_scan *scan, uint32_
     if (from == scan->page.position && scan->first.size > 0) {
         begin = scan->first;
     }
-    range_scan(env, (struct scan_waiter){on_read, scans, scan->id},
-               (struct scan_range){nothing ? to : begin, to, scan->records_max, bytes_max});
+    range_scan_keys(env, (struct scan_waiter){on_read, scans, scan->id},
+                    (struct scan_range){nothing ? to : begin, to, scan->records_max, bytes_max});
 }
 
 /* -- Requests. */

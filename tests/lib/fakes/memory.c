@@ -319,7 +319,12 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
             .value = arena_copy_bytes(arena, memory_record_value(record)),
         };
         bytes += (size_t)record->key_size + record->value_size;
-        memory_table_next(table, &place);
+        uint8_t next[STORAGE_SKIP_SIZE];
+        if (storage_skips_after(range, memory_record_key(record), next)) {
+            place = memory_table_seek(table, (struct bytes){next, sizeof(next)});
+        } else {
+            memory_table_next(table, &place);
+        }
         record = find_selected(table, &place, &filter);
     }
     *entries = found;

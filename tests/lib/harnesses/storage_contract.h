@@ -18,6 +18,7 @@
     X(large_values_come_back_whole)                                                                \
     X(keys_of_any_bytes_are_in_memcmp_order)                                                       \
     X(scan_keeps_its_bounds)                                                                       \
+    X(scan_returns_one_key_per_slot_of_a_skipped_database)                                         \
     X(scan_stops_at_entries_max)                                                                   \
     X(scan_stops_once_bytes_max_is_passed)                                                         \
     X(pages_of_a_scan_make_the_whole)                                                              \
@@ -251,6 +252,24 @@ static inline void scan_keeps_its_bounds(struct storage *storage)
     contract_scan(storage, contract_range("i", ""), "", false);
     contract_scan(storage, contract_range("", "d"), "b", false);
     contract_scan(storage, contract_range("", "d1"), "b d", false);
+}
+
+static inline void scan_returns_one_key_per_slot_of_a_skipped_database(struct storage *storage)
+{
+    const char *keys[] = {"aao1", "aao2", "aap1", "aap2", "aaq",
+                          "ab",   "abp1", "abp2", "acp",  "acp1"};
+    struct storage_range range = contract_range("", "");
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        contract_put(storage, keys[i], "v");
+    }
+    contract_commit(storage);
+    range.skipped_database = 'p';
+    contract_scan(storage, range, "aao1 aao2 aap1 aaq ab abp1 acp", false);
+    range.entries_max = 3;
+    contract_scan(storage, range, "aao1 aao2 aap1", true);
+    range.to = bytes_of("aap3");
+    contract_scan(storage, range, "aao1 aao2 aap1", false);
 }
 
 static inline void scan_stops_at_entries_max(struct storage *storage)

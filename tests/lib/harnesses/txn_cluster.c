@@ -78,15 +78,16 @@ static void on_scan_family(void *context, uint64_t id, int family, struct bytes 
 }
 
 static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes to,
-                    uint32_t entries_max, uint32_t bytes_max)
+                    uint32_t entries_max, uint32_t bytes_max, bool skips_pages)
 {
+    (void)skips_pages;
     on_scan_family(context, id, QUORUM_FAMILY_DATA, from, to, entries_max, bytes_max);
 }
 
 static void on_read(void *context, uint64_t id, int family, struct bytes key)
 {
     ASSERT(family == QUORUM_FAMILY_DATA);
-    on_scan(context, id, key, key, 0, 0);
+    on_scan(context, id, key, key, 0, 0, false /* skips_pages */);
 }
 
 /* The sorted entries of one family. */

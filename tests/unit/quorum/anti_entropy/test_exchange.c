@@ -44,9 +44,9 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
 }
 
 static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes to, uint32_t count,
-                    uint32_t bytes)
+                    uint32_t bytes, bool skips_pages)
 {
-    (void)context, (void)id, (void)from, (void)to, (void)count, (void)bytes;
+    (void)context, (void)id, (void)from, (void)to, (void)count, (void)bytes, (void)skips_pages;
 }
 
 static struct quorum *start(const struct place *place)

@@ -12,9 +12,10 @@ static struct fixture fixture;
 static unsigned declined_count;
 
 static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes to,
-                    uint32_t entries_max, uint32_t bytes_max)
+                    uint32_t entries_max, uint32_t bytes_max, bool skips_pages)
 {
     (void)context, (void)id, (void)from, (void)to, (void)entries_max, (void)bytes_max;
+    (void)skips_pages;
 }
 
 static void on_read(void *context, uint64_t id, struct bulk_write *write)
