@@ -88,13 +88,13 @@ bool script_cache_put(struct script_cache *cache, struct bytes name, const struc
     return true;
 }
 
-/* Each member that uses a script reads it once per lease. With a millisecond for each member, its
- * replicas serve at most 1,000 reads per second. */
+/* Each member that uses a script reads it once per lease. With two milliseconds for each member,
+ * its replicas serve at most 500 reads per second. */
 static uint64_t lease_ns(unsigned members_count)
 {
     enum { LEASE_MIN_MS = 100 };
 
-    return MAX(members_count, (unsigned)LEASE_MIN_MS) * NS_PER_MS;
+    return MAX(2 * members_count, (unsigned)LEASE_MIN_MS) * NS_PER_MS;
 }
 
 uint64_t script_lease_end_ns(const struct member_counts *counts, uint64_t began_ns)

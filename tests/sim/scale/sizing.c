@@ -392,7 +392,8 @@ static bool measure_features(struct sizing *sizing)
             return false;
         }
         end_phase(sizing, "");
-        if (!measure_phase(sizing, PHASES[i].name, 1)) {
+        /* Among a thousand members, the lease of a script lasts two seconds. */
+        if (!measure_phase(sizing, PHASES[i].name, PHASES[i].features == LOAD_SCRIPTS ? 2 : 1)) {
             return false;
         }
     }

@@ -62,7 +62,7 @@ TEST(members_count_for_a_lease_once_all_know_of_them)
     ck_assert_uint_eq(counts()->common, FOUNDERS + HOST_MEMBERS_MAX);
     uint64_t start_ns = cluster.now_ns;
     ck_assert_int_eq(cluster_call(&cluster, 0, 0, "FUNCTION FLUSH").type, RESP_SIMPLE);
-    ck_assert_uint_gt(cluster.now_ns - start_ns, ALL * NS_PER_MS);
+    ck_assert_uint_gt(cluster.now_ns - start_ns, 2 * ALL * NS_PER_MS);
     cluster_release(&cluster);
 }
 END_TEST
@@ -82,8 +82,8 @@ TEST(only_a_read_that_began_after_the_growth_gets_the_longer_lease)
     const struct member_counts grown = {.own = 1000, .common = 900, .common_ns = 5};
 
     ck_assert_uint_eq(script_lease_end_ns(&grown, 5), 5 + 100 * NS_PER_MS);
-    ck_assert_uint_eq(script_lease_end_ns(&grown, 6), 6 + 900 * NS_PER_MS);
-    ck_assert_uint_eq(script_lease_wait_ns(&grown), 1100 * NS_PER_MS);
+    ck_assert_uint_eq(script_lease_end_ns(&grown, 6), 6 + 1800 * NS_PER_MS);
+    ck_assert_uint_eq(script_lease_wait_ns(&grown), 2200 * NS_PER_MS);
 }
 END_TEST
 
