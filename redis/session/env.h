@@ -100,6 +100,7 @@ struct clients {
     /* An event is one outermost call of a function in redis/command/clients.h. */
     struct now now;
     uint64_t clock_ns;     /* The latest result of clients_read_clock. */
+    uint64_t flush_ns;     /* The time in the label of the latest flush. */
     uint64_t event_number; /* Increases with each event. */
     unsigned depth;        /* Nesting of clients_* calls; 0 between events. */
     struct arena arena;    /* Reset after each event, and between requests if it has grown. */

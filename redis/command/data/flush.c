@@ -103,7 +103,10 @@ static struct bytes make_label(const struct invocation *in, struct arena *arena)
     struct buf label = arena_buf(arena, sizeof(uint64_t));
     uint16_t member = (uint16_t)(is_whole ? 0 : clients_view(in->clients)->self + 1);
 
-    buf_put_be64(&label, flush_record_label(in->clients->now.ns, member));
+    /* Two flushes can begin in one step. With one label, an undo would take the record of one for
+     * that of the other. */
+    in->clients->flush_ns = MAX(in->clients->now.ns, in->clients->flush_ns + 1);
+    buf_put_be64(&label, flush_record_label(in->clients->flush_ns, member));
     return buf_bytes(&label);
 }
 
