@@ -309,33 +309,47 @@ static uint64_t digest_of(struct sim_backups *backups, const struct image *image
     return digest;
 }
 
+/* Decode a source's record of `key`, which is empty if it has none. Return false if it is corrupt.
+ */
+static bool read_stored(struct sim_backups *backups, unsigned node, struct bytes key,
+                        struct object *object)
+{
+    const struct buf *all = &backups->sources[node].records;
+    const struct quorum_scanned *records = (const void *)all->data;
+
+    *object = (struct object){0};
+    for (size_t i = 0; i < all->size / sizeof(*records); i++) {
+        if (bytes_equal(records[i].key, key)) {
+            return object_decode(records[i].value, key, &backups->arena, object) == OK;
+        }
+    }
+    return true;
+}
+
 /* Return whether a source has a corrupt record of `key`. An earlier backup may have read a write
  * from it that was never acknowledged, and that a whole read of the other copies lacks. */
 static bool is_unreadable(struct sim_backups *backups, struct bytes key)
 {
     for (unsigned node = 0; node < backups->sim->swarm.shape.nodes; node++) {
-        const struct buf *all = &backups->sources[node].records;
-        const struct quorum_scanned *records = (const void *)all->data;
-        for (size_t i = 0; i < all->size / sizeof(*records); i++) {
-            struct object object;
-            if (bytes_equal(records[i].key, key) &&
-                object_decode(records[i].value, key, &backups->arena, &object) != OK) {
-                return true;
-            }
+        if (!read_stored(backups, node, key, &(struct object){0})) {
+            return true;
         }
     }
     return false;
 }
 
-/* Note the cause of an excuse, if a transfer that has not ended may have stored a version of `key`
- * which is in no source's vector. An increment finds that write once a vector has it. */
-static void note_transferred(struct sim_backups *backups, const struct image *whole,
-                             struct bytes key)
+/* Note the cause of an excuse, if a transfer to `holder` that has not ended may have stored a value
+ * or a tombstone of `key` which is in no source's vector. An increment finds that write once a
+ * vector has it. */
+static void note_transferred(struct sim_backups *backups, unsigned holder, struct bytes key)
 {
     struct sim *sim = backups->sim;
-    const struct object object = object_of(backups, whole, key);
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
+    struct object object;
 
+    if (!read_stored(backups, holder, key, &object)) {
+        return;
+    }
     for (uint32_t i = 0; i < object.versions_count; i++) {
         bool is_applied = false, is_transferred = false, lacks_node = false;
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
@@ -343,7 +357,8 @@ static void note_transferred(struct sim_backups *backups, const struct image *wh
             if (backups->sources[node].records.size > 0) {
                 const struct quorum *quorum = node_quorum(sim->nodes[node].core);
                 is_applied |= dotset_has(quorum_dotset(quorum, partition), object.versions[i].dot);
-                is_transferred |= quorum_transfer_reason(quorum, partition) != TRANSFER_NONE;
+                is_transferred |=
+                    node == holder && quorum_transfer_reason(quorum, partition) != TRANSFER_NONE;
             }
         }
         if (lacks_node && is_transferred && !is_applied && object.versions[i].dot.counter != 0) {
@@ -374,7 +389,9 @@ static void compare(struct sim_backups *backups, const struct image *whole)
             if (have != expected && key_decode(key, &parts) == OK && !is_unreadable(backups, key) &&
                 !excuses_allow_ever(backups->sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
                                     subject_of_record(backups->sim, key))) {
-                note_transferred(backups, whole, key);
+                for (unsigned node = 0; node < backups->sim->swarm.shape.nodes; node++) {
+                    note_transferred(backups, node, key);
+                }
                 const char *what = arena_printf(
                     &backups->arena,
                     "key %.*s of database %u is %s in backup %u, which differs from a whole "

@@ -573,8 +573,10 @@ bool members_have_one_copy(const struct sim *sim, unsigned partition)
         }
         is_known = true;
     }
-    /* The leaves may have ended before the first join, so n1 may be alone. */
-    return !is_known && first_late(sim) <= sim->swarm.leavers + 1;
+    /* The leaves may have ended before the first join, so n1 may be alone. If they have yet to
+     * end, a record that becomes corrupt now may still be unnoticed by then. */
+    return (!is_known || sim->members.left < sim->swarm.leavers) &&
+           first_late(sim) <= sim->swarm.leavers + 1;
 }
 
 bool members_can_lose_one(const struct sim *sim)

@@ -48,7 +48,7 @@ bool members_agree(const struct sim *sim);
 /* Return whether membership changes can continue after the loss of a disk. That needs three voters,
  * each registered with its current store epoch. */
 bool members_can_lose_one(const struct sim *sim);
-/* Return whether the old or new replica set of `partition` may have a single node. */
+/* Return whether the old or new replica set of `partition` may have a single node, now or later. */
 bool members_have_one_copy(const struct sim *sim, unsigned partition);
 /* Return whether all changes have finished on all nodes. Otherwise describe the state in
  * `detail`. */
