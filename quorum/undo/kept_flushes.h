@@ -50,7 +50,7 @@ struct kept_flushes {
     /* By database and partition: the writes since the start have overtaken any flush with a lower
      * timestamp. A database without writes has NULL. */
     uint64_t *written[QUORUM_DATABASES];
-    uint64_t written_before_start; /* The same for all earlier writes, as an upper bound. */
+    uint64_t written_before_start; /* No write before the start had a higher timestamp. */
 
     /* The deletion of entries. */
     struct list given_up;

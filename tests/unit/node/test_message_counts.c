@@ -270,7 +270,7 @@ END_TEST
 
 enum { REPEATS = 40 };
 
-/* Send the first node a command every 10 ms, and count anew. */
+/* Reset the counts, and then send the first node a command every 10 ms. */
 static void repeat(struct cluster *cluster, const char *line)
 {
     reset_counts();
