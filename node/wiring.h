@@ -64,6 +64,7 @@ struct node {
     struct paxos paxos;
     struct proposer proposer;
     struct membership membership;
+    struct planner planner;
     struct dry_run dry_run;
     struct force_recover force_recover;
     struct view_cache view;

@@ -77,6 +77,7 @@ static int want(const struct plan *plan, unsigned member, int sign)
     int below_low = (int)plan->share.low[member] - (int)plan->loads[member];
     int below_high = (int)plan->share.high[member] - (int)plan->loads[member];
 
+    plan_charge(plan, 1);
     return sign > 0 ? (below_high > 0) + MAX(below_low, 0) : (below_low < 0) + MAX(-below_high, 0);
 }
 
@@ -267,6 +268,7 @@ static struct move sample_fills(struct adjustment *all, uint32_t partition, stru
     unsigned m = all->cursor++ * SAMPLE_MAX % plan->members_count;
     int tried = 0, most = 0;
 
+    plan_charge(plan, plan->members_count);
     for (unsigned i = 0; i < plan->members_count; i++) {
         m = m + 1 < plan->members_count ? m + 1 : 0;
         bool is_sampled = tried < (best.cost < COST_EXCESS ? SAMPLE_MAX : WIDE_SAMPLE_MAX);
@@ -308,6 +310,7 @@ static uint16_t choose_for_copyset(const struct adjustment *all, uint32_t partit
     struct move best = {.cost = COST_NONE};
     int most = -1;
 
+    plan_charge(plan, plan->members_count);
     for (uint16_t m = 0; m < plan->members_count; m++) {
         if (all->lanes.of_member[m] == lane && want(plan, m, 1) > most &&
             plan_may_move(plan, partition, PLAN_VACANT, m)) {
@@ -393,6 +396,7 @@ static void relax(struct adjustment *all, uint16_t member, uint16_t next, uint32
     int rest = is_end(all, next) ? 0 : COST_COPY;
 
     search->tried++;
+    plan_charge(all->plan, all->plan->replicas_count);
     if (search->nearest != search->origin) { /* The search ends before it examines a longer path. */
         bound = MIN(bound, distance_of(all, search->nearest) + 1 - rest - distance);
     }
@@ -591,6 +595,7 @@ static void separate(struct adjustment *all, uint16_t member, unsigned round)
         }
     }
     for (uint32_t p = 0; copysets_shared(&all->sets, member, partner) > 0; p++) {
+        plan_charge(all->plan, 1);
         if (plan_holds(all->plan, p, member) && plan_holds(all->plan, p, partner)) {
             copysets_move(&all->sets, p, round % 2 == 0 ? member : partner, PLAN_VACANT);
         }

@@ -1,7 +1,6 @@
 #include "ring/change.h"
 
 #include "base/mutant.h"
-#include "ring/change_target.h"
 #include "ring/host.h"
 #include "ring/place.h"
 
@@ -392,8 +391,7 @@ static struct configured_set within_holder_limit(const struct configured_set *no
     return step;
 }
 
-static uint32_t all_copies_left(const struct configuration *configuration,
-                                const struct place *target)
+uint32_t change_copies_left(const struct configuration *configuration, const struct place *target)
 {
     uint32_t left = 0;
 
@@ -578,32 +576,26 @@ static bool begin_moves_limited(struct configuration *next, const uint32_t *room
 }
 
 /* Start as many moves as allowed. Partitions whose replicas have few handoffs go first, so that no
- * single member does all the work and slows its clients. `changed` says whether `next` already
- * differs from its predecessor; the result says so after this step. */
+ * single member does all the work and slows its clients. Return whether any started. */
 static bool begin_moves(const struct configuration *now, struct configuration *next,
-                        const struct change_facts *facts, bool changed)
+                        const struct change_facts *facts, const struct place *target)
 {
     uint32_t budget = move_budget(next), incoming[CONFIGURATION_MEMBERS_MAX] = {0};
     uint32_t room[CONFIGURATION_MEMBERS_MAX];
-    struct place target;
+    bool changed = false;
 
-    if (budget == 0 && !changed) {
-        return false; /* Skip the expensive computation of the target table. */
-    }
-    change_target(next, &target);
     next->target_digest = 0;
     if (next->uses_copysets) {
-        change_target_record(next, &target);
+        change_target_record(next, target);
     }
     count_room(now, next, facts, room);
-    uint32_t starting = MIN(budget, count_startable(next, &target, room));
-    uint32_t fair = (change_moving(next) + starting) / count_senders(next, &target);
+    uint32_t starting = MIN(budget, count_startable(next, target, room));
+    uint32_t fair = (change_moving(next) + starting) / count_senders(next, target);
     const uint32_t most[] = {fair, fair + 1, UINT32_MAX};
     for (unsigned i = 0; i < ARRAY_COUNT(most) && !next->paused; i++) {
-        changed = begin_moves_limited(next, room, &target, most[i], &budget, incoming) || changed;
+        changed = begin_moves_limited(next, room, target, most[i], &budget, incoming) || changed;
     }
-    next->copies = all_copies_left(next, &target);
-    place_release(&target);
+    next->copies = change_copies_left(next, target);
     return changed;
 }
 
@@ -671,7 +663,15 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
     }
     changed |= advance(&result, facts);
     changed |= update_members(&result, facts);
-    changed = begin_moves(now, &result, facts, changed);
+    if (changed || move_budget(&result) > 0) {
+        struct place target;
+        if (!change_target(&result, facts->planner, &target)) {
+            configuration_release(&result);
+            return false;
+        }
+        changed |= begin_moves(now, &result, facts, &target);
+        place_release(&target);
+    }
     changed = changed || (change_moving(&result) == 0 && is_stable(&result, facts) &&
                           generation_next(&result, &facts->generation));
     if (!changed) {
@@ -759,27 +759,14 @@ uint32_t change_replication_copies_left(const struct configuration *configuratio
     return left;
 }
 
-void change_incoming(const struct configuration *configuration, uint32_t *counts)
+void change_incoming(const struct configuration *configuration, const struct place *target,
+                     uint32_t *counts)
 {
-    struct place target;
-
     memset(counts, 0, configuration->members_count * sizeof(*counts));
-    change_target(configuration, &target);
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
         const struct configured_set *now =
             partition->old.count > 0 ? &partition->old : &partition->new;
-        count_newcomers(now, place_replicas(&target, p), place_replicas_count(&target), counts);
+        count_newcomers(now, place_replicas(target, p), place_replicas_count(target), counts);
     }
-    place_release(&target);
-}
-
-uint32_t change_copies_left(const struct configuration *configuration)
-{
-    struct place target;
-
-    change_target(configuration, &target);
-    uint32_t left = all_copies_left(configuration, &target);
-    place_release(&target);
-    return left;
 }

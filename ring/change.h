@@ -18,6 +18,7 @@
 #pragma once
 
 #include "ring/change_request.h"
+#include "ring/change_target.h"
 #include "ring/configuration.h"
 #include "ring/generation.h"
 
@@ -47,12 +48,14 @@ struct change_facts {
     const uint32_t *partitions_fit;
     struct generation_facts generation;
     /* These two cover all members that are not removed, including routers. */
-    uint8_t common_level; /* The feature level that all support; 0 unless all are live. */
-    bool all_have_stored; /* All have stored the current configuration. */
+    uint8_t common_level;    /* The feature level that all support; 0 unless all are live. */
+    bool all_have_stored;    /* All have stored the current configuration. */
+    struct planner *planner; /* For change_target. May be NULL. */
 };
 
 /* Compute the successor of `now`, applying `request` if it is valid. The caller releases *next.
- * Return false, leaving *next untouched, if nothing can change yet. */
+ * Return false, leaving *next untouched, if nothing can change yet, or if the planner has counted a
+ * deferral. */
 bool change_next(const struct configuration *now, const struct change_facts *facts,
                  const struct change_request *request, struct configuration *next);
 /* For dry runs: set *then to `now` with `request` applied and all joining members active, but with
@@ -75,12 +78,14 @@ bool change_is_caught_up(const struct configuration *configuration,
                          const struct change_report *report);
 /* Return the number of partitions that are moving. */
 uint32_t change_moving(const struct configuration *configuration);
-/* Return the vnodes that must still be copied to reach the target table. When N, R or W changes,
- * every vnode counts, because the replicas of a partition copy from each other. */
-uint32_t change_copies_left(const struct configuration *configuration);
+/* Return the vnodes that must still be copied to reach `target`, which is from change_target. When
+ * N, R or W changes, every vnode counts, because the replicas of a partition copy from each other.
+ */
+uint32_t change_copies_left(const struct configuration *configuration, const struct place *target);
 /* Return the vnodes of the partitions that do not have the configured N, R, W and counts per region
  * yet. */
 uint32_t change_replication_copies_left(const struct configuration *configuration);
-/* Set counts[m] to the partitions that member m has yet to receive, including those moving now.
- * `counts` has members_count entries. */
-void change_incoming(const struct configuration *configuration, uint32_t *counts);
+/* Set counts[m] to the partitions that member m has yet to receive for `target`, including those
+ * moving now. `counts` has members_count entries. */
+void change_incoming(const struct configuration *configuration, const struct place *target,
+                     uint32_t *counts);

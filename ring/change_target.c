@@ -1,8 +1,8 @@
 #include "ring/change_target.h"
 
+#include "base/fiber.h"
 #include "base/hash.h"
 #include "ring/fair_share.h"
-#include "ring/place.h"
 
 #include <string.h>
 
@@ -36,7 +36,8 @@ static void table_of(const struct configuration *configuration, struct place *ta
     }
 }
 
-static void compute_target(const struct configuration *configuration, struct place *target)
+static void compute_target(const struct configuration *configuration, struct place_budget *budget,
+                           struct place *target)
 {
     struct ring_member *ring = mem_alloc_zero(configuration->members_count, sizeof(*ring));
     uint16_t *index = mem_alloc_zero(configuration->members_count, sizeof(*index));
@@ -54,7 +55,8 @@ static void compute_target(const struct configuration *configuration, struct pla
     const struct place_rules rules = {.partitions_count = configuration->partitions_count,
                                       .n = configuration->n,
                                       .regions = configuration->regions,
-                                      .uses_copysets = configuration->uses_copysets};
+                                      .uses_copysets = configuration->uses_copysets,
+                                      .budget = budget};
     place_init_regions(target, ring, count, &rules, &table);
     place_release(&table);
     for (size_t i = 0; i < (size_t)target->partitions_count * target->replicas_count; i++) {
@@ -101,22 +103,148 @@ static bool record_holds(const struct configuration *configuration)
     return holds;
 }
 
-void change_target(const struct configuration *configuration, struct place *target)
+static void target_init(struct place *target, uint32_t partitions_count, unsigned replicas_count)
+{
+    *target = (struct place){
+        .replicas = mem_alloc_zero(partitions_count, replicas_count * sizeof(uint16_t)),
+        .partitions_count = partitions_count,
+        .replicas_count = replicas_count,
+    };
+}
+
+/* -- Planning in slices. */
+
+enum { STACK_SIZE = 1024 * 1024 }; /* A path through all members is followed recursively. */
+
+struct planning {
+    struct fiber *fiber;
+    struct place_budget budget;
+    struct configuration input;
+    struct planned result;
+    bool is_done;
+};
+
+/* Return a digest, which is never 0, of all that compute_target reads. */
+static uint64_t digest_input_and_table(const struct configuration *configuration)
+{
+    struct place table;
+
+    table_of(configuration, &table);
+    const uint64_t rest[] = {digest_input(configuration), table.uses_copysets, table.members_count,
+                             table.replicas_count};
+    size_t size = sizeof(uint16_t) * table.partitions_count * table.replicas_count;
+    uint64_t digest = hash_xxh3_2((struct bytes){(const uint8_t *)rest, sizeof(rest)},
+                                  (struct bytes){(const uint8_t *)table.replicas, size});
+    place_release(&table);
+    return digest | 1;
+}
+
+static void end_slice(struct place_budget *budget)
+{
+    fiber_suspend(CONTAINER_OF(budget, struct planning, budget)->fiber);
+}
+
+static void run_planning(void *context)
+{
+    struct planning *planning = context;
+
+    compute_target(&planning->input, &planning->budget, &planning->result.target);
+    planning->is_done = true;
+    fiber_suspend(planning->fiber);
+}
+
+static struct planning *planning_new(const struct configuration *configuration, uint64_t digest)
+{
+    struct planning *planning = mem_alloc_zero(1, sizeof(*planning));
+
+    planning->fiber = fiber_new(STACK_SIZE, run_planning, planning);
+    planning->budget.on_exhausted = end_slice;
+    planning->result.digest = digest;
+    configuration_copy(&planning->input, configuration, 0);
+    return planning;
+}
+
+static void run_slice(struct planner *planner)
+{
+    struct planning *planning = planner->running;
+
+    ASSERT(planner->slice_work > 0);
+    planning->budget.work_left = planner->slice_work;
+    fiber_resume(planning->fiber);
+    if (planning->is_done) {
+        place_release(&planner->results[planner->oldest].target);
+        planner->results[planner->oldest] = planning->result;
+        planner->oldest = (planner->oldest + 1) % PLANNER_RESULTS_MAX;
+        planner->running = NULL;
+        fiber_free(planning->fiber);
+        configuration_release(&planning->input);
+        mem_free(planning);
+    }
+}
+
+static bool copy_result(const struct planner *planner, uint64_t digest, struct place *target)
+{
+    for (unsigned i = 0; i < PLANNER_RESULTS_MAX; i++) {
+        const struct place *found = &planner->results[i].target;
+        if (planner->results[i].digest == digest) {
+            target_init(target, found->partitions_count, found->replicas_count);
+            memcpy(target->replicas, found->replicas,
+                   sizeof(uint16_t) * found->partitions_count * found->replicas_count);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The running computation may be that of another caller, who may never return. Whoever needs the
+ * planner therefore continues it. */
+static bool plan_in_slices(const struct configuration *configuration, struct planner *planner,
+                           struct place *target)
+{
+    uint64_t digest = digest_input_and_table(configuration);
+
+    if (copy_result(planner, digest, target)) {
+        return true;
+    }
+    if (planner->running == NULL) {
+        planner->running = planning_new(configuration, digest);
+    }
+    run_slice(planner);
+    bool is_ready = copy_result(planner, digest, target);
+    planner->deferrals += !is_ready;
+    return is_ready;
+}
+
+void planner_release(struct planner *planner)
+{
+    while (planner->running != NULL) {
+        run_slice(planner);
+    }
+    for (unsigned i = 0; i < PLANNER_RESULTS_MAX; i++) {
+        place_release(&planner->results[i].target);
+    }
+    *planner = (struct planner){0};
+}
+
+/* -- The target and the shares. */
+
+bool change_target(const struct configuration *configuration, struct planner *planner,
+                   struct place *target)
 {
     if (!record_holds(configuration)) {
-        compute_target(configuration, target);
-        return;
+        if (planner != NULL) {
+            return plan_in_slices(configuration, planner, target);
+        }
+        compute_target(configuration, NULL, target);
+        return true;
     }
     unsigned count = configuration->partitions[0].target.count;
-    *target = (struct place){
-        .replicas = mem_alloc_zero(configuration->partitions_count, count * sizeof(uint16_t)),
-        .partitions_count = configuration->partitions_count,
-        .replicas_count = count,
-    };
+    target_init(target, configuration->partitions_count, count);
     for (size_t p = 0; p < configuration->partitions_count; p++) {
         memcpy(&target->replicas[p * count], configuration->partitions[p].target.members,
                count * sizeof(uint16_t));
     }
+    return true;
 }
 
 void change_target_record(struct configuration *configuration, const struct place *target)

@@ -65,6 +65,8 @@ static void enter_copyset(struct copysets *sets, uint32_t partition)
         return;
     }
     const struct numbers *known = &sets->of[replicas[0]];
+    plan_charge(sets->plan,
+                (uint64_t)(known->count + sets->plan->replicas_count) * sets->plan->replicas_count);
     for (unsigned i = known->count; i-- > 0 && previous == partition;) {
         if (have_same_replicas(sets->plan, partition, known->items[i])) {
             previous = known->items[i];

@@ -108,6 +108,7 @@ static unsigned flow_relax(struct flow *flow, unsigned from, int32_t least, unsi
             }
         }
     }
+    flow->work += words + examined;
     return examined;
 }
 
@@ -128,6 +129,7 @@ static void flow_search(struct flow *flow, const uint32_t *give_above, const uin
     flow->give_above = give_above;
     flow->take_below = take_below;
     flow->next_end = 0;
+    flow->work += 4ULL * n;
     for (unsigned i = 0; i < n; i++) {
         bool gives = flow->loads[i] > give_above[i];
         flow->distance[i] = gives ? 0 : flow_unreachable;
@@ -223,4 +225,12 @@ unsigned flow_further_path(struct flow *flow, struct flow_step *steps)
         }
     }
     return flow_path(flow, steps);
+}
+
+uint64_t flow_take_work(struct flow *flow)
+{
+    uint64_t work = flow->work;
+
+    flow->work = 0;
+    return work;
 }

@@ -24,6 +24,7 @@ struct flow {
     const uint32_t *give_above, *take_below;
     int32_t length;    /* Of the path that it has found. No later search between them finds less. */
     unsigned next_end; /* See flow_further_path. */
+    uint64_t work;     /* See flow_take_work. */
 };
 
 struct flow_step {
@@ -48,3 +49,5 @@ unsigned flow_path(struct flow *flow, struct flow_step *steps);
  * still valid. That saves most searches, but the total number of steps need not be minimal. All
  * edges must have the same cost. */
 unsigned flow_further_path(struct flow *flow, struct flow_step *steps);
+/* Return about how many nodes and edges the searches have visited since the last call. */
+uint64_t flow_take_work(struct flow *flow);

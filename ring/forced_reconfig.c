@@ -1,7 +1,6 @@
 #include "ring/forced_reconfig.h"
 
 #include "base/mutant.h"
-#include "ring/change.h"
 
 #include <string.h>
 
@@ -158,7 +157,6 @@ void forced_reconfig_build(const struct configuration *now, const bool *lost,
         reassign(now, lost, default_member, &next->partitions[p], loss);
         next->partitions[p].epoch = next->number;
     }
-    next->copies = change_copies_left(next);
     configuration_set_baseline(next);
     next->settled_uses_copysets = now->settled_uses_copysets; /* A reshaping continues. */
 }

@@ -22,7 +22,7 @@ struct forced_reconfig_loss {
 bool forced_reconfig_is_later_series(uint64_t number, uint64_t other);
 /* Build *next, which the caller releases, and fill in *loss. `lost` and `epochs` (the survivors'
  * store epochs) are indexed by member. `random` selects the new configuration number. At least one
- * survivor must be ACTIVE or LEAVING. */
+ * survivor must be ACTIVE or LEAVING. The caller sets next->copies, which needs the planner. */
 void forced_reconfig_build(const struct configuration *now, const bool *lost,
                            const uint32_t *epochs, uint32_t random, struct configuration *next,
                            struct forced_reconfig_loss *loss);

@@ -103,6 +103,7 @@ static void try_run(struct layout *layout, uint32_t partition, uint32_t run, uns
     unsigned n = plan->replicas_count, kept = 0;
     const uint16_t *row = &layout->rows[run * n];
 
+    plan_charge(plan, 2ULL * n);
     if (layout->run_taken[run] == layout->run_sizes[run]) {
         return;
     }

@@ -47,6 +47,7 @@ static void place_members(struct place *place, const struct ring_member *members
         }
     }
     plan_init(&plan, storing, storing_count, partitions_count, n);
+    plan.budget = rules->budget;
     run_plan(&plan, rules->uses_copysets, current);
 
     size_t vnodes = (size_t)partitions_count * plan.replicas_count;

@@ -39,11 +39,19 @@ struct place {
     bool uses_copysets; /* As in its rules, even if the cluster is too small to have any. */
 };
 
+/* Lets a caller interrupt a long computation. A unit of work is about one visit of a member or a
+ * replica. The units are counted, not timed, so the interruptions are deterministic. */
+struct place_budget {
+    int64_t work_left;
+    void (*on_exhausted)(struct place_budget *budget); /* Must raise `work_left`. */
+};
+
 struct place_rules {
     uint32_t partitions_count;
     unsigned n;
     struct region_counts regions;
     bool uses_copysets;
+    struct place_budget *budget; /* May be NULL. It does not affect the table. */
 };
 
 /* Compute a table without copysets, which the caller releases. `members` has 1..RING_MEMBERS_MAX

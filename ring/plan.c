@@ -2,7 +2,6 @@
 
 #include "base/hash.h"
 #include "ring/flow.h"
-#include "ring/place.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>
@@ -63,6 +62,7 @@ static const struct ring *plan_ring(struct plan *plan)
 {
     if (plan->ring.tokens == NULL) {
         ring_init(&plan->ring, plan->members, plan->members_count);
+        plan_charge(plan, 32ULL * plan->ring.tokens_count); /* They are hashed and sorted. */
     }
     return &plan->ring;
 }
@@ -94,6 +94,7 @@ bool plan_may_move(const struct plan *plan, uint32_t partition, unsigned from, u
     const uint16_t *replicas = plan_replicas(plan, partition);
     unsigned in_rack = 0, in_host = 0;
 
+    plan_charge(plan, 2ULL * plan->replicas_count);
     for (unsigned i = 0; i < plan->replicas_count; i++) {
         if (replicas[i] == to) {
             return false;
@@ -176,6 +177,7 @@ static unsigned plan_walk(const struct plan *plan, uint32_t token, uint32_t part
 
     for (uint32_t i = 0; i < ring->tokens_count; i++) {
         unsigned m = ring->tokens[(token + i) % ring->tokens_count].member;
+        plan_charge(plan, 1);
         if ((!bounded || plan->loads[m] < plan->share.high[m]) &&
             plan_may_move(plan, partition, PLAN_VACANT, m)) {
             return m;
@@ -226,6 +228,7 @@ static void balance_count_replica(const struct plan *plan, struct flow *flow, ui
     const uint16_t *replicas = plan_replicas(plan, partition);
     uint8_t cost = (uint8_t)(1 + plan_held(plan, partition, from));
 
+    plan_charge(plan, 4ULL * plan->replicas_count * plan->replicas_count);
     edges->held[cost]++;
     for (unsigned i = 0; i < plan->replicas_count; i++) {
         enum domain_level level = DOMAIN_RACK;
@@ -269,6 +272,7 @@ static void balance_count_all(const struct plan *plan, struct flow *flow)
                               &all[plan->replicas[i]]);
     }
     for (uint16_t from = 0; from < plan->members_count; from++) {
+        plan_charge(plan, 2ULL * plan->members_count);
         for (uint8_t cost = 1; cost < FLOW_COSTS_COUNT; cost++) {
             for (uint16_t to = 0; to < plan->members_count && all[from].held[cost] > 0; to++) {
                 uint32_t count = all[from].held[cost];
@@ -323,6 +327,7 @@ static struct search *search_begin(const struct plan *plan, struct search *searc
 static uint32_t search_partition(const struct plan *plan, const struct search *search,
                                  uint32_t offset)
 {
+    plan_charge(plan, 1);
     return (search->start + offset) & (plan->partitions_count - 1);
 }
 
@@ -380,6 +385,7 @@ static void balance_move(struct plan *plan, struct flow *flow, struct search *se
             held[member] = true;
         }
     }
+    plan_charge(plan, 2ULL * plan->members_count * plan->replicas_count);
     find_places(plan, partition, before);
     plan_move(plan, partition, step.from, step.to);
     find_places(plan, partition, after);
@@ -434,6 +440,7 @@ void plan_balance(struct plan *plan)
     flow_init(&flow, plan->members_count, plan->loads, plan->share.low, plan->share.high);
     balance_count_all(plan, &flow);
     while ((count = flow_path(&flow, steps)) > 0) {
+        plan_charge(plan, flow_take_work(&flow));
         for (unsigned i = 0; i < count; i++) {
             balance_step(plan, &flow, searches, steps[i]);
         }
@@ -514,6 +521,7 @@ void plan_balance_primaries(struct plan *plan)
         primaries_count(plan, &flow, p, 1);
     }
     while ((count = (plan->has_copysets ? flow_further_path : flow_path)(&flow, steps)) > 0) {
+        plan_charge(plan, flow_take_work(&flow));
         for (unsigned i = 0; i < count; i++) {
             primaries_step(plan, &flow, searches, steps[i]);
         }

@@ -7,8 +7,7 @@
 #pragma once
 
 #include "ring/fair_share.h"
-
-struct place;
+#include "ring/place.h"
 
 enum { PLAN_VACANT = UINT16_MAX };
 
@@ -24,6 +23,7 @@ struct plan {
     unsigned former_count;
     bool has_copysets; /* Set by the caller. Otherwise every step decides as in version 2.0. */
     uint32_t *loads;   /* Vnodes per member. */
+    struct place_budget *budget; /* Set by the caller, or NULL. */
 };
 
 /* Start a plan with every vnode vacant. `members` must outlive the plan. */
@@ -45,6 +45,15 @@ unsigned plan_fallbacks_count(const struct plan *plan);
 void plan_fallbacks(struct plan *plan, uint16_t *fallbacks);
 
 /* -- For the steps in other files. */
+
+/* Charge `work` units to the budget. plan_may_move does that itself. Every other loop whose length
+ * grows with the cluster must, if it runs within another such loop. */
+static inline void plan_charge(const struct plan *plan, uint64_t work)
+{
+    if (plan->budget != NULL && (plan->budget->work_left -= (int64_t)work) < 0) {
+        plan->budget->on_exhausted(plan->budget);
+    }
+}
 
 /* Return the replicas of `partition`, borrowed from the plan. */
 static inline uint16_t *plan_replicas(const struct plan *plan, uint32_t partition)

@@ -1,7 +1,5 @@
 #include "node/cluster/capacity.h"
 
-#include "ring/change.h"
-
 #include <string.h>
 
 typedef unsigned long long ull;
@@ -57,17 +55,34 @@ uint64_t capacity_partition_bytes(const struct capacity *capacity)
     return capacity_bytes_per_replica(capacity, capacity_count_live_replicas(capacity));
 }
 
+static void count_incoming(void *context, struct timer *timer)
+{
+    struct capacity *capacity = context;
+    const struct configuration *latest = &capacity->topology->latest;
+    struct place target;
+
+    if (latest->copies == 0) {
+        memset(capacity->incoming, 0, sizeof(capacity->incoming));
+    } else if (change_target(latest, capacity->planner, &target)) {
+        change_incoming(latest, &target, capacity->incoming);
+        place_release(&target);
+    } else {
+        timer->fire = count_incoming;
+        timer->context = capacity;
+        timer_set(capacity->env->timers, timer, capacity->env->now.ns + 1);
+        return;
+    }
+    capacity->incoming_number = latest->number;
+}
+
 uint32_t capacity_incoming(struct capacity *capacity, uint16_t member)
 {
     const struct configuration *latest = &capacity->topology->latest;
 
     ASSERT(member < latest->members_count);
-    if (capacity->incoming_number != latest->number) {
-        capacity->incoming_number = latest->number;
-        memset(capacity->incoming, 0, sizeof(capacity->incoming));
-        if (latest->copies > 0) {
-            change_incoming(latest, capacity->incoming);
-        }
+    if (capacity->incoming_number != latest->number &&
+        timer_at_ns(&capacity->next_slice) == UINT64_MAX) {
+        count_incoming(capacity, &capacity->next_slice);
     }
     return capacity->incoming[member];
 }

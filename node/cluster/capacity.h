@@ -10,16 +10,18 @@
 #pragma once
 
 #include "node/cluster/topology.h"
+#include "ring/change.h"
 
 /* Whether this node's incoming partitions fit on its disk: all, some, or not one more. */
 enum capacity_fit { CAPACITY_ALL, CAPACITY_SOME, CAPACITY_NONE };
 
-/* The caller sets the first four fields and zeroes the rest. */
+/* The caller sets the first five fields and zeroes the rest. */
 struct capacity {
     struct node_env *env;
     const struct member_table *members;
     const struct links *links;
     const struct topology *topology;
+    struct planner *planner;
 
     enum capacity_fit fit; /* As last logged. */
     struct {
@@ -27,6 +29,7 @@ struct capacity {
     } reports[CONFIGURATION_MEMBERS_MAX];
     uint32_t incoming[CONFIGURATION_MEMBERS_MAX]; /* The cache of capacity_incoming. */
     uint64_t incoming_number;                     /* The configuration of that cache. */
+    struct timer next_slice;                      /* Set while the planner works for the cache. */
 };
 
 /* Return the bytes that a member has available for partitions, or UINT64_MAX if it cannot know. */
@@ -39,7 +42,8 @@ uint32_t capacity_count_live_replicas(const struct capacity *capacity);
 uint64_t capacity_bytes_per_replica(const struct capacity *capacity, uint32_t replicas_count);
 /* Return the average size of a partition on the live members in bytes, which may be 0. */
 uint64_t capacity_partition_bytes(const struct capacity *capacity);
-/* Return how many partitions a member has yet to receive. */
+/* Return how many partitions a member has yet to receive. While the planner works on the latest
+ * configuration, the result is that of an earlier one, or 0. */
 uint32_t capacity_incoming(struct capacity *capacity, uint16_t member);
 /* Write, for each member, how many more partitions fit on its disk. */
 void capacity_limits(const struct capacity *capacity, uint32_t *out);

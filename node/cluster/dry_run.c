@@ -24,12 +24,17 @@ static bool share_rack(const struct configuration *configuration, unsigned a, un
     return strcmp(configuration->members[a].ring.rack, configuration->members[b].ring.rack) == 0;
 }
 
-static void forecast_init(struct forecast *forecast, const struct configuration *latest,
+/* Return false, with nothing to release, if the planner needs further slices. */
+static bool forecast_init(struct forecast *forecast, const struct dry_run *dry_run,
                           const struct change_request *request)
 {
+    const struct configuration *latest = &dry_run->topology->latest;
+
     change_preview(latest, request, &forecast->next);
-    change_target(&forecast->next, &forecast->target);
-    change_target_record(&forecast->next, &forecast->target); /* The planner runs only once. */
+    if (!change_target(&forecast->next, dry_run->planner, &forecast->target)) {
+        configuration_release(&forecast->next);
+        return false;
+    }
     ASSERT(forecast->next.partitions_count == latest->partitions_count);
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         const struct configured_set *set = &latest->partitions[p].new;
@@ -42,6 +47,7 @@ static void forecast_init(struct forecast *forecast, const struct configuration 
     }
     (void)change_target_shares(latest, forecast->fair_before);
     forecast->active_count = change_target_shares(&forecast->next, forecast->fair_after);
+    return true;
 }
 
 /* -- Cost and balance. */
@@ -50,7 +56,7 @@ static void forecast_init(struct forecast *forecast, const struct configuration 
 static void put_copies(const struct dry_run *dry_run, const struct forecast *forecast,
                        struct buf *out)
 {
-    uint32_t copies = change_copies_left(&forecast->next);
+    uint32_t copies = change_copies_left(&forecast->next, &forecast->target);
     uint64_t each = capacity_partition_bytes(dry_run->capacity);
     uint64_t rate = MAX(dry_run->env->options.transfer_bytes_per_second, (uint64_t)1);
 
@@ -114,7 +120,7 @@ static void put_full_disks(const struct dry_run *dry_run, const struct forecast 
     uint64_t each = capacity_partition_bytes(dry_run->capacity);
     uint32_t incoming[CONFIGURATION_MEMBERS_MAX];
 
-    change_incoming(next, incoming);
+    change_incoming(next, &forecast->target, incoming);
     for (uint16_t i = 0; i < next->members_count; i++) {
         bool is_new = next->members[i].admitted == next->number;
         bool is_known = is_new ? joiner_bytes > 0 : link_is_up(dry_run->links, i);
@@ -220,7 +226,9 @@ const char *dry_run_report(const struct dry_run *dry_run, const struct change_re
         return problem;
     }
     struct forecast *forecast = arena_alloc_zero(&dry_run->env->step, sizeof(*forecast));
-    forecast_init(forecast, &dry_run->topology->latest, request);
+    if (!forecast_init(forecast, dry_run, request)) {
+        return NULL;
+    }
     put_copies(dry_run, forecast, out);
     buf_printf(out, "balance:members have ");
     put_spread(forecast->before, forecast->fair_before, out);

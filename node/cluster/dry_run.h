@@ -8,16 +8,18 @@
 #include "node/cluster/capacity.h"
 #include "node/cluster/progress.h"
 
-/* The module only reads other modules and has no state of its own. */
+/* The module has no state of its own. */
 struct dry_run {
     struct node_env *env;
     const struct links *links;
     const struct topology *topology;
     const struct progress_tracker *progress;
     const struct capacity *capacity;
+    struct planner *planner;
 };
 
 /* Append the report for `request` to `out` and return NULL, or return why the request is invalid.
- */
+ * If the planner needs further slices, nothing is appended, and the caller repeats the call in a
+ * later step. */
 const char *dry_run_report(const struct dry_run *dry_run, const struct change_request *request,
                            struct buf *out);

@@ -109,6 +109,19 @@ static void install(struct force_recover *recover, const struct configuration *n
     buf_release(&encoded);
 }
 
+/* Set next->copies. Return false if the planner needs further slices. */
+static bool count_copies(struct force_recover *recover, struct configuration *next)
+{
+    struct place target;
+
+    if (!change_target(next, recover->planner, &target)) {
+        return false;
+    }
+    next->copies = change_copies_left(next, &target);
+    place_release(&target);
+    return true;
+}
+
 const char *force_recover_run(struct force_recover *recover, bool accept, struct buf *out)
 {
     const struct configuration *latest = &recover->topology->latest;
@@ -135,7 +148,7 @@ const char *force_recover_run(struct force_recover *recover, bool accept, struct
     forced_reconfig_build(latest, losses.lost, losses.epochs, random, &next, &toll);
     bool is_needed =
         2 * losses.voters_left <= losses.voters || toll.empty + toll.at_risk + toll.cannot_move > 0;
-    if (is_needed) {
+    if (is_needed && (!accept || count_copies(recover, &next))) {
         put_names(recover, &losses, true /* lost */, out);
         put_names(recover, &losses, false /* lost */, out);
         put_voters(recover, &losses, out);
@@ -144,9 +157,9 @@ const char *force_recover_run(struct force_recover *recover, bool accept, struct
             buf_printf(out, "a write with the scope region is lost if it has reached only lost "
                             "members\n");
         }
-    }
-    if (is_needed && accept) {
-        install(recover, &next, toll.lost);
+        if (accept) {
+            install(recover, &next, toll.lost);
+        }
     }
     configuration_release(&next);
     if (is_needed) {

@@ -8,6 +8,7 @@
 
 #include "node/cluster/topology.h"
 #include "node/identity/durability_check.h"
+#include "ring/change.h"
 
 /* The module has no state of its own. */
 struct force_recover {
@@ -16,10 +17,13 @@ struct force_recover {
     const struct links *links;
     const struct durability *durability;
     struct topology *topology;
+    struct planner *planner;
 };
 
 /* Return whether a majority of the voters is reachable and has kept its Paxos state. */
 bool force_recover_has_majority(const struct force_recover *recover);
 /* Append a report on the lost members and the lost data to `out`. With `accept`, also install the
- * configuration without those members. Return NULL, or why the operation is refused. */
+ * configuration without those members. Return NULL, or why the operation is refused. If the planner
+ * needs further slices, nothing is appended or installed, and the caller repeats the call in a
+ * later step. */
 const char *force_recover_run(struct force_recover *recover, bool accept, struct buf *out);

@@ -229,19 +229,15 @@ static void count_expected(struct progress_tracker *progress)
     const struct configuration *latest = &progress->topology->latest;
     struct node_env *env = progress->env;
     uint16_t self = progress->members->self;
-    uint32_t incoming[CONFIGURATION_MEMBERS_MAX];
+    uint32_t incoming = capacity_incoming(progress->capacity, self);
 
-    incoming[self] = 0;
-    if (latest->copies > 0) {
-        change_incoming(latest, incoming);
-    }
-    for (uint32_t p = 0; p < latest->partitions_count && incoming[self] > 0; p++) {
+    for (uint32_t p = 0; p < latest->partitions_count && incoming > 0; p++) {
         const struct configured_partition *partition = &latest->partitions[p];
-        incoming[self] -= partition->old.count > 0 && configured_set_has(&partition->new, self) &&
-                          !configured_set_has(&partition->old, self) &&
-                          quorum_replica_sets(env->quorum, (uint16_t)p)->epoch == partition->epoch;
+        incoming -= partition->old.count > 0 && configured_set_has(&partition->new, self) &&
+                    !configured_set_has(&partition->old, self) &&
+                    quorum_replica_sets(env->quorum, (uint16_t)p)->epoch == partition->epoch;
     }
-    quorum_expect_partitions(env->quorum, incoming[self]);
+    quorum_expect_partitions(env->quorum, incoming);
     progress->recount_ns = node_env_after_ns(env, RECOUNT_MS);
 }
 

@@ -7,6 +7,7 @@
  *     partition u16 | partition epoch u64 | 1: the sender has caught up, 2: it has handed off */
 #pragma once
 
+#include "node/cluster/capacity.h"
 #include "node/cluster/removed.h"
 #include "redis/host/member_counts.h"
 #include "ring/change.h"
@@ -17,6 +18,7 @@ struct progress_tracker {
     const struct links *links;
     struct topology *topology;
     struct removed *removed;
+    struct capacity *capacity;
 
     uint64_t stored[CONFIGURATION_MEMBERS_MAX]; /* Each peer's stored configuration number. */
     struct change_report *reports;              /* The members' reports, per partition. */
@@ -28,7 +30,7 @@ struct progress_tracker {
     struct member_counts member_counts;
 };
 
-/* Initialize the tracker. The caller has set the first five fields and zeroed the rest. */
+/* Initialize the tracker. The caller has set the first six fields and zeroed the rest. */
 void progress_init(struct progress_tracker *progress);
 /* Free the reports. */
 void progress_release(struct progress_tracker *progress);

@@ -100,7 +100,27 @@ static bool replaced_member_is_dead(const struct proposer *proposer)
     return false;
 }
 
-/* Propose the next configuration. Return false if there is nothing to change. */
+static void on_next_slice(void *context, struct timer *timer)
+{
+    struct proposer *proposer = context;
+
+    (void)timer;
+    if (proposer->env->state == NODE_SERVING) {
+        proposer_on_tick(proposer);
+    }
+}
+
+/* Try again in the next step. */
+static void await_planner(struct proposer *proposer)
+{
+    node_env_mark(proposer->env, DIRTY_PROPOSAL);
+    proposer->next_slice.fire = on_next_slice;
+    proposer->next_slice.context = proposer;
+    timer_set(proposer->env->timers, &proposer->next_slice, proposer->env->now.ns + 1);
+}
+
+/* Propose the next configuration, or continue to plan it. Return false if there is nothing to
+ * change. */
 static bool propose_next(struct proposer *proposer, const struct change_request *request)
 {
     const struct configuration *latest = &proposer->topology->latest;
@@ -117,6 +137,7 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         .partitions_fit = limits,
         .common_level = feature_levels_common(proposer->topology->levels),
         .all_have_stored = progress_count_unstored(proposer->progress, false /* only_live */) == 0,
+        .planner = proposer->planner,
     };
     /* A cluster keeps configuration 1, which is never stored, until something needs recording. */
     bool is_pristine = latest->number == 1 && request->kind == CHANGE_NONE;
@@ -139,8 +160,13 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
     }
     capacity_limits(proposer->capacity, limits);
     topology_complete(proposer->topology);
+    uint64_t deferrals = proposer->planner->deferrals;
     if (!change_next(latest, &facts, request, &next)) {
-        return false;
+        if (proposer->planner->deferrals == deferrals) {
+            return false;
+        }
+        await_planner(proposer);
+        return true;
     }
     paxos_propose(proposer->paxos, &next);
     proposer->proposed_ns = proposer->env->now.ns;

@@ -27,12 +27,14 @@ struct proposer {
     const struct liveness *liveness;
     const struct actor_gc *actor_gc;
     struct paxos *paxos;
+    struct planner *planner;
 
     struct change_request
         request; /* An operator's pending request; CHANGE_NONE if there is none. */
     uint64_t request_until_ns;
     uint32_t request_grants; /* The configuration's count of granted requests at its arrival. */
     uint64_t proposed_ns;    /* When this node last began a ballot. */
+    struct timer next_slice; /* Set while the planner works for a proposal. */
 };
 
 /* Submit or renew an operator's request. The node holds one request at a time and ignores others

@@ -57,8 +57,10 @@ static void update_place(struct topology *topology)
 static bool place_first(struct topology *topology)
 {
     struct configuration *first = &topology->latest;
-    const struct place_rules rules = {first->partitions_count, first->n, first->regions,
-                                      first->uses_copysets};
+    const struct place_rules rules = {.partitions_count = first->partitions_count,
+                                      .n = first->n,
+                                      .regions = first->regions,
+                                      .uses_copysets = first->uses_copysets};
     struct ring_member *ring = mem_alloc_zero(first->members_count, sizeof(*ring));
     bool differs = false;
 

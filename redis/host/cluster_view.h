@@ -321,14 +321,16 @@ struct clients_io {
     unsigned (*count_snapshots)(void *context);
     /* Request a membership change, or report its status. */
     void (*change)(void *context, const struct change_request *request, struct change_result *out);
-    /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */
+    /* Describe the consequences of a membership change. Return why it is impossible, or NULL.
+     * If `out` then stays empty, the work is unfinished, and the call is repeated in a later step.
+     */
     const char *(*plan)(void *context, const struct change_request *request, struct buf *out);
     /* Describe the data loss of a forced reconfiguration, and carry it out if `accept` is set.
-     * Return why it is refused, or NULL. */
+     * Return why it is refused, or NULL. The call is repeated like `plan`. */
     const char *(*recover)(void *context, bool accept, struct buf *out);
     const struct cluster_view *(*view)(void *context);
-    /* Return the partitions that a member has yet to receive. During a handoff, the first call in
-     * each configuration runs the planner. */
+    /* Return the partitions that a member has yet to receive. In a large cluster, the result may
+     * briefly be that of an earlier configuration. */
     uint32_t (*incoming)(void *context, uint16_t member);
     void (*quorum_stats)(void *context, struct quorum_stats *out);
     const struct shell_stats *(*shell_stats)(void *context);

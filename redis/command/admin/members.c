@@ -30,25 +30,30 @@ static bool parse_text(struct invocation *in, struct bytes text, char *out, size
     return true;
 }
 
+static void reply_problem(struct clients *clients, struct reply *reply,
+                          const struct change_request *request, const char *problem)
+{
+    const struct configuration *agreed = clients_view(clients)->agreed;
+    const char *name = request->member.ring.name;
+
+    if (request->replication.regions.count > 0) {
+        const char *region = change_request_short_region(agreed, &request->replication.regions);
+        name = region != NULL ? region : name;
+    }
+    bool is_risk = request->kind != CHANGE_NONE && change_request_needs_force(agreed, request) &&
+                   problem == change_request_risk(agreed, request);
+    reply_error_printf(reply, "ERR %s%s%s%s%s", name, name[0] == '\0' ? "" : ": ",
+                       is_risk ? "after this change, " : "", problem,
+                       is_risk ? ": to accept that, repeat with --force (FORCE in the RF.* "
+                                 "command)"
+                               : "");
+}
+
 static bool reply_if_error(struct invocation *in, const struct change_request *request,
                            const char *problem)
 {
-    const char *name = request->member.ring.name;
-
-    if (problem != NULL && request->replication.regions.count > 0) {
-        const char *region = change_request_short_region(clients_view(in->clients)->agreed,
-                                                         &request->replication.regions);
-        name = region != NULL ? region : name;
-    }
     if (problem != NULL) {
-        const struct configuration *agreed = clients_view(in->clients)->agreed;
-        bool is_risk = change_request_needs_force(agreed, request) &&
-                       problem == change_request_risk(agreed, request);
-        reply_error_printf(&in->reply, "ERR %s%s%s%s%s", name, name[0] == '\0' ? "" : ": ",
-                           is_risk ? "after this change, " : "", problem,
-                           is_risk ? ": to accept that, repeat with --force (FORCE in the RF.* "
-                                     "command)"
-                                   : "");
+        reply_problem(in->clients, &in->reply, request, problem);
     }
     return problem != NULL;
 }
@@ -61,37 +66,74 @@ static unsigned parse_force(const struct invocation *in, struct change_request *
     return args_count + request->force;
 }
 
-/* Submit a change request. An optional PLAN or FOLLOW comes after the first `args_count` arguments:
- * PLAN describes the effect without applying it, and FOLLOW only asks for the progress. Return true
- * if `result` is set, and false if the reply has been written. */
-static bool change(struct invocation *in, struct change_request *request, unsigned args_count,
-                   struct change_result *result)
+/* The state of a command that replies with a report of the planner. */
+struct report {
+    struct change_request request; /* CHANGE_NONE for RF.RECOVER. */
+    bool accepts_loss;
+};
+
+/* Give the planner one slice in each step, until the report is ready. */
+static void continue_report(struct call *call)
+{
+    const struct clients_io *io = &call->clients->io;
+    const struct report *report = call->state;
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    const char *problem = report->request.kind == CHANGE_NONE
+                              ? io->recover(io->context, report->accepts_loss, &text)
+                              : io->plan(io->context, &report->request, &text);
+    if (problem == NULL && text.size == 0) {
+        call_sleep(call, call->clients->now.ns + 1, continue_report);
+    } else {
+        struct reply reply = call_reply(call);
+        if (problem != NULL) {
+            reply_problem(call->clients, &reply, &report->request, problem);
+        } else {
+            reply_verbatim(&reply, buf_bytes(&text));
+        }
+        call_finish(call);
+    }
+    buf_release(&text);
+}
+
+static enum run start_report(struct invocation *in, const struct report *report)
+{
+    if (!report->accepts_loss) {
+        audit_omit(in->call);
+    }
+    memcpy(call_set_state(in->call, mem_alloc(sizeof(*report)), NULL), report, sizeof(*report));
+    continue_report(in->call);
+    return RUN_STARTED;
+}
+
+/* Submit a change request, and let `reply_result` reply unless it is refused. An optional PLAN or
+ * FOLLOW comes after the first `args_count` arguments: PLAN describes the effect without applying
+ * it, and FOLLOW only asks for the progress. */
+static enum run change(struct invocation *in, struct change_request *request, unsigned args_count,
+                       void (*reply_result)(struct reply *, const struct change_result *))
 {
     const struct clients_io *io = &in->clients->io;
-    struct buf text;
+    struct change_result result;
 
     request->follows = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "follow");
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
     if (in->argc > args_count + 1 + (request->capacity_bytes > 0) ||
         (in->argc > args_count && !plan_only && !request->follows)) {
-        (void)invocation_syntax_error(in);
-        return false;
+        return invocation_syntax_error(in);
     }
-    if (!plan_only) {
-        io->change(io->context, request, result);
-        if (!result->proposed && result->problem == NULL) { /* The client polls the progress. */
-            audit_omit(in->call);
-        }
-        return !reply_if_error(in, request, result->problem);
+    if (plan_only) {
+        request->force = true; /* The plan itself reports missing copies. */
+        return start_report(in, &(struct report){.request = *request});
     }
-    audit_omit(in->call);
-    request->force = true; /* The plan itself reports missing copies. */
-    buf_init(&text, SIZE_MAX);
-    if (!reply_if_error(in, request, io->plan(io->context, request, &text))) {
-        reply_verbatim(&in->reply, buf_bytes(&text));
+    io->change(io->context, request, &result);
+    if (!result.proposed && result.problem == NULL) { /* The client polls the progress. */
+        audit_omit(in->call);
     }
-    buf_release(&text);
-    return false;
+    if (!reply_if_error(in, request, result.problem)) {
+        reply_result(&in->reply, &result);
+    }
+    return RUN_REPLIED;
 }
 
 /* Return whether `text` begins with the 16 bytes of `id` in lower-case hexadecimal. */
@@ -223,13 +265,23 @@ static bool can_store_settings(const struct cluster_view *view)
     return view->serving && view->lost == 0;
 }
 
+static void reply_admission(struct reply *reply, const struct change_result *result)
+{
+    if (result->agreed) {
+        reply_bulk(reply, result->configuration);
+    } else if (result->waits != NULL) {
+        reply_error_printf(reply, "TRYAGAIN %s", result->waits);
+    } else {
+        reply_null(reply);
+    }
+}
+
 /* Check the joiner's common options, and submit its request or store the settings that it needs. */
 static enum run admit(struct invocation *in, struct change_request *request, unsigned args_count,
                       struct bytes options)
 {
     const struct cluster_view *view = clients_view(in->clients);
     struct settings_change settings = {0};
-    struct change_result result;
 
     if (options.size > COMMON_OPTIONS_LIST_SIZE_MAX) {
         return invocation_syntax_error(in);
@@ -259,16 +311,7 @@ static enum run admit(struct invocation *in, struct change_request *request, uns
         }
         return users_change_settings(in, &settings);
     }
-    if (change(in, request, args_count, &result)) {
-        if (result.agreed) {
-            reply_bulk(&in->reply, result.configuration);
-        } else if (result.waits != NULL) {
-            reply_error_printf(&in->reply, "TRYAGAIN %s", result.waits);
-        } else {
-            reply_null(&in->reply);
-        }
-    }
-    return RUN_REPLIED;
+    return change(in, request, args_count, reply_admission);
 }
 
 enum run run_rf_join(struct invocation *in)
@@ -319,28 +362,27 @@ enum run run_rf_join(struct invocation *in)
     return admit(in, &request, args_count, options);
 }
 
+static void reply_progress(struct reply *reply, const struct change_result *result)
+{
+    if (result->done) {
+        reply_ok(reply);
+    } else if (result->agreed && result->paused) {
+        reply_simple(reply, "PAUSED");
+    } else if (result->agreed) {
+        reply_integer(reply, result->left);
+    } else if (result->waits != NULL) {
+        reply_error_printf(reply, "TRYAGAIN %s; retry when that change has finished",
+                           result->waits);
+    } else {
+        reply_null(reply);
+    }
+}
+
 /* Submit a change request and reply with its progress. */
 static enum run submit_and_reply(struct invocation *in, struct change_request *request,
                                  unsigned args_count)
 {
-    struct change_result result;
-
-    if (!change(in, request, args_count, &result)) {
-        return RUN_REPLIED;
-    }
-    if (result.done) {
-        reply_ok(&in->reply);
-    } else if (result.agreed && result.paused) {
-        reply_simple(&in->reply, "PAUSED");
-    } else if (result.agreed) {
-        reply_integer(&in->reply, result.left);
-    } else if (result.waits != NULL) {
-        reply_error_printf(&in->reply, "TRYAGAIN %s; retry when that change has finished",
-                           result.waits);
-    } else {
-        reply_null(&in->reply);
-    }
-    return RUN_REPLIED;
+    return change(in, request, args_count, reply_progress);
 }
 
 static enum run leave(struct invocation *in, enum change_kind kind)
@@ -380,6 +422,7 @@ enum run run_rf_finalize(struct invocation *in)
     struct change_request request = {.kind = CHANGE_FEATURE_LEVEL,
                                      .feature_level = status_highest_feature_level(view)};
     bool plan_only = in->argc == 2 && bytes_equal_nocase(in->argv[1], "plan");
+    enum run run = RUN_REPLIED;
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
@@ -391,10 +434,10 @@ enum run run_rf_finalize(struct invocation *in)
         buf_put_u8(&text, '\n');
         reply_verbatim(&in->reply, buf_bytes(&text));
     } else {
-        (void)submit_and_reply(in, &request, 1);
+        run = submit_and_reply(in, &request, 1);
     }
     buf_release(&text);
-    return RUN_REPLIED;
+    return run;
 }
 
 enum run run_rf_cancel(struct invocation *in)
@@ -564,21 +607,9 @@ enum run run_rf_setn(struct invocation *in)
 enum run run_rf_recover(struct invocation *in)
 {
     bool accept = in->argc == 2 && bytes_equal_nocase(in->argv[1], "i-accept-data-loss");
-    struct buf text;
 
     if (in->argc > 1 && !accept) {
         return invocation_syntax_error(in);
     }
-    buf_init(&text, SIZE_MAX);
-    const char *problem = in->clients->io.recover(in->clients->io.context, accept, &text);
-    if (problem != NULL) {
-        reply_error_printf(&in->reply, "ERR %s", problem);
-    } else {
-        reply_verbatim(&in->reply, buf_bytes(&text));
-    }
-    if (!accept) {
-        audit_omit(in->call);
-    }
-    buf_release(&text);
-    return RUN_REPLIED;
+    return start_report(in, &(struct report){.request.kind = CHANGE_NONE, .accepts_loss = accept});
 }

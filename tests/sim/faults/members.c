@@ -10,6 +10,7 @@
 #include "quorum/membership.h"
 #include "ring/feature_level.h"
 #include "ring/region.h"
+#include "tests/lib/harnesses/planned.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
@@ -603,14 +604,14 @@ bool members_settled(struct sim *sim, char *detail, size_t detail_size)
         }
         const struct topology *topology = core == NULL ? NULL : &core->topology;
         if (topology == NULL || topology->effective != topology->latest.number ||
-            change_moving(&topology->latest) + change_copies_left(&topology->latest) > 0) {
+            change_moving(&topology->latest) + planned_copies_left(&topology->latest) > 0) {
             (void)snprintf(detail, detail_size,
                            "n%u knows configuration %u and uses %u; %u partitions are moving and "
                            "%u copies remain",
                            i + 1, topology == NULL ? 0 : (unsigned)topology->latest.number,
                            topology == NULL ? 0 : (unsigned)topology->effective,
                            topology == NULL ? 0 : change_moving(&topology->latest),
-                           topology == NULL ? 0 : change_copies_left(&topology->latest));
+                           topology == NULL ? 0 : planned_copies_left(&topology->latest));
             return false;
         }
         const char *rack = core->env.options.rack;

@@ -6,6 +6,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "ring/slot.h"
+#include "tests/lib/harnesses/planned.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/sim.h"
 
@@ -107,7 +108,7 @@ static bool is_settled(const struct sim *sim)
             continue;
         }
         if (core == NULL || core->topology.effective != core->topology.latest.number ||
-            change_moving(&core->topology.latest) + change_copies_left(&core->topology.latest) >
+            change_moving(&core->topology.latest) + planned_copies_left(&core->topology.latest) >
                 0) {
             return false;
         }

@@ -7,10 +7,7 @@ set_tests_properties(sim_capacity PROPERTIES TIMEOUT 600)
 # Clusters that are too large or too long-lived for the main simulator: `./dev sim --scale` and `--churn`.
 set_source_files_properties(${CMAKE_SOURCE_DIR}/ring/place.c PROPERTIES
                             COMPILE_DEFINITIONS place_init_regions=place_compute) # See place_cache.c.
-set_source_files_properties(${CMAKE_SOURCE_DIR}/ring/change_target.c PROPERTIES
-                            COMPILE_DEFINITIONS change_target=change_target_compute) # See target_cache.h.
-set(sizing_files load.c place_cache.c recording.c sizing.c target_cache.c
-                 ${CMAKE_SOURCE_DIR}/ring/place.c ${CMAKE_SOURCE_DIR}/ring/change_target.c)
+set(sizing_files load.c place_cache.c recording.c sizing.c ${CMAKE_SOURCE_DIR}/ring/place.c)
 add_executable(ringfort-scale churn.c main.c ${sizing_files})
 target_link_libraries(ringfort-scale PRIVATE rf_mutants)
 add_test(NAME sim_churn COMMAND ringfort-scale --churn 24)

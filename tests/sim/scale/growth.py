@@ -10,7 +10,7 @@ by FACTOR, and a pass over the members or partitions for each member grows by it
 A function fails if its own instructions grow by more than GROWTH_MAX, and each call of it becomes
 longer too. The second condition spares the functions that are merely called more often, because the
 node has another role in the larger cluster. A phase fails if the messages of its busiest node grow by
-more than GROWTH_MAX. The planner (change_target) is not counted.
+more than GROWTH_MAX. The planner (change_target) works in slices, and is not counted.
 
 The messages of an idle node may grow only with its partners.
 """

@@ -55,13 +55,7 @@ void place_init_regions(struct place *place, const struct ring_member *members,
             place_release(&before);
         }
     }
-    scale_copy_place(place, table);
-}
-
-void scale_copy_place(struct place *place, const struct place *table)
-{
     size_t column = table->partitions_count * sizeof(uint16_t);
-
     *place = *table;
     place->replicas = copy_of(table->replicas, column * table->replicas_count);
     place->fallbacks = copy_of(table->fallbacks, column * table->fallbacks_count);

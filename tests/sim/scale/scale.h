@@ -25,8 +25,6 @@ static inline void scale_init(struct cluster *cluster, unsigned hosts_count, uns
     cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
 }
 
-/* Initialize `place` as a copy of `table`. The caller releases it. */
-void scale_copy_place(struct place *place, const struct place *table);
 /* Compute later first tables as if only `count` members had founded the cluster, and the others had
  * joined one by one. */
 void scale_set_founders(unsigned count);

@@ -7,7 +7,6 @@
 #include "tests/sim/scale/load.h"
 #include "tests/sim/scale/recording.h"
 #include "tests/sim/scale/scale.h"
-#include "tests/sim/scale/target_cache.h"
 
 #include <malloc.h>
 #include <stdio.h>
@@ -26,9 +25,8 @@ enum {
 struct usage {
     uint64_t frames, bytes; /* On peer connections. */
     uint64_t datagrams, datagram_bytes;
-    uint64_t cpu_ns, longest_ns; /* Without the planner. Only for hosts with all connections. */
+    uint64_t cpu_ns, longest_ns; /* Only for hosts with all connections. */
     char longest_cause[32];
-    uint64_t plans;
 };
 
 struct sizing {
@@ -96,13 +94,10 @@ static void step(struct cluster *cluster, unsigned index, const struct event *ev
         node_step(core, event, effects);
         return;
     }
-    const struct target_costs before = target_cache_costs();
     size_t used = mem_used();
     uint64_t start_ns = clock_ns(CLOCK_THREAD_CPUTIME_ID);
     node_step(core, event, effects);
     uint64_t cpu_ns = clock_ns(CLOCK_THREAD_CPUTIME_ID) - start_ns;
-    cpu_ns -= target_cache_costs().cpu_ns - before.cpu_ns;
-    usage->plans += target_cache_costs().calls - before.calls;
     usage->cpu_ns += cpu_ns;
     if (cpu_ns > usage->longest_ns && core->env.state >= NODE_BOOTSTRAPPING) {
         usage->longest_ns = cpu_ns;
@@ -202,13 +197,11 @@ static bool report_phase(struct sizing *sizing, const char *name)
         const struct usage *usage = &sizing->usages[i];
         most.frames = MAX(most.frames, usage->frames);
         most.cpu_ns = MAX(most.cpu_ns, usage->cpu_ns);
-        most.plans = MAX(most.plans, usage->plans);
         slowest = usage->longest_ns > slowest->longest_ns ? usage : slowest;
     }
-    printf("| %-14s | %7.2f | %10.0f | %5.2f%% | %5llu | %6.1f ms, %s\n", name, seconds,
+    printf("| %-14s | %7.2f | %10.0f | %5.2f%% | %6.1f ms, %s\n", name, seconds,
            (double)most.frames / seconds, (double)most.cpu_ns / 1e7 / seconds,
-           (unsigned long long)most.plans, (double)slowest->longest_ns / 1e6,
-           slowest->longest_cause);
+           (double)slowest->longest_ns / 1e6, slowest->longest_cause);
     if (sizing->load.error[0] != '\0') {
         printf("a client has received %s\n", sizing->load.error);
     }
@@ -383,9 +376,8 @@ static bool measure_features(struct sizing *sizing)
                   {"eviction", LOAD_EVICTION, 5},
                   {"users", LOAD_USERS, 1}};
 
-    printf(
-        "the highest figures of any node:\n"
-        "| phase          | seconds | messages/s |    CPU | plans | longest step without plans\n");
+    printf("the highest figures of any node:\n"
+           "| phase          | seconds | messages/s |    CPU | longest step\n");
     for (size_t i = 0; i < ARRAY_COUNT(PHASES); i++) {
         load_set_features(&sizing->load, LOAD_REQUESTS | PHASES[i].features);
         if (!run_for(sizing, PHASES[i].name, PHASES[i].settling_s)) {
@@ -476,8 +468,7 @@ static bool check_effects(const struct sizing *sizing)
         }
         reservations += stats.txn_reservations;
     }
-    printf("%llu reservations, %llu evictions; the longest plan takes %.1f ms\n", reservations,
-           evictions, (double)target_cache_costs().longest_ns / 1e6);
+    printf("%llu reservations, %llu evictions\n", reservations, evictions);
     return reservations > 0 && evictions > 0;
 }
 

@@ -523,6 +523,7 @@ void node_start(struct sim *sim, unsigned index)
     struct options *options = mem_alloc(sizeof(*options));
     options_of(sim, node, options);
     node->core = node_new(options);
+    node->core->planner.slice_work = 512; /* Plans take several steps, as in a large cluster. */
     mem_free(options);
     node->state = MACHINE_UP;
     node->boot_at_ns = sim->now_ns;

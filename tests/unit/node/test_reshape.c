@@ -17,6 +17,7 @@ static void restart_all(uint8_t level)
         cluster_kill(&cluster, i, false /* power */);
         cluster.hosts[i].feature_level = level;
         cluster_start(&cluster, i);
+        cluster.hosts[i].core->planner.slice_work = 64; /* Each plan takes many steps. */
     }
     cluster_run(&cluster, 3 * NS_PER_SECOND);
 }
@@ -128,8 +129,10 @@ TEST(an_upgraded_cluster_changes_its_shape_only_on_request)
     complete("RF.FINALIZE");
     complete("RF.REBALANCE");
     lose_store(true /* keeps_marker */);
+    uint64_t deferrals = cluster.hosts[0].core->planner.deferrals;
     struct resp_value plan = cluster_call(&cluster, 0, 0, "RF.REBALANCE RESHAPE PLAN");
     ck_assert(says(plan, "copies to make, less than 1 MB"));
+    ck_assert_uint_gt(cluster.hosts[0].core->planner.deferrals, deferrals);
     ck_assert_int_eq(check_and_count_sets(), scattered);
     complete("RF.REBALANCE RESHAPE");
     ck_assert_int_gt(scattered, 2 * NODES);

@@ -4,6 +4,7 @@
 #include "base/prng.h"
 #include "ring/place.h"
 #include "tests/lib/fakes/change_fake.h"
+#include "tests/lib/harnesses/planned.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -70,7 +71,7 @@ static unsigned settle(struct configuration *now, struct change_request request,
     unsigned copies = go_on(now, request, prng, STEPS_MAX);
 
     ck_assert_uint_eq(change_moving(now), 0);
-    ck_assert_uint_eq(change_copies_left(now), 0);
+    ck_assert_uint_eq(planned_copies_left(now), 0);
     ck_assert_uint_eq(now->copies, 0);
     return copies;
 }
@@ -602,7 +603,7 @@ TEST(the_limit_on_concurrent_moves_is_respected)
         ck_assert_uint_lt(steps++, STEPS_MAX);
         memset(reports, 0xff, sizeof(reports)); /* Every catch-up and handoff completes at once. */
     }
-    ck_assert_uint_eq(change_copies_left(&now), 0);
+    ck_assert_uint_eq(planned_copies_left(&now), 0);
     ck_assert_uint_ge(steps, 4); /* Two rounds of two epochs. */
     configuration_release(&now);
 }
@@ -938,7 +939,7 @@ TEST(a_change_with_copysets_copies_what_its_plan_has_announced)
                                                      : wish_of(CHANGE_LEAVE, i);
         request.feature_level = FEATURE_LEVEL_2_1;
         change_preview(&now, &request, &then);
-        ck_assert_uint_eq(settle(&now, request, &prng), change_copies_left(&then));
+        ck_assert_uint_eq(settle(&now, request, &prng), planned_copies_left(&then));
         configuration_release(&then);
         check_loads(&now, 12 + i % 2, 3);
     }

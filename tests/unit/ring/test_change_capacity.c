@@ -3,6 +3,7 @@
 
 #include "base/prng.h"
 #include "tests/lib/fakes/change_fake.h"
+#include "tests/lib/harnesses/planned.h"
 #include "tests/lib/unit.h"
 
 /* Join a fifth member that catches up at once. Return the number of partitions that it receives. */
@@ -47,7 +48,10 @@ TEST(a_full_member_gets_no_partition_until_it_has_space)
     first(&now, 4, 3);
     ck_assert_uint_eq(join_with_capacity(&now, wish_of(CHANGE_JOIN, 5), partitions_fit, 0), 0);
     ck_assert_int_eq((int)now.members[4].status, MEMBER_ACTIVE);
-    change_incoming(&now, incoming);
+    struct place target;
+    ck_assert(change_target(&now, NULL, &target));
+    change_incoming(&now, &target, incoming);
+    place_release(&target);
     ck_assert_uint_eq(incoming[4], now.copies);
     ck_assert_uint_ge(incoming[4], PARTITIONS * 3 / 5);
     ck_assert_uint_eq(incoming[0], 0);
@@ -55,7 +59,7 @@ TEST(a_full_member_gets_no_partition_until_it_has_space)
         2; /* The limit applies to concurrent moves; completed ones do not count here. */
     unsigned has = join_with_capacity(&now, wish_of(CHANGE_NONE, 5), partitions_fit, 2);
     ck_assert_uint_ge(has, PARTITIONS * 3 / 5);
-    ck_assert_uint_eq(change_copies_left(&now), 0);
+    ck_assert_uint_eq(planned_copies_left(&now), 0);
     configuration_release(&now);
 }
 

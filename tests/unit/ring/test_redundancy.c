@@ -21,7 +21,7 @@ static void first_on(struct configuration *made, const char *hosts,
         member->rack[0] = '\0';
     }
     configuration_set_replication(made, replication);
-    change_target(made, &place);
+    change_target(made, NULL, &place);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         struct configured_set *set = &made->partitions[p].new;
         *set = (struct configured_set){.count = (uint8_t)place_replicas_count(&place)};

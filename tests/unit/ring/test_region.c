@@ -5,6 +5,7 @@
 #include "ring/change_target.h"
 #include "ring/forced_reconfig.h"
 #include "tests/lib/fakes/change_fake.h"
+#include "tests/lib/harnesses/planned.h"
 #include "tests/lib/unit.h"
 
 static struct region_counts counts_of(const char *text)
@@ -33,7 +34,7 @@ static void first_in(struct configuration *made, const char *layout, const char 
         snprintf(made->members[i].ring.rack, 64, "%c/r%u", layout[i], i % 3);
     }
     configuration_set_replication(made, set_n(counts).replication);
-    change_target(made, &place);
+    change_target(made, NULL, &place);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         struct configured_set *set = &made->partitions[p].new;
         *set = (struct configured_set){.count = (uint8_t)place_replicas_count(&place)};
@@ -81,7 +82,7 @@ static void settle(struct configuration *now, struct change_request request)
     for (unsigned steps = 0; step(now, &NONE, 0xffff); steps++) {
         ck_assert_uint_lt(steps, STEPS_MAX);
     }
-    ck_assert_uint_eq(change_moving(now) + change_copies_left(now), 0);
+    ck_assert_uint_eq(change_moving(now) + planned_copies_left(now), 0);
     ck_assert_uint_eq(change_replication_copies_left(now), 0);
 }
 
