@@ -117,7 +117,8 @@ def adoption_script(old, new, samples, replace_program):
             begin_without(chaos, first, 2)
             check_refused(third, old, f"requires feature level {samples.level}")
             third.binary = new
-            check(b"is being adopted, and waits for n3" in call_all(first, [("RF.STATUS",)])[0], "the status names n3")
+            # Until n2 has reported that it has stored the configuration, the status names n2 as well.
+            wait_until(lambda: b"is being adopted, and waits for n3" in call_all(first, [("RF.STATUS",)])[0], "the status names n3")
             check(b"is being adopted, and waits for n3" in call_all(first, [("RF.STATUS", "JSON")])[0], "the JSON names n3")
             check_not_adopted(new, first, samples)
         with chaos.phase("n1 crashes during the adoption", seconds=0):
