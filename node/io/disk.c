@@ -18,6 +18,7 @@ enum {
     READ_TASK_NS = NS_PER_MS, /* The intended duration of a task that reads records. */
     READ_MEMORY_DIVISOR = 16, /* The part of memory-bytes for the records of running reads. */
     READ_NS_WEIGHT = 8,       /* A task contributes 1/8 to the moving average of the read time. */
+    COLD_READS = 16,          /* See tries_memory. */
 };
 
 static const uint64_t COMPACTION_LOG_NS = 60 * NS_PER_SECOND;
@@ -353,6 +354,9 @@ static void read_done(uv_work_t *work, int status)
     disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
     for (size_t i = 0; i < task->reads_count; i++) {
         disk->largest_size = MAX(disk->largest_size, task->reads[i].value.size);
+        if (task->reads[i].err == ERR_NOT_FOUND) { /* The filters would have answered. */
+            disk->cold_count = 0;
+        }
     }
     task_finished(disk);
     read_deliver(task);
@@ -404,20 +408,32 @@ static bool read_from_memory(struct disk *disk, uint64_t id, enum storage_family
     return true;
 }
 
+static bool is_fast(const struct disk *disk)
+{
+    return disk->read_ns <= READ_TASK_NS / STORAGE_READS_MAX;
+}
+
+/* A failed lookup in memory costs half a read. It is left out if a task is needed anyway and the
+ * disk is fast. After COLD_READS failures in a row, only one read in as many tries it. */
+static bool tries_memory(const struct disk *disk)
+{
+    return (disk->misses == NULL || !is_fast(disk)) &&
+           (disk->cold_count < COLD_READS || disk->cold_count % COLD_READS == 0);
+}
+
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key)
 {
     if (disk->misses != NULL &&
         (disk->misses->family != family || disk->misses->reads_count == disk->misses->reads_max)) {
         disk_start_reads(disk);
     }
-    /* A failed lookup in memory costs half a read. Once a task is needed anyway and the disk is
-     * fast, further keys join the task without that lookup. */
-    bool is_fast = disk->read_ns <= READ_TASK_NS / STORAGE_READS_MAX;
-    if ((disk->misses == NULL || !is_fast) && read_from_memory(disk, id, family, key)) {
+    if (tries_memory(disk) && read_from_memory(disk, id, family, key)) {
+        disk->cold_count = 0;
         return;
     }
+    disk->cold_count++;
     if (disk->misses == NULL) {
-        size_t reads_max = is_fast ? STORAGE_READS_MAX : MAX(READ_TASK_NS / disk->read_ns, 1);
+        size_t reads_max = is_fast(disk) ? STORAGE_READS_MAX : MAX(READ_TASK_NS / disk->read_ns, 1);
         size_t share = reads_at_once(disk) / DISK_RUNNING_MAX;
         disk->misses = read_new(disk, family, MIN(reads_max, MAX(share, (size_t)1)));
     }

@@ -54,6 +54,7 @@ struct disk {
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
     struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
+    uint64_t cold_count;                           /* Consecutive reads that needed a worker. */
     size_t largest_size;                           /* Of the records that were written or read. */
     struct list scans_waiting;   /* Scans that wait for the open batch to be committed. */
     uint64_t compactions_failed; /* Failed compactions as of the last disk_check(). */

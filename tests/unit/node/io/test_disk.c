@@ -31,7 +31,7 @@ static struct commit_marker_file commit_marker_file;
 static struct commit_marker marker_found;
 static struct event events[EVENTS_MAX];
 static char values[EVENTS_MAX][16];
-static size_t events_count, events_wanted;
+static size_t memory_lookups, events_count, events_wanted;
 static void (*at_first_iteration)(void);
 static uv_barrier_t readers; /* A read of "wait" blocks here. */
 
@@ -45,6 +45,9 @@ static enum err store_get(struct storage *storage, enum storage_family family, s
 {
     (void)storage;
     (void)family;
+    if (tier == STORAGE_TIER_MEMORY) {
+        memory_lookups++;
+    }
     if (bytes_equal(key, BYTES_LITERAL("huge"))) {
         return ERR_TOO_LARGE;
     }
@@ -419,6 +422,29 @@ TEST(a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read)
     ck_assert_uint_eq(events[0].disk_read.id, 3);
 }
 
+static void read_repeatedly(const char *key, unsigned count)
+{
+    for (unsigned id = 0; id < count; id++) {
+        disk_read(&disk, id, STORAGE_DATA, bytes_of(key));
+        disk_start_reads(&disk);
+    }
+}
+
+static void cold_and_then_cached_reads(void)
+{
+    memory_lookups = 0;
+    disk.read_ns = 1000000;
+    read_repeatedly("cold", 200);
+    ck_assert_uint_le(memory_lookups, 30);
+    read_repeatedly("here", 100);
+    ck_assert_uint_le(disk.tasks_count, 200 + 16);
+}
+
+TEST(reads_are_looked_up_in_memory_only_while_that_succeeds)
+{
+    run(cold_and_then_cached_reads, 300);
+}
+
 TEST(reads_after_the_first_miss_share_its_task)
 {
     static const struct {
@@ -585,6 +611,7 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           an_empty_commit_after_synced_ones_is_reported_at_once,
           an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
           the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
+          reads_are_looked_up_in_memory_only_while_that_succeeds,
           large_records_are_read_a_few_at_a_time,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
           a_scan_waits_for_the_commit_of_a_delete_but_for_no_sync,
