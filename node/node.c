@@ -171,8 +171,10 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     uint64_t budget = node->env.options.cache_bytes;
 
     node->env.shell = *stats;
-    /* The record cache gets what the block cache leaves of the budget, and at least half. */
-    quorum_set_cache_bytes(node->env.quorum, budget - MIN(stats->storage.cache_bytes, budget / 2));
+    /* The record cache gets what filters and indexes leave of the budget. They take more than half
+     * only until the store is reopened (storage/rocks.h). */
+    quorum_set_cache_bytes(node->env.quorum,
+                           budget - MIN(stats->storage.cache_bytes, budget - budget / 8));
     clients_on_stats(node->clients, node->env.now);
     capacity_on_stats(&node->capacity);
     disk_space_on_stats(&node->disk_space);

@@ -1,5 +1,6 @@
 #include "storage/rocks.h"
 
+#include <pthread.h>
 #include <rocksdb/c.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include "storage/rocks_compaction.h"
 #include "storage/rocks_db.h"
 #include "storage/rocks_failure.h"
+#include "storage/rocks_filters.h"
 
 enum {
     BLOCK_CACHE_TIER = 1,      /* rocksdb::ReadTier::kBlockCacheTier. */
@@ -30,6 +32,7 @@ struct rocks_counters {
 struct rocks {
     struct storage storage;
     struct rocks_db db;
+    pthread_rwlock_t db_lock; /* Reads and syncs share it, and rocks_reopen excludes them. */
     rocksdb_readoptions_t *read_all, *read_filling, *read_memory;
     atomic_uint disk_reads;
     rocksdb_writeoptions_t *write;
@@ -50,6 +53,13 @@ static void count(atomic_uint_least64_t *counter, uint64_t by)
     atomic_fetch_add_explicit(counter, by, memory_order_relaxed);
 }
 
+/* A read may open a file, and recent versions of RocksDB then pin its partitions only if the read
+ * fills the cache. While files pin them, the cache keeps nothing else, so every read can do so. */
+static bool always_fills(const struct rocks *rocks)
+{
+    return rocks->db.filters == ROCKS_FILTERS_HELD;
+}
+
 /* Return the options for a read that may use the disk. The block cache is meant for indexes and
  * filters: keys are hashed, so the neighbours of a record are unrelated, and the node's record
  * cache makes better use of the memory. But a read that caches no data block caches no index
@@ -59,13 +69,13 @@ static const rocksdb_readoptions_t *read_from_disk(struct rocks *rocks)
 {
     unsigned number = atomic_fetch_add_explicit(&rocks->disk_reads, 1, memory_order_relaxed);
 
-    return number % FILL_PERIOD == FILL_PERIOD - 1 ? rocks->read_filling : rocks->read_all;
+    return always_fills(rocks) || number % FILL_PERIOD == FILL_PERIOD - 1 ? rocks->read_filling
+                                                                          : rocks->read_all;
 }
 
-static enum err get(struct storage *storage, enum storage_family family, struct bytes key,
-                    enum storage_tier tier, struct buf *value)
+static enum err get_locked(struct rocks *rocks, enum storage_family family, struct bytes key,
+                           enum storage_tier tier, struct buf *value)
 {
-    struct rocks *rocks = rocks_of(storage);
     char *status = NULL;
 
     count(&rocks->counters.gets, 1);
@@ -96,6 +106,17 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
     return err;
 }
 
+static enum err get(struct storage *storage, enum storage_family family, struct bytes key,
+                    enum storage_tier tier, struct buf *value)
+{
+    struct rocks *rocks = rocks_of(storage);
+
+    pthread_rwlock_rdlock(&rocks->db_lock);
+    enum err err = get_locked(rocks, family, key, tier, value);
+    pthread_rwlock_unlock(&rocks->db_lock);
+    return err;
+}
+
 static void get_many(struct storage *storage, enum storage_family family,
                      struct storage_read *reads, size_t reads_count)
 {
@@ -110,6 +131,7 @@ static void get_many(struct storage *storage, enum storage_family family,
         keys[i] = (const char *)reads[i].key.data;
         key_sizes[i] = reads[i].key.size;
     }
+    pthread_rwlock_rdlock(&rocks->db_lock);
     rocksdb_batched_multi_get_cf(rocks->db.handle, read_from_disk(rocks),
                                  rocks->db.families[family], reads_count, keys, key_sizes, slices,
                                  statuses, false);
@@ -125,6 +147,7 @@ static void get_many(struct storage *storage, enum storage_family family,
             rocksdb_pinnableslice_destroy(slices[i]);
         }
     }
+    pthread_rwlock_unlock(&rocks->db_lock);
 }
 
 static void put(struct storage *storage, enum storage_family family, struct bytes key,
@@ -210,9 +233,8 @@ static enum err check_background(struct rocks *rocks)
     return OK;
 }
 
-static enum err sync(struct storage *storage)
+static enum err sync_locked(struct rocks *rocks)
 {
-    struct rocks *rocks = rocks_of(storage);
     char *status = NULL;
 
     if (rocks_failure_is_fatal(&rocks->failures)) {
@@ -232,6 +254,16 @@ static enum err sync(struct storage *storage)
     }
     /* A concurrent commit may have failed. No sync may succeed after that, including this one. */
     return rocks_failure_is_fatal(&rocks->failures) ? ERR_IO : OK;
+}
+
+static enum err sync(struct storage *storage)
+{
+    struct rocks *rocks = rocks_of(storage);
+
+    pthread_rwlock_rdlock(&rocks->db_lock);
+    enum err err = sync_locked(rocks);
+    pthread_rwlock_unlock(&rocks->db_lock);
+    return err;
 }
 
 /* Scan results. The array grows in an arena, which also keeps the outgrown copies. */
@@ -261,16 +293,15 @@ static void scanned_add(struct scanned *scanned, struct arena *arena, rocksdb_it
     scanned->bytes += key.size + value.size;
 }
 
-/* Create an iterator at the start of `range`. It reads a snapshot in total order. It does not fill
- * the block cache, because anti-entropy and scrub scans would evict the blocks that clients
+/* Create an iterator at the start of `range`. It reads a snapshot in total order. It leaves nothing
+ * in the block cache, because anti-entropy and scrub scans would evict the blocks that clients
  * read. */
 static rocksdb_iterator_t *iterator_of(struct rocks *rocks, const struct storage_range *range,
                                        rocksdb_readoptions_t *options)
 {
-    rocksdb_readoptions_set_fill_cache(options, 0);
+    rocksdb_readoptions_set_fill_cache(options, always_fills(rocks));
     rocksdb_readoptions_set_total_order_seek(options, 1);
     if (range->snapshot != 0) {
-        ASSERT(rocks->snapshots[range->snapshot - 1] != NULL);
         rocksdb_readoptions_set_snapshot(options, rocks->snapshots[range->snapshot - 1]);
     }
     if (range->to.size > 0) {
@@ -331,6 +362,11 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         *more = false;
         return OK;
     }
+    pthread_rwlock_rdlock(&rocks->db_lock);
+    if (range->snapshot != 0 && rocks->snapshots[range->snapshot - 1] == NULL) {
+        pthread_rwlock_unlock(&rocks->db_lock);
+        return ERR_IO; /* rocks_reopen has ended the snapshot. */
+    }
     rocksdb_perfcontext_t *context = rocksdb_perfcontext_create(); /* Of this thread. */
     uint64_t skipped = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
@@ -350,6 +386,7 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     /* An iterator becomes invalid both at the end and at a corrupt block. */
     rocksdb_iter_get_error(iterator, &status);
     rocksdb_iter_destroy(iterator);
+    pthread_rwlock_unlock(&rocks->db_lock);
     rocksdb_readoptions_destroy(options);
     rocksdb_perfcontext_destroy(context);
     if (status != NULL) {
@@ -421,7 +458,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
         .compactions_running = property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions"),
         .level0_files = level0_files(rocks),
-        .cache_bytes = rocksdb_cache_get_usage(rocks->db.cache),
+        .cache_bytes = rocks_filters_count_bytes(&rocks->db),
         .unflushed_bytes = property(rocks, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables"),
     };
     out->memory_bytes = out->cache_bytes;
@@ -432,8 +469,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
         uint64_t upper = debt > 0 ? upper_levels_bytes(rocks, family) : 0;
         out->compaction_debt_bytes += debt;
         out->compaction_space_bytes = MAX(out->compaction_space_bytes, MIN(upper, debt));
-        out->memory_bytes += property(rocks, family, "rocksdb.cur-size-all-mem-tables") +
-                             property(rocks, family, "rocksdb.estimate-table-readers-mem");
+        out->memory_bytes += property(rocks, family, "rocksdb.cur-size-all-mem-tables");
     }
 }
 
@@ -453,13 +489,64 @@ void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
     rocks->snapshots[number - 1] = is_held ? rocksdb_create_snapshot(rocks->db.handle) : NULL;
 }
 
+static void release_snapshots(struct storage *storage)
+{
+    for (uint32_t number = 1; number <= STORAGE_SNAPSHOTS_MAX; number++) {
+        rocks_set_snapshot(storage, number, false);
+    }
+}
+
+bool rocks_needs_reopen(struct storage *storage)
+{
+    struct rocks *rocks = rocks_of(storage);
+    bool has_snapshot = false;
+
+    for (size_t i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
+        has_snapshot = has_snapshot || rocks->snapshots[i] != NULL;
+    }
+    return rocks->db.filters == ROCKS_FILTERS_HELD &&
+           rocks_filters_exceed(&rocks->db, has_snapshot ? 2 : 1);
+}
+
+void rocks_reopen(struct storage *storage)
+{
+    struct rocks *rocks = rocks_of(storage);
+    struct buf message;
+
+    pthread_rwlock_wrlock(&rocks->db_lock);
+    if (sync_locked(rocks) != OK) {
+        rocks_failure_exit(failure(storage));
+    }
+    release_snapshots(storage);
+    buf_init(&message, ROCKS_MESSAGE_SIZE_MIN);
+    if (rocks_db_reopen(&rocks->db, ROCKS_FILTERS_REWRITING, &message) != OK) {
+        char text[ROCKS_MESSAGE_SIZE_MIN];
+        (void)snprintf(text, sizeof(text), "%.*s", (int)message.size, (const char *)message.data);
+        rocks_failure_exit(text);
+    }
+    buf_release(&message);
+    atomic_store(&rocks->compactions_failed, 0); /* RocksDB's count of errors has restarted. */
+    pthread_rwlock_unlock(&rocks->db_lock);
+}
+
+bool rocks_needs_rewrite(struct storage *storage)
+{
+    return rocks_of(storage)->db.filters == ROCKS_FILTERS_REWRITING;
+}
+
+void rocks_on_rewritten(struct storage *storage)
+{
+    if (rocks_needs_rewrite(storage)) {
+        rocks_filters_set(&rocks_of(storage)->db, ROCKS_FILTERS_CACHED);
+    }
+}
+
 static void rocks_close(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
 
-    for (uint32_t number = 1; number <= STORAGE_SNAPSHOTS_MAX; number++) {
-        rocks_set_snapshot(storage, number, false);
-    }
+    release_snapshots(storage);
+    pthread_rwlock_destroy(&rocks->db_lock);
     rocksdb_writebatch_destroy(rocks->batch);
     rocks_db_close(&rocks->db);
     rocksdb_readoptions_destroy(rocks->read_all);
@@ -495,6 +582,7 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     struct rocks *rocks = mem_alloc_zero(1, sizeof(*rocks));
     rocks->storage.functions = &rocks_functions;
     rocks->db = db;
+    pthread_rwlock_init(&rocks->db_lock, NULL);
     rocks->read_all = rocksdb_readoptions_create();
     rocks->read_filling = rocksdb_readoptions_create();
     rocks->read_memory = rocksdb_readoptions_create();
@@ -524,6 +612,7 @@ static enum err set_option(struct storage *storage, const char *key, const char 
 
 enum err rocks_set_compaction(struct storage *storage, bool on)
 {
+    rocks_of(storage)->db.options.low_space = !on;
     return set_option(storage, "disable_auto_compactions", on ? "false" : "true");
 }
 

@@ -7,7 +7,7 @@
  * sync or flush. After a power failure before then, point-in-time recovery continues into the new
  * file if the previous one ends at a record boundary.
  *
- * Memory use is 11 MB when idle, plus the block cache (which includes index and filter blocks),
+ * Memory use is 11 MB when idle, plus the filters and indexes (rocks_filters.h),
  * plus the memtables, which grow on demand in proportion to write_buffer_bytes (rocks_db.c).
  *
  * A commit blocks during a write stall, when flushes or compactions fall behind; storage_stats
@@ -38,7 +38,7 @@ struct rocks_watcher {
 
 struct rocks_options {
     const char *directory;     /* Reserved for the store. The parent must exist. */
-    size_t cache_bytes;        /* Block cache, at least 1 MB. */
+    size_t cache_bytes;        /* For filters and indexes. */
     unsigned files_open_max;   /* Table files that stay open; 0: 512. */
     unsigned compactions_max;  /* Compactions that may run at once; 0: one. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
@@ -62,6 +62,19 @@ MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct stora
 /* Take or release snapshot `number`, from 1 to STORAGE_SNAPSHOTS_MAX. A snapshot holds the commits
  * so far, and keeps their disk space in use. No scan of it may be running when it is released. */
 void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held);
+/* Return true if the store has outgrown the filters that its files hold, and needs rocks_reopen.
+ * That would end its snapshots, so the limits are doubled while it has any. */
+bool rocks_needs_reopen(struct storage *storage);
+/* Sync the store, and reopen it with its filters in the block cache. Reads and syncs of other
+ * threads wait meanwhile, and nothing else may use the store. The WAL is replayed, so flush first.
+ * The open batch is kept, but scans of earlier snapshots fail with ERR_IO. A failure ends the
+ * process through the store's watcher. */
+void rocks_reopen(struct storage *storage);
+/* Return true if the store may have whole filters that its files do not hold. Uncached reads can
+ * then be slow until all files are rewritten. */
+bool rocks_needs_rewrite(struct storage *storage);
+/* Record that all files have been rewritten since the store was last opened or reopened. */
+void rocks_on_rewritten(struct storage *storage);
 /* Enable or disable automatic compaction. Running compactions finish. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_set_compaction(struct storage *storage, bool on);
 /* Start compactions that reclaim the space of deleted keys, one level per call. RocksDB postpones

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "storage/directory.h"
+#include "storage/rocks_filters.h"
 #include "storage/rocks_wal.h"
 
 enum {
@@ -29,7 +30,6 @@ enum {
     COMPACTION_NICE = 10,   /* About a tenth of the CPU time of a competing thread. */
     READAHEAD_DIVISOR = 32, /* A compaction reads this part of a write buffer ahead in each file. */
     WAL_BUFFERS_MAX = 8,    /* Bounds the size of the WAL and its replay time. */
-    CACHE_SIZE_MIN = MEGABYTE,
     MANIFEST_PREALLOCATION = 64 * 1024,
     WRITE_BUFFER_MIN = 64 * 1024,
     CACHE_SHARD_SIZE_MIN = 16 * MEGABYTE,
@@ -314,37 +314,39 @@ static void set_process_wide(rocksdb_options_t *db, const struct rocks_options *
     rocksdb_options_set_stats_persist_period_sec(db, 0);
 }
 
-/* Create the block cache. Few threads use it, so it has few shards, which fill evenly. */
-static rocksdb_cache_t *make_cache(size_t size)
+/* Create the block cache. Few threads use it, so it has few shards, which fill evenly. If the
+ * files hold their indexes, it has no capacity, and so keeps only the partitions that they pin. */
+static rocksdb_cache_t *make_cache(const struct rocks_db *db)
 {
+    size_t size = db->options.cache_bytes;
     int bits = 0;
     while (bits < CACHE_SHARD_BITS_MAX && (size >> (bits + 1)) >= CACHE_SHARD_SIZE_MIN) {
         bits++;
     }
     rocksdb_lru_cache_options_t *options = rocksdb_lru_cache_options_create();
-    rocksdb_lru_cache_options_set_capacity(options, MAX(size, (size_t)CACHE_SIZE_MIN));
+    rocksdb_lru_cache_options_set_capacity(options, db->filters == ROCKS_FILTERS_HELD ? 0 : size);
     rocksdb_lru_cache_options_set_num_shard_bits(options, bits);
     rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(options);
     rocksdb_lru_cache_options_destroy(options);
     return cache;
 }
 
-/* Indexes and filters are partitioned into small blocks, which compete for the block cache. Only
- * their top level is pinned, so a lookup that misses the cache does not read megabytes. The last
- * level has nine tenths of the keys, and uses Ribbon filters, which are 30 percent smaller than
- * Bloom filters and slower to build.
+/* Indexes are always partitioned, and filters unless the files hold them (rocks_filters.h). The
+ * last level has nine tenths of the keys, and uses Ribbon filters, which are 30 percent smaller
+ * than Bloom filters and slower to build.
  *
  * Filters cover whole keys only. No read seeks by prefix, and a prefix extractor would double their
  * size. */
-static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache)
+static rocksdb_block_based_table_options_t *table_options(const struct rocks_db *db)
 {
+    bool is_cached = db->filters != ROCKS_FILTERS_HELD;
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
-    rocksdb_block_based_options_set_block_cache(table, cache);
-    rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
+    rocksdb_block_based_options_set_block_cache(table, db->cache);
+    rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, is_cached);
     rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
     rocksdb_block_based_options_set_index_type(
         table, rocksdb_block_based_table_index_type_two_level_index_search);
-    rocksdb_block_based_options_set_partition_filters(table, 1);
+    rocksdb_block_based_options_set_partition_filters(table, is_cached);
     rocksdb_block_based_options_set_metadata_block_size(table, METADATA_BLOCK_SIZE);
     rocksdb_block_based_options_set_pin_top_level_index_and_filter(table, 1);
     rocksdb_block_based_options_set_index_block_restart_interval(table, INDEX_RESTART_INTERVAL);
@@ -400,6 +402,21 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     return options;
 }
 
+/* Return a copy of `base` with which each open file pins its partitions, and free `base`. The C API
+ * of RocksDB 7.8 has no setter. */
+static rocksdb_options_t *pin_partitions(rocksdb_options_t *base)
+{
+    rocksdb_options_t *options = rocksdb_options_create();
+    char *status = NULL;
+
+    rocksdb_get_options_from_string(
+        base, "block_based_table_factory={metadata_cache_options={partition_pinning=kAll}}",
+        options, &status);
+    ASSERT(status == NULL);
+    rocksdb_options_destroy(base);
+    return options;
+}
+
 /* Open db->handle and db->families. Return NULL, or a RocksDB status that the caller frees. */
 static char *open_database(struct rocks_db *db, const struct rocks_options *from)
 {
@@ -410,18 +427,23 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     char *status = NULL;
 
     rocksdb_options_t *global = rocksdb_options_create();
-    rocksdb_block_based_table_options_t *table = table_options(db->cache);
+    rocksdb_block_based_table_options_t *table = table_options(db);
     set_process_wide(global, from, write_buffer_bytes);
-    rocksdb_options_set_max_open_files(global, from->files_open_max > 0 ? (int)from->files_open_max
-                                                                        : FILES_OPEN_MAX);
+    rocksdb_options_set_max_open_files(global, (int)from->files_open_max);
+    if (db->filters == ROCKS_FILTERS_HELD) { /* A full shard would close files below the limit. */
+        rocksdb_options_set_table_cache_numshardbits(global, 0);
+    }
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
         options[i] = family_options(&families[i], write_buffer_bytes, table);
         rocksdb_options_set_disable_auto_compactions(options[i], from->low_space);
+        if (db->filters == ROCKS_FILTERS_HELD) {
+            options[i] = pin_partitions(options[i]);
+        }
     }
     db->write_buffer_bytes = write_buffer_bytes;
-    db->handle = rocksdb_open_column_families(global, from->directory, STORAGE_FAMILIES_COUNT,
-                                              names, (const rocksdb_options_t *const *)options,
+    db->handle = rocksdb_open_column_families(global, db->directory, STORAGE_FAMILIES_COUNT, names,
+                                              (const rocksdb_options_t *const *)options,
                                               db->families, &status);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         rocksdb_options_destroy(options[i]);
@@ -430,6 +452,39 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     rocksdb_options_destroy(global);
     ASSERT((db->handle == NULL) == (status != NULL));
     return status;
+}
+
+static enum err open_as(struct rocks_db *db, enum rocks_filters filters, struct buf *message)
+{
+    db->filters = filters;
+    db->cache = make_cache(db);
+    char *status = open_database(db, &db->options);
+    if (status != NULL) {
+        enum err err = open_failed(db->directory, status, message);
+        rocksdb_free(status);
+        rocksdb_cache_destroy(db->cache);
+        return err;
+    }
+    rocks_filters_set(db, filters);
+    return OK;
+}
+
+enum err rocks_db_reopen(struct rocks_db *db, enum rocks_filters filters, struct buf *message)
+{
+    uint64_t sequence = rocksdb_get_latest_sequence_number(db->handle);
+
+    rocks_db_close(db);
+    db->options.create = false;
+    enum err err = close_wal_gap(db->directory, message);
+    err = err != OK ? err : open_as(db, filters, message);
+    /* RocksDB silently drops a damaged end of the WAL, and only a start checks the commit marker.
+     */
+    if (err == OK && rocksdb_get_latest_sequence_number(db->handle) < sequence) {
+        rocks_db_close(db);
+        return open_failed(db->directory, "Corruption: the write-ahead log has lost commits",
+                           message);
+    }
+    return err;
 }
 
 enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
@@ -441,14 +496,20 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
         return err;
     }
     start_compaction_threads((int)MAX(options->compactions_max, 1U));
-    db->cache = make_cache(options->cache_bytes);
-    char *status = open_database(db, options);
-    if (status != NULL) {
-        err = open_failed(options->directory, status, message);
-        rocksdb_free(status);
-        rocksdb_cache_destroy(db->cache);
+    (void)snprintf(db->directory, sizeof(db->directory), "%s", options->directory);
+    db->options = *options;
+    db->options.directory = NULL;
+    if (options->files_open_max == 0) {
+        db->options.files_open_max = FILES_OPEN_MAX;
     }
-    return err;
+    /* Only an open database reports its sizes, so the last setting is tried first. RocksDB opens
+     * most files when they are first read, so a wrong setting takes little memory. */
+    bool holds = rocks_filters_may_be_whole(db->directory);
+    err = open_as(db, holds ? ROCKS_FILTERS_HELD : ROCKS_FILTERS_CACHED, message);
+    if (err != OK || rocks_filters_should_hold(db) == holds) {
+        return err;
+    }
+    return rocks_db_reopen(db, holds ? ROCKS_FILTERS_REWRITING : ROCKS_FILTERS_HELD, message);
 }
 
 int rocks_db_peek_meta(const char *directory, struct bytes name)

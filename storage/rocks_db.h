@@ -6,7 +6,15 @@
 
 #include "storage/rocks.h"
 
+#include <limits.h>
+
+/* rocks_filters.h describes these states. */
+enum rocks_filters { ROCKS_FILTERS_HELD, ROCKS_FILTERS_REWRITING, ROCKS_FILTERS_CACHED };
+
 struct rocks_db {
+    struct rocks_options options; /* For reopening. Its directory is NULL. */
+    char directory[PATH_MAX];
+    _Atomic enum rocks_filters filters;
     struct rocksdb_t *handle;
     struct rocksdb_column_family_handle_t *families[STORAGE_FAMILIES_COUNT];
     struct rocksdb_cache_t *cache;
@@ -17,6 +25,10 @@ struct rocks_db {
  * nothing to close. */
 MUST_CHECK enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
                                   struct buf *message);
+/* Close the database, and open it with db->options in the state `filters`. No other thread may use
+ * it meanwhile. Errors are as for rocks_db_open, and the loss of any commit is ERR_CORRUPT. */
+MUST_CHECK enum err rocks_db_reopen(struct rocks_db *db, enum rocks_filters filters,
+                                    struct buf *message);
 /* Return the first byte of the record `name` in STORAGE_META of a store that is not open. No file
  * is changed, but the WAL is replayed into memory. Return -1 if the record is empty, or if it or
  * the store is missing or unreadable. */

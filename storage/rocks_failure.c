@@ -106,6 +106,14 @@ void rocks_failure_watch(struct rocks_watcher given)
     }
 }
 
+void rocks_failure_exit(const char *message)
+{
+    if (watcher.on_failed_file != NULL) {
+        watcher.on_failed_file(watcher.context, message);
+    }
+    abort();
+}
+
 /* Describe a failed write from errno at the time of the assertion. Only disk errors are trusted: a
  * value such as EINVAL comes from a later, harmless call and would mislead the operator. */
 static const char *reason_of_lost_write(int error)

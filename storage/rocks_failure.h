@@ -38,5 +38,7 @@ const char *rocks_failure_message(const struct rocks_failures *failures);
 
 /* Set the process-wide callback for RocksDB assertions. Call this before opening a store. */
 void rocks_failure_watch(struct rocks_watcher watcher);
+/* End the process through that callback, because the store can no longer be used. */
+NORETURN void rocks_failure_exit(const char *message);
 /* Record whether the calling thread is syncing the WAL, which the assertion handler checks. */
 void rocks_failure_set_syncing(bool on);

@@ -80,7 +80,7 @@ struct storage_stats {
     uint64_t disk_bytes;            /* Live SST bytes. */
     uint64_t unflushed_bytes;       /* Size of the STORAGE_DATA memtables. */
     uint64_t memory_bytes;          /* Memtables, block cache and index blocks. */
-    uint64_t cache_bytes;           /* The part of memory_bytes that is in the block cache. */
+    uint64_t cache_bytes;           /* The part of memory_bytes that is not memtables. */
     uint64_t compaction_debt_bytes; /* What compaction must rewrite to restore the level sizes. */
     /* The free space that the largest due or running compaction may need, to the nearest MB. */
     uint64_t compaction_space_bytes;

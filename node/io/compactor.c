@@ -96,10 +96,14 @@ static void join(struct compactor *compactor)
 {
     uv_thread_join(&compactor->thread);
     (void)sem_destroy(&compactor->stop);
-    if (!compactor->is_pass) {
+    if (!compactor->is_pass && compactor->count > 0) {
         rocks_plan_release(&compactor->plan);
     }
-    compactor->is_running = compactor->is_pass = false;
+    if (compactor->rewrites_all && atomic_load(&compactor->done_count) == compactor->count &&
+        !compactor->is_stopping) { /* An aborted step counts as done. */
+        rocks_on_rewritten(compactor->storage);
+    }
+    compactor->is_running = compactor->is_pass = compactor->rewrites_all = false;
 }
 
 /* Report the progress of the running plan, and join its thread once it is done. */
@@ -132,6 +136,13 @@ static void follow(struct compactor *compactor, bool has_space)
     rocks_compaction_resume_flush(compactor->storage);
 }
 
+static void start_rewrite(struct compactor *compactor, bool is_forced)
+{
+    rocks_plan_all(compactor->storage, true /* rewrites_all */, &compactor->plan);
+    compactor->rewrites_all = true;
+    start(compactor, compactor->plan.steps, compactor->plan.count, is_forced);
+}
+
 static void start_requested(struct compactor *compactor, bool has_space)
 {
     compactor->is_requested = false;
@@ -140,9 +151,8 @@ static void start_requested(struct compactor *compactor, bool has_space)
         compactor->report.state = COMPACTION_NO_SPACE;
         return;
     }
-    rocks_plan_all(compactor->storage, true /* rewrites_all */, &compactor->plan);
+    start_rewrite(compactor, true /* is_forced */);
     compactor->report.total_bytes = compactor->plan.bytes;
-    start(compactor, compactor->plan.steps, compactor->plan.count, true /* is_forced */);
 }
 
 /* Start the steps of the pass that are due, if any. */
@@ -157,9 +167,13 @@ static void start_pass(struct compactor *compactor)
     }
 }
 
-/* Start a plan if ranges have shrunk. Return false if none has. */
-static bool start_shrunk(struct compactor *compactor, uint64_t *shrinkage)
+/* Start a plan if the filters must be rewritten or ranges have shrunk. Return false otherwise. */
+static bool start_needed(struct compactor *compactor, uint64_t *shrinkage)
 {
+    if (rocks_needs_rewrite(compactor->storage)) {
+        start_rewrite(compactor, false /* is_forced */);
+        return true;
+    }
     rocks_plan_shrunk(compactor->storage, &compactor->planner, shrinkage, &compactor->plan);
     if (compactor->plan.count == 0) {
         rocks_plan_release(&compactor->plan);
@@ -169,11 +183,30 @@ static bool start_shrunk(struct compactor *compactor, uint64_t *shrinkage)
     return true;
 }
 
+/* Take the next step towards reopening the store: end the running plan, flush, or reopen. The
+ * reopening blocks the event loop, and the flush leaves it only one tick's writes to replay. */
+static void advance_reopening(struct compactor *compactor, bool has_flushed)
+{
+    if (compactor->is_running) {
+        compactor->is_requested = compactor->report.state == COMPACTION_RUNNING;
+        ask_to_stop(compactor);
+    } else if (has_flushed) {
+        rocks_reopen(compactor->storage);
+    } else {
+        start(compactor, NULL, 0, false /* is_forced */);
+    }
+}
+
 void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space,
                     bool is_urgent)
 {
+    bool was_flushing = compactor->is_running && compactor->count == 0;
+
     if (compactor->is_running) {
         follow(compactor, has_space);
+    }
+    if (has_space && rocks_needs_reopen(compactor->storage)) {
+        advance_reopening(compactor, was_flushing);
     }
     if (compactor->is_running) {
         return;
@@ -183,8 +216,8 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
         return;
     }
     /* Only idle ticks count, so that neither kind of plan can keep the other from starting. */
-    bool looks_for_shrunk = ++compactor->ticks % (is_urgent ? PLAN_URGENT_TICKS : PLAN_TICKS) == 0;
-    if (has_space && !(looks_for_shrunk && start_shrunk(compactor, shrinkage))) {
+    bool may_plan = ++compactor->ticks % (is_urgent ? PLAN_URGENT_TICKS : PLAN_TICKS) == 0;
+    if (has_space && !(may_plan && start_needed(compactor, shrinkage))) {
         start_pass(compactor);
     }
 }

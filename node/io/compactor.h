@@ -3,7 +3,10 @@
  * storage/rocks_compaction.h and rocks_pass.h decide what to compact. This module calls them
  * periodically and for RF.COMPACT, and runs one plan at a time. Every plan begins with a flush,
  * which removes deleted data from the write-ahead log. A plan that no operator has asked for pauses
- * after each step for as long as the step took. Only the event loop calls these functions. */
+ * after each step for as long as the step took.
+ *
+ * A store that has outgrown its filters (storage/rocks_filters.h) is reopened here, between two
+ * plans, and then rewritten. Only the event loop calls these functions. */
 #pragma once
 
 #include "redis/host/process.h"
@@ -25,9 +28,10 @@ struct compactor {
     bool is_running; /* The thread has been started and not joined. */
     bool is_forced;  /* The plan is that of RF.COMPACT. */
     bool is_stopping;
+    bool rewrites_all;
     struct rocks_plan plan; /* Owns the steps, unless they are those of `pass`. */
     const struct rocks_step *steps;
-    size_t count;
+    size_t count; /* 0: the thread only flushes, and `plan` is not in use. */
     bool is_pass;
     size_t recorded; /* The steps that `pass` knows to be done. */
     uv_thread_t thread;

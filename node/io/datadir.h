@@ -28,6 +28,7 @@ struct datadir {
     bool has_commit_marker;
     bool is_full;                /* The store failed to open because the disk is full. */
     bool is_low_on_space;        /* Compaction is disabled for lack of disk space. */
+    bool needs_rewrite;          /* rocks_needs_rewrite() at the last tick. */
     uint64_t compactions_failed; /* For lack of space, as of the last tick. */
     unsigned low_space_ticks;    /* Recent ticks at which the disk was nearly full. */
     struct compactor compactor;

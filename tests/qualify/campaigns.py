@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 FUZZERS = len(list(ROOT.glob("tests/fuzz/fuzz_*.c")))
 DIFFER_MODES = 8
 # The unit tests of modules with threads, and the end-to-end tests that keep those threads busy.
-THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction"
+THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction test_rocks_filters"
 THREADED_TESTS = (THREADED_UNITS.replace(" ", "|") + "|e2e_kill9|e2e_large|e2e_compact|e2e_checkpoints|e2e_partition_transfer|"
                   "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced")
 TOTALS = r"^[1-9]\d* passed, .*failed$"

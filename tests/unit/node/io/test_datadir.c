@@ -161,7 +161,54 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     end();
 }
 
-UNIT_MAIN(a_store_that_was_never_open_is_replaced,
+static void tick(void)
+{
+    static uint64_t shrinkage[STORAGE_RANGES_COUNT];
+
+    datadir_tick(&datadir, UINT64_MAX, shrinkage);
+    uv_sleep(1);
+}
+
+/* Let the filters outgrow the cache, and wait until the store is reopened and rewritten. */
+static void outgrow_filters(bool during_compact)
+{
+    struct storage_stats stats;
+
+    begin("MANIFEST-000001\n");
+    options.cache_bytes = 64 << 10;
+    ck_assert(datadir_open(&datadir, &log_out, &options));
+    if (during_compact) {
+        compactor_request(&datadir.compactor);
+    }
+    for (uint32_t i = 0; i < 50000; i++) {
+        uint8_t key[4];
+        be32_set(key, i);
+        storage_put(datadir.storage, STORAGE_DATA, (struct bytes){key, sizeof(key)}, bytes_of("v"));
+    }
+    ck_assert_int_eq(storage_commit(datadir.storage), OK);
+    ck_assert_int_eq(rocks_flush(datadir.storage), OK);
+    storage_stats(datadir.storage, &stats);
+    ck_assert_uint_gt(stats.cache_bytes, options.cache_bytes);
+    while (rocks_needs_reopen(datadir.storage) || rocks_needs_rewrite(datadir.storage)) {
+        tick();
+    }
+    ck_assert_int_eq(datadir.compactor.report.state == COMPACTION_DONE, during_compact);
+    storage_stats(datadir.storage, &stats);
+    ck_assert_uint_lt(stats.cache_bytes, options.cache_bytes);
+    datadir_quiesce(&datadir);
+    storage_close(datadir.storage);
+    datadir_close(&datadir);
+    end();
+}
+
+TEST(a_store_that_outgrows_its_filters_is_reopened_and_rewritten)
+{
+    outgrow_filters(false);
+    outgrow_filters(true);
+}
+
+UNIT_MAIN(a_store_that_outgrows_its_filters_is_reopened_and_rewritten,
+          a_store_that_was_never_open_is_replaced,
           a_store_that_may_have_been_written_is_not_replaced,
           an_opened_store_no_longer_uses_the_first_manifest,
           a_store_of_another_format_does_not_open,
