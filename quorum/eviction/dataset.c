@@ -111,7 +111,10 @@ void dataset_on_message(struct dataset *dataset, uint16_t from, const struct mes
         if (i == 0 || size->partition != size[-1].partition) {
             set_local(dataset, size->partition, false);
             for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
-                set_size(dataset, size->partition, d, (struct database_size){0});
+                const struct database_size *old = &dataset->rows[size->partition].databases[d];
+                if ((old->keys | old->expires | old->bytes) != 0) {
+                    set_size(dataset, size->partition, d, (struct database_size){0});
+                }
             }
         }
         set_size(dataset, size->partition, size->database,
@@ -155,6 +158,18 @@ static uint64_t digest_of(const struct dataset *dataset, uint16_t member,
     return digest;
 }
 
+/* Return the number of databases up to the last one from which this node has evicted. */
+static uint32_t count_evicting_databases(const struct dataset *dataset)
+{
+    const uint64_t *counts = dataset->peers[dataset->env->options.self].evicted_counts;
+    uint32_t count = dataset->evicted_count > 0 ? QUORUM_DATABASES : 0;
+
+    while (count > 0 && counts[count - 1] == 0) {
+        count--;
+    }
+    return count;
+}
+
 /* Report on those of `partitions` that the member cannot count by itself. */
 static void report_to(struct dataset *dataset, uint16_t member, const uint16_t *partitions,
                       uint32_t count)
@@ -173,7 +188,7 @@ static void report_to(struct dataset *dataset, uint16_t member, const uint16_t *
         .dataset = {.sizes = (const void *)sizes.data,
                     .sizes_count = (uint32_t)(sizes.size / sizeof(struct message_size)),
                     .evicted = dataset->peers[dataset->env->options.self].evicted_counts,
-                    .evicted_count = dataset->evicted_count > 0 ? QUORUM_DATABASES : 0,
+                    .evicted_count = count_evicting_databases(dataset),
                     .is_short = dataset_is_short(dataset, dataset->env->options.self),
                     .evicts_for_disk =
                         dataset_evicts_for_disk(dataset, dataset->env->options.self)}};
