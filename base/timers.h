@@ -70,3 +70,10 @@ uint64_t timers_deadline_ns(const struct timers *timers);
 void timers_run(struct timers *timers, struct now now);
 /* Return the time of the current timers_run. */
 uint64_t timers_now_ns(const struct timers *timers);
+
+/* Return the time that has at least passed on another node's monotonic clock while `elapsed_ns`
+ * passed on this one, or the reverse. The rates of two such clocks differ by less than 0.2%. */
+static inline uint64_t timers_least_elapsed_ns(uint64_t elapsed_ns)
+{
+    return elapsed_ns - elapsed_ns / 512;
+}

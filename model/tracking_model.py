@@ -6,7 +6,7 @@ After a read it adds the key to the feeds, and the replicas report its changes. 
 The rules, with the mutant that removes each:
   1. A replica remembers its last change with its hybrid clock. When a key is added, it reports that change if the clock
      is not below the one at the start of the read (forgets_recent). Only a report of a newer version invalidates the key.
-  2. The messages of a feed are numbered. A gap, which a ping reveals at the latest, breaks the feed (gap_ignored).
+  2. The messages of a feed are numbered. A gap, which a ping or a renewal reveals at the latest, breaks the feed (gap_ignored).
   3. When a feed breaks, the clients drop everything (loss_ignored).
   4. A value is cached only if the feeds include a replica of every read quorum (uncovered_cached).
   5. When the partition gets other replicas, the clients drop everything (move_ignored).
@@ -14,6 +14,8 @@ The rules, with the mutant that removes each:
      a later report counts as a new write (announces_early).
   7. An invalidation follows the reply of a read that is in flight (overtakes_reply).
   8. A feed needs no pings while it has no key or prefix. They resume with the first key (stays_idle).
+  9. A replica repeats its answer to a ping unasked. Such a renewal extends the lease only if the replica had received all
+     requests, and otherwise the node pings (renews_blindly).
 
 There is one key on three replicas, and a read asks two of them. Versions are numbers, and a write reaches each replica at
 any time. The hybrid clock is reduced to what rule 1 needs: whether a replica has heard of the current read.
@@ -29,9 +31,9 @@ import sys
 import states
 
 MUTANTS = ("forgets_recent", "gap_ignored", "loss_ignored", "uncovered_cached", "move_ignored", "announces_early",
-           "overtakes_reply", "stays_idle")
+           "overtakes_reply", "stays_idle", "renews_blindly")
 QUORUM = 2
-ADD, GAP = -1, -2  # The other messages are versions. GAP stands for a lost message.
+ADD, LOST_ADD, LOST_REPORT = -1, -2, -3  # The other messages are versions.
 
 # feed: the node's view. has_key: the replica's. heard: its clock has reached the start of the read. late: it has changed
 # since. queue: the messages of the feed, in either direction.
@@ -78,7 +80,7 @@ def count_report(s, version, mutant):
 def receive(s, i, mutant):
     replica = s.replicas[i]
     message, s = replica.queue[0], change(s, i, queue=replica.queue[1:])
-    if message == GAP:
+    if message in (LOST_ADD, LOST_REPORT):
         return s if mutant == "gap_ignored" else break_feed(s, i, mutant)
     if message == ADD:
         s = change(s, i, has_key=True)
@@ -97,14 +99,20 @@ def end_read(s, mutant):
     return s
 
 
+def is_noticed(s, queue, mutant):
+    """Return whether the first message of a feed arrives, or its loss is revealed. If only lost messages remain, the
+    number of a renewal reveals a lost report, but a lost request needs a ping."""
+    is_renewed = s.bcast or (s.cached is not None and mutant != "stays_idle")
+    return max(queue) >= ADD or (is_renewed and (LOST_REPORT in queue or mutant != "renews_blindly"))
+
+
 def progress(s, mutant):
     """The steps that happen eventually."""
     for i, replica in enumerate(s.replicas):
         for version in range(replica.version + 1, s.written + 1):
             applied = change(s, i, version=version, late=replica.heard and not s.bcast)
             yield send(applied, i, version) if replica.has_key or s.bcast else applied
-        is_pinged = s.bcast or (s.cached is not None and mutant != "stays_idle")
-        if replica.queue and (is_pinged or set(replica.queue) != {GAP}):
+        if replica.queue and is_noticed(s, replica.queue, mutant):
             yield receive(s, i, mutant)
         if s.read and i in s.read[0]:
             answered = s._replace(read=(s.read[0] - {i}, max(s.read[1], replica.version)))
@@ -130,8 +138,8 @@ def disturbances(s, mutant):
     for i, replica in enumerate(s.replicas):
         if replica.feed:
             yield break_feed(s, i, mutant)
-        if replica.queue:
-            yield change(s, i, queue=(GAP,) + replica.queue[1:])
+        if replica.queue and replica.queue[0] >= ADD:
+            yield change(s, i, queue=(LOST_ADD if replica.queue[0] == ADD else LOST_REPORT,) + replica.queue[1:])
     if not s.bcast and s.read is None:  # A read that spans a move is not cached.
         moved = s._replace(replicas=tuple(FRESH._replace(version=r.version, feed=r.feed) for r in s.replicas))
         yield moved if mutant == "move_ignored" else invalidate(moved, mutant)

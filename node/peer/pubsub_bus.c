@@ -23,8 +23,7 @@ enum {
     KEPT_COST_MAX = 8 * 1024 * 1024,
     KEPT_OVERHEAD = 256,
     LEASE_USED_MS = SUBSCRIBERS_LEASE_MS - 10, /* The rest allows for clocks of different speeds. */
-    DRIFT_DIVISOR = 512,                  /* For the same reason, an age is reduced by this part. */
-    ASK_INTERVAL_MS = LEASE_USED_MS - 50, /* A new lease arrives before the last one ends. */
+    ASK_INTERVAL_MS = LEASE_USED_MS - 50,      /* A new lease arrives before the last one ends. */
     ASK_AFTER_SENT = 8, /* The two frames of a lease add at most a quarter to so many messages. */
 };
 
@@ -703,7 +702,7 @@ void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection
     if (body->age_ns != 0) {
         uint64_t now_ns = node_env_read_clock_ns(bus->env);
         publication.published_before_ns =
-            now_ns + 1 - MIN(now_ns, body->age_ns - body->age_ns / DRIFT_DIVISOR);
+            now_ns + 1 - MIN(now_ns, timers_least_elapsed_ns(body->age_ns));
     }
     if (admit(bus, &publication)) {
         on_due(bus, 0, &publication);

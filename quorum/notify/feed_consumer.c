@@ -33,8 +33,9 @@ struct feed_link {
     uint64_t id;
     uint64_t sent, received; /* The sequence numbers of the last messages. */
     uint64_t answered_round;
-    uint64_t answered_ns; /* When the last answered ping, or else the OPEN, was sent. */
-    uint64_t idle_ns;     /* When pings were last due while the feed was idle. */
+    uint64_t answered_ns;      /* The time of the last valid renewal, answered ping, or OPEN. */
+    uint64_t renewed_until_ns; /* Until then, the last renewal replaces a ping. */
+    uint64_t idle_ns;          /* When pings were last due while the feed was idle. */
 };
 
 struct prefix {
@@ -101,10 +102,23 @@ static void send_to_all(struct feed_consumer *consumer, struct message_track req
     }
 }
 
-static struct message_track ping(const struct feed_consumer *consumer)
+/* Return true if clients rely on the changes that the feed reports. */
+static bool is_watching(const struct feed_consumer *consumer, const struct feed_link *link)
 {
-    return (struct message_track){
-        .kind = TRACK_PING, .hash = consumer->round, .number = consumer->env->now.ns};
+    return (link->has_keys && !MUTANT(tracking_stays_idle)) || consumer->prefixes.count > 0;
+}
+
+static void send_ping(struct feed_consumer *consumer, uint16_t member)
+{
+    const struct feed_link *link = &consumer->links[member];
+    const struct message_track ping = {
+        .kind = TRACK_PING,
+        .hash = consumer->round,
+        .number = consumer->env->now.ns,
+        .wants_renewals = is_watching(consumer, link) && !link->has_targets,
+    };
+
+    send_request(consumer, member, 0, ping);
 }
 
 static struct message_track prefix_request(const struct prefix *prefix)
@@ -126,7 +140,7 @@ static void open_link(struct feed_consumer *consumer, uint16_t member)
     MAP_FOR (i, &consumer->prefixes) { /* The order has no effect. */
         send_request(consumer, member, 0, prefix_request(consumer->prefixes.slots[i].value));
     }
-    send_request(consumer, member, 0, ping(consumer));
+    send_ping(consumer, member);
 }
 
 static void open_links(struct feed_consumer *consumer)
@@ -234,8 +248,7 @@ static void raise_losses(struct feed_consumer *consumer)
 /* Rule 8. Return true if no client relies on the feed, and no round waits for it. */
 static bool is_idle(const struct feed_consumer *consumer, const struct feed_link *link)
 {
-    return link->may_idle && (!link->has_keys || MUTANT(tracking_stays_idle)) &&
-           !link->has_targets && consumer->prefixes.count == 0 &&
+    return link->may_idle && !is_watching(consumer, link) && !link->has_targets &&
            link->answered_round >= consumer->round;
 }
 
@@ -251,8 +264,10 @@ static void send_pings(struct feed_consumer *consumer)
         struct feed_link *link = &consumer->links[member];
         bool idles = is_idle(consumer, link);
         link->idle_ns = idles ? env->now.ns : link->idle_ns;
-        if (!idles || (consumer->pings_count + member) % (FEED_IDLE_PING_MS / FEED_PING_MS) == 0) {
-            send_request(consumer, member, 0, ping(consumer));
+        bool is_renewed = env->now.ns < link->renewed_until_ns && !link->has_targets;
+        if ((!idles && !is_renewed) ||
+            (consumer->pings_count + member) % (FEED_IDLE_PING_MS / FEED_PING_MS) == 0) {
+            send_ping(consumer, member);
         }
     }
 }
@@ -460,13 +475,32 @@ static void on_pong(struct feed_consumer *consumer, struct feed_link *link,
     end_rounds(consumer);
 }
 
+/* Rule 9. A request that the member had not received may be lost, or on its way. */
+static void on_renewal(struct feed_consumer *consumer, uint16_t member,
+                       const struct message_feed *renewal)
+{
+    struct feed_link *link = &consumer->links[member];
+    uint64_t sent_ns = MIN(renewal->number, consumer->env->now.ns);
+
+    link->renewed_until_ns = sent_ns + FEED_PING_MS * NS_PER_MS;
+    if (renewal->received == link->sent || MUTANT(tracking_renews_blindly)) {
+        link->answered_ns = sent_ns;
+    } else {
+        send_ping(consumer, member);
+    }
+}
+
 static void on_item(struct feed_consumer *consumer, uint16_t from, const struct message_feed *item)
 {
     struct feed_event event = {.member = from, .client = item->number};
 
     switch (item->kind) {
     case FEED_PONG:
-        on_pong(consumer, &consumer->links[from], item);
+        if (item->received != 0) {
+            on_renewal(consumer, from, item);
+        } else {
+            on_pong(consumer, &consumer->links[from], item);
+        }
         return;
     case FEED_CHANGE:
         event.kind = FEED_EVENT_KEY_CHANGED;
@@ -564,7 +598,9 @@ uint64_t feed_consumer_sync(struct feed_consumer *consumer)
 {
     ASSERT(consumer->is_started);
     consumer->round++;
-    send_to_all(consumer, ping(consumer));
+    for (uint16_t member = 0; member < consumer->env->options.members_count; member++) {
+        send_ping(consumer, member);
+    }
     return consumer->round;
 }
 

@@ -4,16 +4,20 @@
  *        | -- OPEN ----------------------------------> |
  *        | -- ADD_KEY hash, since; ADD_PREFIX hash --> |   a key goes only to its replicas
  *        | <----------------------- CHANGE hash, state |   after each change that matches
- *        | -- PING ----------------------------------> |   twice a second
+ *        | -- PING ----------------------------------> |
  *        | <------------------------------------- PONG |   all earlier changes have been reported
+ *        | <------------------------------------- PONG |   a renewal, about twice a second
  *
  * The guarantee: if a replica that has answered a read changes the key afterwards, the consumer
  * reports that change or a loss, within the lease of a feed plus FEED_PING_MS. The events
  * (feed_event.h) go to quorum_io.feed_event, which may call this module. Only feed_consumer_poll,
  * feed_consumer_on_message and the timers raise events.
  *
- * A feed without keys, prefixes or relays is idle, and is pinged only every FEED_IDLE_PING_MS. Its
- * lease counts from the last ping that was omitted.
+ * A ping is due every FEED_PING_MS. Two kinds of feeds are pinged only every FEED_IDLE_PING_MS:
+ *
+ *   - A feed without keys, prefixes or relays is idle. Its lease counts from the last omitted ping.
+ *   - A feed whose renewals arrive in time, which halves its messages. Version 2.0 sends none. A
+ *     feed with relays asks for none, because its member relies on the pings.
  *
  * The consumer does not store the keys. It does no work per key but to send the messages, and sends
  * nothing while it is stopped. The rule numbers are those of model/tracking_model.py. */

@@ -17,7 +17,8 @@ enum {
     RECENT_COUNT = 32768,
     LEASE_MIN_MS = 1500,
     IDLE_MS = 3 * FEED_IDLE_PING_MS,
-    LOCK_AGE_MS = 500, /* An older lock counts as a change. */
+    RENEWAL_MS = FEED_PING_MS - 50, /* A renewal arrives before the member would ping. */
+    LOCK_AGE_MS = 500,              /* An older lock counts as a change. */
     LOCKS_CHECK_MS = 50,
 };
 
@@ -29,6 +30,9 @@ struct feed {
     uint64_t received, sent;   /* The sequence numbers of the last messages. */
     struct map keys, prefixes; /* Sets of hashes. */
     uint64_t prefix_sizes;     /* Bit n: a prefix of n bytes was added. */
+    /* The last ping: the member's clock when it was sent, and this node's when it arrived. */
+    uint64_t ping_sent_ns, ping_arrived_ns;
+    bool wants_renewals;
     bool is_broken, is_expired;
     bool has_targets; /* Clients of this node rely on the invalidations that the member relays. */
 };
@@ -120,6 +124,7 @@ static void free_feed(struct feeds *feeds, struct feed *feed)
     feeds->by_member[feed->member] = NULL;
     mem_free(feed);
     if (list_empty(&feeds->all)) {
+        timer_cancel(feeds->env->timers, &feeds->renewals);
         mem_free(feeds->by_member);
         mem_free(feeds->recent);
         mem_free(feeds->unsure_hlcs);
@@ -159,7 +164,7 @@ static void on_timer(void *context, struct timer *timer)
 
 /* The clients of `has_targets` must learn soon that the member is silent. Any other feed expires
  * only to free its memory. */
-static void renew(struct feeds *feeds, struct feed *feed)
+static void postpone_expiry(struct feeds *feeds, struct feed *feed)
 {
     struct env *env = feeds->env;
 
@@ -189,7 +194,7 @@ static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
         free_feed(feeds, former);
     }
     feeds->by_member[member] = feed;
-    renew(feeds, feed);
+    postpone_expiry(feeds, feed);
     if (had_targets) {
         (void)raise_event(feeds, (struct feed_event){.kind = FEED_EVENT_SOURCE_LOST});
     }
@@ -268,7 +273,7 @@ static void on_relay(struct feeds *feeds, struct feed *feed, const struct messag
                                    .data = request->data});
     if (exists && !feed->has_targets) {
         feed->has_targets = true;
-        renew(feeds, feed);
+        postpone_expiry(feeds, feed);
     }
     if (exists == is_probe) {
         send_item(feeds, feed,
@@ -278,19 +283,51 @@ static void on_relay(struct feeds *feeds, struct feed *feed, const struct messag
     }
 }
 
+static void on_ping(struct feeds *feeds, struct feed *feed, const struct message_track *ping)
+{
+    struct env *env = feeds->env;
+
+    feed->ping_sent_ns = ping->number;
+    feed->ping_arrived_ns = env->now.ns;
+    feed->wants_renewals = ping->wants_renewals;
+    if (feed->wants_renewals) {
+        timer_set_by(env->timers, &feeds->renewals, env->now.ns + RENEWAL_MS * NS_PER_MS);
+    }
+    postpone_expiry(feeds, feed);
+    report_old_locks(feeds);
+    send_item(feeds, feed,
+              (struct message_feed){
+                  .kind = FEED_PONG, .hash = ping->hash, .number = ping->number, .may_idle = true});
+}
+
+/* Rule 9. A renewal can be delayed for any time, so its lease cannot count from its arrival. It
+ * names a time that the member's clock has certainly reached by now. */
+static void send_renewals(void *context, struct timer *timer)
+{
+    struct feeds *feeds = context;
+    struct env *env = feeds->env;
+
+    report_old_locks(feeds);
+    LIST_FOR (item, &feeds->all) {
+        struct feed *feed = CONTAINER_OF(item, struct feed, link);
+        if (feed->wants_renewals && !feed->is_broken) {
+            uint64_t elapsed_ns = timers_least_elapsed_ns(env->now.ns - feed->ping_arrived_ns);
+            send_item(feeds, feed,
+                      (struct message_feed){.kind = FEED_PONG,
+                                            .number = feed->ping_sent_ns + elapsed_ns,
+                                            .received = feed->received});
+            timer_set_by(env->timers, timer, env->now.ns + RENEWAL_MS * NS_PER_MS);
+        }
+    }
+}
+
 static void on_request(struct feeds *feeds, struct feed *feed, const struct message *message)
 {
     const struct message_track *request = &message->track;
 
     switch (request->kind) {
     case TRACK_PING:
-        renew(feeds, feed);
-        report_old_locks(feeds);
-        send_item(feeds, feed,
-                  (struct message_feed){.kind = FEED_PONG,
-                                        .hash = request->hash,
-                                        .number = request->number,
-                                        .may_idle = true});
+        on_ping(feeds, feed, request);
         break;
     case TRACK_ADD_KEY:
         add_key(feeds, feed, message->partition, request->hash, request->number);
@@ -365,18 +402,15 @@ static void on_flush(struct feeds *feeds, uint16_t partition, const struct objec
     }
 }
 
-static bool matches_prefix(const struct feeds *feeds, const struct feed *feed, struct bytes key)
+static bool matches_prefix(const struct feeds *feeds, const struct feed *feed, struct bytes name)
 {
-    struct key_parts parts;
-
-    if (feed->prefixes.count == 0 || key_decode(key, &parts) != OK) {
+    if (feed->prefixes.count == 0) {
         return false;
     }
     for (uint64_t sizes = feed->prefix_sizes; sizes != 0; sizes &= sizes - 1) {
         size_t size = (size_t)__builtin_ctzll(sizes);
-        if (size <= parts.user.size &&
-            map_get(&feed->prefixes, scrambled(feeds, feed_prefix_hash(parts.user, size))) !=
-                NULL) {
+        if (size <= name.size &&
+            map_get(&feed->prefixes, scrambled(feeds, feed_prefix_hash(name, size))) != NULL) {
             return true;
         }
     }
@@ -433,13 +467,15 @@ static void remember(struct feeds *feeds, uint64_t hash, const struct key_state 
 
 static void report(struct feeds *feeds, struct bytes key, struct message_feed change)
 {
-    uint16_t partition = partition_of_key(feeds->env, key);
+    struct key_parts parts;
+    bool may_match = !list_empty(&feeds->watching) && key_decode(key, &parts) == OK &&
+                     is_in_service(feeds, partition_of_key(feeds->env, key));
 
     change.hash = hash_xxh3(key);
     remember(feeds, change.hash, &change.state);
     LIST_FOR (item, &feeds->watching) {
         struct feed *feed = CONTAINER_OF(item, struct feed, watching_link);
-        bool has_prefix = matches_prefix(feeds, feed, key) && is_in_service(feeds, partition);
+        bool has_prefix = may_match && matches_prefix(feeds, feed, parts.user);
         change.key = has_prefix ? key : (struct bytes){NULL, 0};
         if (!feed->is_broken &&
             (has_prefix || map_get(&feed->keys, scrambled(feeds, change.hash)) != NULL)) {
@@ -502,7 +538,9 @@ static void report_old_locks(struct feeds *feeds)
 
 void feeds_init(struct feeds *feeds, struct vnodes *vnodes)
 {
-    *feeds = (struct feeds){.env = vnodes->env, .vnodes = vnodes};
+    *feeds = (struct feeds){.env = vnodes->env,
+                            .vnodes = vnodes,
+                            .renewals = {.fire = send_renewals, .context = feeds}};
     list_init(&feeds->all);
     list_init(&feeds->watching);
 }

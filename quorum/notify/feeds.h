@@ -13,6 +13,7 @@
 #pragma once
 
 #include "base/list.h"
+#include "base/timers.h"
 #include "quorum/record/message.h"
 
 struct env;
@@ -21,7 +22,7 @@ struct vnodes;
 
 enum {
     FEED_PING_MS = 500,
-    FEED_IDLE_PING_MS = 10000, /* For a feed on which no client relies. */
+    FEED_IDLE_PING_MS = 10000, /* For a feed that is idle, or that its member renews. */
     FEED_PREFIX_SIZE_MAX = 63, /* A replica compares only this many bytes of a prefix. */
     FEED_PREFIXES_MAX = 16384, /* The distinct prefixes of one feed. */
     FEED_KEY_SIZE = 40,        /* What one key counts toward tracking-table-max-bytes. */
@@ -34,6 +35,7 @@ struct feeds {
     uint64_t locks_check_ns; /* The locks are not searched again before this time. */
     struct list all;
     struct list watching; /* The feeds that have keys or prefixes. */
+    struct timer renewals;
     struct feed **by_member;
     struct recent_change *recent; /* By the hash of the key. NULL without feeds. */
     uint64_t *unsure_hlcs; /* By partition: `recent` lacks changes up to this hybrid clock. */
@@ -55,7 +57,7 @@ void feeds_on_member_down(struct feeds *feeds, uint16_t member);
 /* Report that a record is about to change from `before` to `after`. There must be a feed. */
 void feeds_on_change(struct feeds *feeds, struct bytes key, const struct object *before,
                      const struct object *after);
-/* Return the time in ns for which a member relies on a feed after a ping that was answered. */
+/* Return the time in ns for which a member relies on a feed after an answered ping or a renewal. */
 uint64_t feed_lease_ns(const struct env *env);
 /* Return the hash by which a feed knows a prefix, or the first `size` bytes of a key's name. */
 uint64_t feed_prefix_hash(struct bytes name, size_t size);

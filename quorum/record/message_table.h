@@ -680,7 +680,9 @@ MESSAGE(52, TRACK, track, NO_KEY, EPOCH_NONE,
      * the sender's monotonic clock at a ping. */
     FIELD_NUMBER(4, uint64_t, number)
     /* The names of invalidated keys, each after its length as a varint. Empty: all keys. */
-    FIELD_BYTES(5, data))
+    FIELD_BYTES(5, data)
+    /* A ping: the receiver repeats its response periodically, until the next ping. */
+    FIELD_NUMBER(6, bool, wants_renewals))
 
 /* One item of a feed of changes. `request` identifies the feed. */
 MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
@@ -694,7 +696,10 @@ MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
     FIELD_STRUCT(5, key_state, state)
     FIELD_NUMBER(6, bool, is_final)     /* A transaction has written the key, or it has expired. */
     FIELD_BYTES(7, key, .is_valid = is_client_key) /* Only if its name has one of the prefixes. */
-    FIELD_NUMBER(8, bool, may_idle) /* Unless it relays, the feed lasts 30 s without pings. */)
+    FIELD_NUMBER(8, bool, may_idle) /* Unless it relays, the feed lasts 30 s without pings. */
+    /* Only in a repeated response to a ping: the `sequence` of the last request. `number` then
+     * includes the time since the ping arrived. */
+    FIELD_NUMBER(9, uint64_t, received))
 
 /* The sender's next data message belongs to a trace. A member that does not know this message still
  * handles that one. */

@@ -350,6 +350,7 @@
     X(tracking_forgets_recent, 0, "a replica reports a change between a read and its tracking")    \
     X(tracking_ignores_loss, 0, "clients drop their caches when a feed breaks")                    \
     X(tracking_stays_idle, 0, "a feed that has keys is pinged")                                    \
+    X(tracking_renews_blindly, 0, "a renewal counts only if all requests have arrived")            \
     X(tracking_announces_early, 0, "BCAST announces a write only when quorum reads see it")        \
     X(tracking_overtakes_reply, 0, "an invalidation follows the reply that it invalidates")        \
     X(seed_ignored, 0, "a node's random numbers depend only on the seed of the run")

@@ -74,6 +74,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_tracking_forgets_recent] = PROFILE_CACHES,
     [MUTANT_tracking_ignores_loss] = PROFILE_CACHES,
     [MUTANT_tracking_stays_idle] = PROFILE_CACHES,
+    [MUTANT_tracking_renews_blindly] = PROFILE_CACHES,
     [MUTANT_tracking_announces_early] = PROFILE_CACHES,
     [MUTANT_tracking_overtakes_reply] = PROFILE_CACHES,
     [MUTANT_absent_delete_leaves_nothing] = PROFILE_SETTLING,
@@ -200,6 +201,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_tracking_stays_idle] = true,
+    [MUTANT_tracking_renews_blindly] = true,
     [MUTANT_log_hold_ignored] = true,
     [MUTANT_changes_listed_anywhere] = true,
     [MUTANT_copy_gets_new_rank] = true,

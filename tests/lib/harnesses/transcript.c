@@ -543,6 +543,8 @@ static bool print_pair(struct world *world, const struct line *line)
     bool cut = line_is(line, "cut", 3), block = line_is(line, "block", 3);
     if (cut || line_is(line, "heal", 3)) {
         print_line(world, "%s and %s %s reach each other", x, y, cut ? "cannot" : "can");
+    } else if (line_is(line, "mute", 3)) {
+        print_line(world, "nothing from %s reaches %s", x, y);
     } else if (line_is(line, "reset", 3)) {
         print_line(world, "the connections of %s and %s are reset", x, y);
     } else if (line_is(line, "abandon", 3)) {
@@ -565,6 +567,8 @@ static void change_link(struct world *world, const struct line *line, unsigned a
 
     if (line_is(line, "cut", 3)) {
         there->is_cut = back->is_cut = true;
+    } else if (line_is(line, "mute", 3)) {
+        there->is_cut = true;
     } else if (line_is(line, "heal", 3)) {
         there->is_cut = back->is_cut = false;
         cluster_heal(&world->cluster, a, b);

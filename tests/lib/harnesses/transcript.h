@@ -26,6 +26,7 @@
  *     burst 1000 n1 n2          like load, but send all requests at once
  *
  *     cut n1 n2 | heal n1 n2    block or restore a link; held bytes arrive later, as with TCP
+ *     mute n1 n2                like cut, but only from n1 to n2
  *     reset n1 n2               close the connections and lose the bytes in flight
  *     abandon n1 n2             close the connections only at n1; they stay half-open at n2
  *     block n1 n2               report n1's send queue to n2 as full; undo with unblock

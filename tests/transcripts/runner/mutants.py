@@ -36,6 +36,7 @@ KILLED_BY = {
     "tracking_forgets_recent": "a_change_before_the_key_is_tracked",
     "tracking_ignores_loss": "a_lost_link_drops_everything",
     "tracking_stays_idle": "an_idle_feed_is_pinged_once_it_has_a_key",
+    "tracking_renews_blindly": "a_renewal_does_not_hide_a_lost_request",
     "tracking_announces_early": "prefixes_are_announced_when_reads_see_the_write",
     "tracking_overtakes_reply": "an_invalidation_waits_for_the_reply",
     "script_lease_endless": "a_change_of_code_reaches_every_node",

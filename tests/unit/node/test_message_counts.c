@@ -521,7 +521,7 @@ END_TEST
 
 /* -- Tracking and users. */
 
-TEST(only_the_feeds_in_use_are_pinged_often)
+TEST(only_the_feeds_in_use_are_renewed)
 {
     struct cluster cluster;
 
@@ -530,7 +530,26 @@ TEST(only_the_feeds_in_use_are_pinged_often)
     cluster_run(&cluster, NS_PER_SECOND);
     reset_counts();
     cluster_run(&cluster, 10 * NS_PER_SECOND);
-    ck_assert_uint_le(frames[MESSAGE_TRACK], 3 * 20 + NODES);
+    ck_assert_uint_le(frames[MESSAGE_TRACK] + frames[MESSAGE_FEED], 3 * 25 + 2 * NODES);
+    ck_assert_uint_eq(count_in_output("invalidate"), 0);
+    stop(&cluster);
+}
+END_TEST
+
+TEST(renewals_replace_the_pings_of_feeds)
+{
+    enum { FEEDS = NODES * (NODES - 1), SECONDS = 40 }; /* A feed without pings would expire. */
+    struct cluster cluster;
+
+    start(&cluster, NODES, 64);
+    for (unsigned i = 0; i < NODES; i++) {
+        send_line(&cluster, i, "HELLO 3\r\nCLIENT TRACKING ON BCAST\r\n");
+    }
+    cluster_run(&cluster, 2 * NS_PER_SECOND);
+    reset_counts();
+    cluster_run(&cluster, SECONDS * NS_PER_SECOND);
+    ck_assert_uint_le(frames[MESSAGE_TRACK], FEEDS * SECONDS / 8);
+    ck_assert_uint_le(frames[MESSAGE_FEED], FEEDS * SECONDS * 5 / 2);
     ck_assert_uint_eq(count_in_output("invalidate"), 0);
     stop(&cluster);
 }
@@ -558,8 +577,8 @@ UNIT_MAIN(a_node_that_stops_sends_what_it_has_kept, a_command_that_a_lost_link_r
           a_subscription_gets_no_earlier_message,
           a_subscription_that_the_publisher_has_not_seen_misses_no_message,
           a_member_that_was_slow_gets_leases_again,
-          a_member_with_too_many_patterns_gets_every_message,
-          only_the_feeds_in_use_are_pinged_often, the_reports_on_users_get_no_responses,
+          a_member_with_too_many_patterns_gets_every_message, only_the_feeds_in_use_are_renewed,
+          renewals_replace_the_pings_of_feeds, the_reports_on_users_get_no_responses,
           a_round_of_info_survives_a_hung_member_and_clients_that_leave,
           a_small_count_does_not_make_batches_small, a_batch_on_slow_disks_ends_in_time,
           a_batch_keeps_the_partitions_before_those_of_a_slow_member,
