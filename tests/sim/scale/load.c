@@ -16,8 +16,8 @@ enum {
     SEARCH_MAX = 200000
 };
 
-/* In the commands, K stands for the member's hash tag, N for the tick, L for a large value, and S
- * for the script. */
+/* In the commands, K stands for the member's hash tag, N for the tick, L for a large value, S for
+ * the script, and A for a GET of one key of each member. */
 static const struct client {
     enum load_feature feature;
     bool is_everywhere;
@@ -28,6 +28,10 @@ static const struct client {
     {LOAD_REQUESTS, true, .repeated = "set K N\nget K\n", .period = CYCLE_TICKS},
     {LOAD_SCRIPTS, true, .repeated = "evalsha S 1 K\n", .period = 2},
     {LOAD_TRACKING, true, .first = "hello 3\nclient tracking on\n", "get K\n", CYCLE_TICKS},
+    {LOAD_REMOTE_KEYS, .first = "hello 3\nclient tracking on\nA"},
+    /* Only the replicas of the script's partition are connected to all members. */
+    {LOAD_REMOTE_KEYS, true, .first = "hello 3\nclient tracking on\nget script:S\n"},
+    {LOAD_PREFIXES, true, .first = "hello 3\nclient tracking on bcast prefix K\n"},
     {LOAD_USERS, true, .first = "auth ann secret\n", "get K\n", CYCLE_TICKS / 2},
     {LOAD_USERS, true, .first = "auth bob secret\n", "get K\n", CYCLE_TICKS / 2},
     /* The large key has no TTL and nearly fills the limit, so the small ones are evicted at once.
@@ -116,6 +120,10 @@ static void send_commands(struct load *load, unsigned member, uint64_t id, const
             buf_printf(&text, "%0*d", LARGE_SIZE, 0);
         } else if (*at == 'S') {
             buf_put_bytes(&text, bytes_of(load->script_sha));
+        } else if (*at == 'A') {
+            for (unsigned i = 0; i < load->members_count; i++) {
+                buf_printf(&text, "get {%u}cached\n", load->keys[i]);
+            }
         } else {
             buf_put_u8(&text, (uint8_t)*at);
         }
@@ -138,10 +146,10 @@ static void configure(struct load *load, unsigned features)
         (void)cluster_call(cluster, LOAD_OBSERVED, 0, "ACL SETUSER bob on >secret ~* +@all");
     }
     if (((added | removed) & LOAD_EVICTION) != 0) {
-        (void)cluster_call(cluster, LOAD_OBSERVED, 0,
-                           "CONFIG SET db.1.maxmemory-policy volatile-lru db.1.maxmemory %u",
-                           (added & LOAD_EVICTION) != 0 ? (LARGE_SIZE + 150) * load->members_count
-                                                        : 0);
+        (void)cluster_call(
+            cluster, LOAD_OBSERVED, 0, "CONFIG SET db.1.maxmemory-policy %s db.1.maxmemory %u",
+            (added & LOAD_EVICTION) != 0 ? "volatile-lru" : "noeviction",
+            (added & LOAD_EVICTION) != 0 ? (LARGE_SIZE + 150) * load->members_count : 0);
     }
     cluster_run(cluster, 10 * NS_PER_MS);
 }

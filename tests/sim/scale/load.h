@@ -21,7 +21,10 @@ enum load_feature {
     LOAD_EVICTION = 1 << 5,
     /* Cluster-mode and Sentinel clients, subscribers, a backup, the console and a scrape. */
     LOAD_OTHERS = 1 << 6,
-    LOAD_ALL = (1 << 7) - 1,
+    /* The observed host tracks keys of all members, and all members track one of its keys. */
+    LOAD_REMOTE_KEYS = 1 << 7,
+    LOAD_PREFIXES = 1 << 8,
+    LOAD_ALL = (1 << 9) - 1,
 };
 
 struct load {

@@ -186,7 +186,10 @@ static void end_phase(struct sizing *sizing, const char *name)
     sizing->phase_ns = sizing->cluster.now_ns;
 }
 
-/* Print the highest figures of any host, and end the phase. Return false if a client has failed. */
+/* Print the highest figures of any host, and end the phase. Return false if a client has failed.
+ *
+ * A host with few connections sends most heartbeats of its quiet links to the same few hosts, which
+ * a full mesh would spread. The CPU time of the observed host is therefore printed too. */
 static bool report_phase(struct sizing *sizing, const char *name)
 {
     double seconds = (double)(sizing->cluster.now_ns - sizing->phase_ns) / 1e9;
@@ -199,8 +202,9 @@ static bool report_phase(struct sizing *sizing, const char *name)
         most.cpu_ns = MAX(most.cpu_ns, usage->cpu_ns);
         slowest = usage->longest_ns > slowest->longest_ns ? usage : slowest;
     }
-    printf("| %-14s | %7.2f | %10.0f | %5.2f%% | %6.1f ms, %s\n", name, seconds,
+    printf("| %-14s | %7.2f | %10.0f | %5.2f%% | %10.2f%% | %6.1f ms, %s\n", name, seconds,
            (double)most.frames / seconds, (double)most.cpu_ns / 1e7 / seconds,
+           (double)sizing->usages[LOAD_OBSERVED].cpu_ns / 1e7 / seconds,
            (double)slowest->longest_ns / 1e6, slowest->longest_cause);
     if (sizing->load.error[0] != '\0') {
         printf("a client has received %s\n", sizing->load.error);
@@ -373,19 +377,22 @@ static bool measure_features(struct sizing *sizing)
                   {"scripts", LOAD_SCRIPTS, 1},
                   {"reservations", LOAD_RESERVATIONS, 0},
                   {"tracking", LOAD_TRACKING, 1},
+                  {"remote keys", LOAD_REMOTE_KEYS, 3},
+                  {"prefixes", LOAD_PREFIXES, 2},
                   {"eviction", LOAD_EVICTION, 5},
                   {"users", LOAD_USERS, 1}};
 
     printf("the highest figures of any node:\n"
-           "| phase          | seconds | messages/s |    CPU | longest step\n");
+           "| phase          | seconds | messages/s |    CPU | CPU, node 1 | longest step\n");
     for (size_t i = 0; i < ARRAY_COUNT(PHASES); i++) {
         load_set_features(&sizing->load, LOAD_REQUESTS | PHASES[i].features);
         if (!run_for(sizing, PHASES[i].name, PHASES[i].settling_s)) {
             return false;
         }
         end_phase(sizing, "");
-        /* Among a thousand members, the lease of a script lasts two seconds. */
-        if (!measure_phase(sizing, PHASES[i].name, PHASES[i].features == LOAD_SCRIPTS ? 2 : 1)) {
+        /* Among a thousand members, the lease of a script lasts two seconds, and other periodic
+         * work can miss a single second too. */
+        if (!measure_phase(sizing, PHASES[i].name, 2)) {
             return false;
         }
     }
