@@ -475,7 +475,8 @@ static void on_pong(struct feed_consumer *consumer, struct feed_link *link,
     end_rounds(consumer);
 }
 
-/* Rule 9. A request that the member had not received may be lost, or on its way. */
+/* Rule 9. A request that the member had not received may be lost, or on its way. A member that
+ * was paused just before it read the ping counts the pause too, and names a time in the future. */
 static void on_renewal(struct feed_consumer *consumer, uint16_t member,
                        const struct message_feed *renewal)
 {
@@ -483,7 +484,8 @@ static void on_renewal(struct feed_consumer *consumer, uint16_t member,
     uint64_t sent_ns = MIN(renewal->number, consumer->env->now.ns);
 
     link->renewed_until_ns = sent_ns + FEED_PING_MS * NS_PER_MS;
-    if (renewal->received == link->sent || MUTANT(tracking_renews_blindly)) {
+    if ((renewal->received == link->sent && sent_ns == renewal->number) ||
+        MUTANT(tracking_renews_blindly)) {
         link->answered_ns = sent_ns;
     } else {
         send_ping(consumer, member);
