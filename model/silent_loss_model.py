@@ -30,6 +30,13 @@ can therefore be the one that is wrong:
 A GET by digest at that replica may return an earlier plain value, and is left out of the history. No other operation may
 be affected, including the next GET that finds the record cached.
 
+A replica may apply a SET without reading its record. The write describes the plain value that it replaces, and carries
+the coordinator's digest. A replica with that digest, and without residual dots, takes the description for its record.
+The coordinator sends it only if a second replica has reported both the same record and the same digest. One of the two
+disks is intact, so the digest stands for that record. The same record alone is not enough: the second replica may have
+missed the write that the coordinator's disk has undone. At an intact replica, the description must equal the record.
+Each seed has a second run that checks only this, in which a disk returns earlier states at any time.
+
 Clients set, delete, increment, expire and read one key through any coordinator, and write a second key so that
 version vectors differ. Messages are late or lost. One record is lost: at any time if the scrub detects it, otherwise
 once all replicas have it. The history must be linearizable, and the intact replicas must converge.
@@ -38,7 +45,8 @@ Mutants: gone (every denial counts), asked_once (doubtful denials count), held_e
 denial), later_proves (refuted without comparing vectors), state_believed, digest_not_compared,
 digest_for_absent, digest_for_counters, digest_for_writes, digest_when_cached (the rules for digests); with the
 scrub: unnoticed, lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors); with an
-earlier state: earlier_sum_explains, dispute_not_settled, outdated_holder_believed, outdated_sender_believed.
+earlier state: earlier_sum_explains, dispute_not_settled, outdated_holder_believed, outdated_sender_believed; for a write
+without a read: write_digest_not_compared, write_digest_unconfirmed, write_record_unconfirmed, write_ignores_residual.
 
 Usage: NRW=3,2,2 silent_loss_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -83,6 +91,7 @@ class Response:
         self.store, self.clock, self.residual = dict(r.store.get(KEY, {})), set(r.clock), set(r.residual.get(KEY, ()))
         alone = len(self.store) == 1 and not any(counts(v) or is_span(v) for v in self.store.values())
         self.unsure = r.lost and not alone and "lost_counts" not in MUTANTS
+        self.digest = not r.lost and digest(r)
 
     def confirm(self, store):
         """Turn this into an answer from the digest, which reports the coordinator's versions and no version vector."""
@@ -160,9 +169,20 @@ def digest(r):
     return {d: n for d, n in total.items() if n}
 
 
+def is_one_plain_value(store):
+    return len(store) == 1 and all(v[0] is not None and not counts(v) and not is_span(v) for v in store.values())
+
+
+def describes_record(c, answers):
+    """Return whether the write of coordinator c may describe the record that it replaces."""
+    own = answers[c]
+    return own.digest and is_one_plain_value(own.store) and any(
+        (a.store == own.store or "write_record_unconfirmed" in MUTANTS) and
+        (a.digest == own.digest or "write_digest_unconfirmed" in MUTANTS) for n, a in answers.items() if n != c)
+
+
 def offers_digest(kind, store, from_disk):
-    plain = [v for v in store.values() if v[0] is not None and not counts(v) and not is_span(v)]
-    fits = len(store) == len(plain) == 1 or ("digest_for_counters" if store else "digest_for_absent") in MUTANTS
+    fits = is_one_plain_value(store) or ("digest_for_counters" if store else "digest_for_absent") in MUTANTS
     return fits and (kind == "get" or "digest_for_writes" in MUTANTS) and (from_disk or "digest_when_cached" in MUTANTS)
 
 
@@ -177,6 +197,8 @@ class Sim:
             r.drift = collections.Counter()                  # the digest minus the contents of the disk
         self.caching = random.Random(seed + 0.5)
         self.reverts = not self.noticed and self.caching.random() < 0.3
+        self.skipping = random.Random(seed + 0.25)
+        self.misled = None                                   # the failure, if an intact replica took a wrong description
         self.earlier = []                                    # the states that all replicas have held
         self.doubted = {}                                    # node -> the sender whose record it has left alone
         self.net, self.hist, self.t, self.lost_at = [], [], 0, None
@@ -282,12 +304,28 @@ class Sim:
                      frozenset(d for d in held if d not in merged or not counts(merged[d])))
             res = "ok"
 
+        described = o["kind"] == "set" and describes_record(c, answers)
+
         def effect(q):
+            if described and q is not r and dot not in q.clock and self.skipping.random() < 0.7:
+                self.skip_read(q, answers[c])
             q.apply(delta)
             if along:
                 q.repair(KEY, along, set())
         effect(r)
         self.write_phase(o, c, effect, res)
+
+    def skip_read(self, r, described):
+        """Let r take the coordinator's record for its own, if the digests allow that. Its digest does not change."""
+        before, residual = digest(r), r.residual.get(KEY)
+        if r.lost or before != described.digest and "write_digest_not_compared" not in MUTANTS:
+            return
+        if residual and "write_ignores_residual" not in MUTANTS:
+            return
+        if r.node != self.lost_at and (r.store.get(KEY) != described.store or residual):
+            self.misled = "%s holds %r and %r, but assumes %r" % (r.node, r.store.get(KEY), residual, described.store)
+        r.store[KEY], r.drift = dict(described.store), collections.Counter(before)
+        r.drift.subtract(live(r).keys())
 
     def write_phase(self, o, c, effect, res):
         acks = {c}
@@ -389,6 +427,28 @@ class Sim:
             if n != r.node:
                 self.send(lambda n=n: self.reps[n].apply(delta), OTHER)
 
+    def run_with_early_damage(self):
+        """Let one disk return earlier states while other replicas lag. Requests may then act on those states, so the
+        history is not checked."""
+        r, states = self.reps["a"], [{}]
+        self.lost_at, self.loss = r.node, 0.15
+        for i in range(12):
+            self.op(self.rnd.choice(["set"] * 6 + ["get", "del", "incr", "touch"]), i + 1)
+            while self.net and self.rnd.random() < 0.9:
+                self.net.pop(self.rnd.randrange(len(self.net)))[1]()
+            a, b = (self.reps[n] for n in self.rnd.sample(self.names, 2))
+            if self.rnd.random() < 0.5:
+                self.exchange(a, b)
+            for q in self.reps.values() if self.rnd.random() < 0.5 else ():
+                q.seen = {n: set(p.clock) for n, p in self.reps.items() if p is not q}
+                q.collect(self.names)
+            states.append(dict(r.store.get(KEY, {})))
+            if self.rnd.random() < 0.2:
+                r.drift.update(live(r).keys())
+                r.store[KEY] = dict(self.rnd.choice(states[-3:-1]))
+                r.drift.subtract(live(r).keys())
+        return self.misled
+
     def run(self):
         todo = self.rnd.randint(3, 9) + 6 * self.reverts
         writes = self.rnd.randint(0, 12)                     # writes to the other key
@@ -417,6 +477,8 @@ class Sim:
                 self.reps[a].collect(self.names)
             elif self.net:
                 self.net.pop(self.rnd.randrange(len(self.net)))[1]()
+        if self.misled:
+            return self.misled
         intact = [self.reps[n] for n in self.names if n != self.lost_at]
         for _ in range(3):                                   # converge the intact replicas
             for a in intact:
@@ -512,7 +574,8 @@ def schedule_failure():
 
 def first_failure(runs, base, noticed=None):
     for s in range(base, base + runs):
-        failure = Sim(s, noticed).run()
+        sim = Sim(s, noticed)
+        failure = sim.run_with_early_damage() if any(m.startswith("write_") for m in MUTANTS) else sim.run()
         if failure:
             return s, failure
     return None
@@ -523,7 +586,9 @@ DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_p
           "unnoticed": True, "lost_counts": True, "lost_is_joined": True, "dots_believed": True,
           "content_alone": True, "digest_not_compared": False, "digest_for_absent": False, "digest_for_counters": False,
           "digest_for_writes": False, "digest_when_cached": False, "earlier_sum_explains": False,
-          "dispute_not_settled": False, "outdated_holder_believed": False, "outdated_sender_believed": False}
+          "dispute_not_settled": False, "outdated_holder_believed": False, "outdated_sender_believed": False,
+          "write_digest_not_compared": False, "write_digest_unconfirmed": False, "write_record_unconfirmed": False,
+          "write_ignores_residual": False}
 # The first seed to try, for mutants that are rarely caught.
 FIRST_SEEDS = {"asked_once": 1340, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
        "content_alone": 9930}
@@ -538,4 +603,4 @@ if __name__ == "__main__":
                 sys.exit(1)
         sys.exit(0)
     sys.argv = argv
-    sys.exit(schedule_failure() or seeds.go(lambda seed: Sim(seed, None).run()))
+    sys.exit(schedule_failure() or seeds.go(lambda seed: Sim(seed, None).run() or Sim(seed, False).run_with_early_damage()))
