@@ -117,8 +117,8 @@ OPTION("access-table-bytes", uint64_t, access_table_bytes, RANGE(SIZE, 256 * KB,
     "Memory in which a node remembers the use of keys, at 8 bytes for each. It is allocated only "
     "for an LRU or LFU policy.")
 OPTION("digest-reads", bool, digest_reads, FORM(SWITCH), "yes", SET_AT_RUN_TIME,
-    "Let replicas confirm an uncached value from a digest in memory, so that only one node reads "
-    "its disk. With no, a read also detects at once a disk that returns a replaced value.",
+    "Let replicas confirm an uncached value from a digest in memory, which saves disk reads. "
+    "With no, a read also detects at once a disk that returns a replaced value.",
     OPTION_INTERNAL)
 OPTION("sync", enum sync_mode, sync, CHOICE("always", "interval", "os"), "always", SET_AT_RESTART,
     "When plain writes are synced to disk: before they are acknowledged (always), every "

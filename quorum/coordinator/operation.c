@@ -244,6 +244,10 @@ void put_apply(struct coordinator *coordinator, struct request *request,
     request->result.timestamp = write.version.timestamp;
     request->write.message = round_issue(&request->round, &updated, &write.version, write.replaced,
                                          write.replaced_count);
+    if (request->round.query.want_digest) {
+        request->write.message->write.previous =
+            round_describe(&request->round, found->local.object);
+    }
     if (operation->amend != NULL) {
         operation->amend(coordinator, request, found, &updated);
     }

@@ -7,6 +7,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
+#include "quorum/replica/digest_read.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/locks.h"
@@ -197,6 +198,8 @@ void query_start(struct coordinator *coordinator, struct request *request,
         .all = request_queries_all(request),
         .want_payloads = request_wants_payloads(request),
         .want_vector = request->op.kind == OP_RESOLVE_ORPHANS,
+        .want_digest = local->from_disk && request->op.kind == OP_SET &&
+                       digest_write_is_possible(coordinator->store, object),
         .may_use_digest = request->op.kind == OP_GET && !request->op.no_digest &&
                           (local->from_disk || MUTANT(digest_repeated)),
     };

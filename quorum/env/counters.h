@@ -85,6 +85,8 @@
         "Keys that this node has stored from the batches of a restore or an import.") \
     STORED(replica_writes_duplicate, COUNTER, RINGFORT, NULL, \
         "Replicated writes that this node already had.") \
+    STORED(replica_writes_by_digest, COUNTER, RINGFORT, NULL, \
+        "Replicated writes for which a slot digest saved the disk read.") \
     STORED(replica_reads, COUNTER, RINGFORT, NULL, "Read requests from peers.") \
     STORED(replica_reads_matching, COUNTER, RINGFORT, NULL, \
         "Read requests from peers that found no difference.") \

@@ -82,6 +82,8 @@ struct quorum_io {
                         uint32_t entries_max, uint32_t bytes_max);
     /* Write a record in the open batch, or delete it if `value` is NULL. */
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
+    /* Return the feature level that the cluster has adopted. If NULL, the level is 0. */
+    uint8_t (*feature_level)(void *context);
     /* Log a line. */
     void (*log)(void *context, enum log_level level, const char *text);
     /* A table file is corrupt and the other replicas are healthy: the node should set its store

@@ -24,11 +24,12 @@ struct response {
     uint32_t versions_count;
     const struct version *earlier; /* The versions from all earlier responses. */
     uint32_t earlier_count;
-    const struct dotset *vector; /* The replica's dot set; NULL if it was not sent. */
-    bool empty;                  /* The replica has no key that the range tombstone would delete. */
-    bool left_out;               /* Not counted toward R, but its denial can confirm another one. */
-    bool may_lack;               /* The replica may have silently lost versions. */
-    bool has_unapplied;          /* See object_has_unapplied. */
+    const struct dotset *vector;        /* The replica's dot set; NULL if it was not sent. */
+    const struct record_digest *digest; /* NULL if it was not sent. */
+    bool empty;         /* The replica has no key that the range tombstone would delete. */
+    bool left_out;      /* Not counted toward R, but its denial can confirm another one. */
+    bool may_lack;      /* The replica may have silently lost versions. */
+    bool has_unapplied; /* See object_has_unapplied. */
 };
 
 /* The result of a merge. In the bit masks, bit i stands for response i. */

@@ -317,6 +317,16 @@ FIELDS_OF(changed_key, true,
     FIELD_BYTES(6, value, .max = CHANGE_VALUE_MAX)
     FIELD_NUMBER(7, bool, has_siblings) /* Release 2.0 does not set it. */)
 
+/* A record of one plain value, as the summary of a replica includes it. */
+STRUCT(record_digest, true,
+    FIELD_NUMBER(1, uint64_t, slot)     /* The digest of the key's slot. */
+    FIELD_NUMBER(2, uint64_t, checksum) /* The record's part of that digest. */)
+
+/* The record that a write replaces (replica/digest_read.h). */
+STRUCT(message_previous, it->version.payload_absent && it->digest.slot != 0,
+    FIELD_STRUCT(1, version, version, .min = 1)
+    FIELD_STRUCT(2, record_digest, digest, .min = 1))
+
 /* -- Messages. */
 
 /* The query phase: asks a replica what it holds of the key. */
@@ -330,7 +340,8 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
      * report no difference without reading its record. */
     FIELD_NUMBER(5, uint64_t, digest)
     /* 0 wait for exclusive locks, 1 refuse if a write would wait in vain, 2 neither. */
-    FIELD_NUMBER(6, enum read_locks, locks, .max = READ_IGNORES_LOCKS))
+    FIELD_NUMBER(6, enum read_locks, locks, .max = READ_IGNORES_LOCKS)
+    FIELD_NUMBER(7, bool, want_digest)   /* Include the digest of the record. */)
 
 /* The difference between the replica's record and the coordinator's. */
 MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
@@ -343,7 +354,8 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(5, bool, nothing_to_flush)
     FIELD_NUMBER(6, bool, may_lack)        /* The replica may have silently lost versions. */
     FIELD_NUMBER(7, bool, contested) /* See locks_contest. */
-    FIELD_NUMBER(8, bool, has_unapplied) /* The record names a write that `vector` lacks. */)
+    FIELD_NUMBER(8, bool, has_unapplied) /* The record names a write that `vector` lacks. */
+    FIELD_POINTER(9, record_digest, digest))
 
 /* A replicated write of the key. */
 MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
@@ -356,7 +368,9 @@ MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
     FIELD_LIST(3, dot, joined)            /* Earlier writes that a hint has absorbed. */
     FIELD_LIST(4, dot, beside)            /* The siblings that remain beside a causal write. */
     FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */
-    FIELD_NUMBER(6, bool, has_unapplied)  /* A missed write may have replaced one of them. */)
+    FIELD_NUMBER(6, bool, has_unapplied)  /* A missed write may have replaced one of them. */
+    /* A replica with the same digest may apply the write without reading its record. */
+    FIELD_POINTER(7, message_previous, previous))
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,

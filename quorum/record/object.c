@@ -32,6 +32,11 @@ int version_compare_rank(const struct version *a, const struct version *b)
     return dot_compare(a->dot, b->dot);
 }
 
+uint64_t version_payload_size(const struct version *version)
+{
+    return version->payload_absent ? version->payload_size : version->payload.size;
+}
+
 bool version_deletes(const struct version *version)
 {
     return version->kind == VERSION_TOMBSTONE || version->kind == VERSION_RANGE_TOMBSTONE;
@@ -191,6 +196,7 @@ uint64_t object_logical_size(struct bytes key, const struct object *object)
         if (!version_deletes(version)) {
             size += value_logical_size(size == 0 ? key : (struct bytes){0}, version->type,
                                        version->payload);
+            size += version->payload_absent ? version->payload_size : 0;
         }
     }
     return size;

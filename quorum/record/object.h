@@ -80,12 +80,17 @@ struct object {
     uint32_t versions_count, versions_capacity;
     struct dot *residual; /* Sorted. Replaced dots whose own write has not arrived yet. */
     uint32_t residual_count, residual_capacity;
+    /* Valid only in the description of a record, whose single version has no payload
+     * (replica/digest_read.h): the record's part of the digest of its slot. */
+    uint64_t checksum;
 };
 
 /* Compare two versions by (timestamp, origin, revision, dot). Return <0, 0 or >0. */
 int version_compare_rank(const struct version *a, const struct version *b);
 /* Return the dot of the write that set the value: the version's own, unless it has an origin. */
 struct dot version_origin(const struct version *version);
+/* Return the size of the payload in bytes, even if it is absent. */
+uint64_t version_payload_size(const struct version *version);
 /* Return true for a tombstone or a range tombstone. */
 bool version_deletes(const struct version *version);
 /* Return true for a causal value, which stays until a write names it as replaced. */

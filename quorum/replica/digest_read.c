@@ -1,5 +1,5 @@
-/* quorum/replica/digest_read.c - lets a replica answer a query from the digest of the key's slot,
- * without reading its disk. */
+/* quorum/replica/digest_read.c - lets a replica answer a query, or apply a write, from the digest
+ * of the key's slot, without reading its disk. */
 #include "quorum/replica/digest_read.h"
 
 #include "base/mutant.h"
@@ -10,6 +10,8 @@
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/feature_level.h"
 
 /* Return the digest of the key's slot, or 0 if it may not describe what a read would find. A range
  * tombstone changes records without changing the digest. */
@@ -48,4 +50,90 @@ bool digest_read_confirms(struct store *store, const struct message *read)
     return read->read.digest != 0 &&
            (read->read.digest == usable_digest(store, read->key) || MUTANT(digest_not_compared)) &&
            !store_peek(store, read->key, &cached, &sequence);
+}
+
+/* -- Writes. */
+
+/* The payload of any other type can name pages or TTLs, which the write must release. The allowed
+ * flags concern only the rank. */
+static bool is_one_plain_string(const struct object *object)
+{
+    return is_one_plain_value(object) && object->versions[0].type == VALUE_STRING &&
+           (object->versions[0].flags & ~(VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL)) == 0;
+}
+
+bool digest_write_is_possible(const struct store *store, const struct object *local)
+{
+    const struct quorum_io *io = &store->env->options.io;
+
+    return store->env->config->digest_reads && is_one_plain_string(local) &&
+           io->feature_level != NULL && io->feature_level(io->context) >= FEATURE_LEVEL_2_1;
+}
+
+const struct record_digest *digest_write_report(const struct store *store, struct bytes key,
+                                                const struct object *local)
+{
+    struct record_digest digest = {.slot = usable_digest(store, key)};
+
+    if (digest.slot == 0 || !is_one_plain_string(local)) {
+        return NULL;
+    }
+    digest.checksum = summary_checksum(key, local).all;
+    return arena_copy(&store->env->step, &digest, sizeof(digest));
+}
+
+const struct message_previous *digest_write_describe(const struct store *store, struct bytes key,
+                                                     const struct object *local,
+                                                     const struct record_digest *reported)
+{
+    const struct record_digest *own = digest_write_report(store, key, local);
+
+    if (own == NULL || (own->slot != reported->slot && !MUTANT(write_digest_unconfirmed)) ||
+        own->checksum != reported->checksum) {
+        return NULL;
+    }
+    struct message_previous previous = {.version = local->versions[0], .digest = *own};
+    previous.version.payload = (struct bytes){NULL, 0};
+    previous.version.payload_absent = true;
+    return arena_copy(&store->env->step, &previous, sizeof(previous));
+}
+
+/* Return true if `write` is new here, and leaves only its own value in place of the one that it
+ * describes. Nothing then needs the old payload. */
+static bool replaces_previous(const struct store *store, const struct message *write)
+{
+    const struct message_write *body = &write->write;
+    const struct version *old = &body->previous->version, *next = &body->versions[0];
+    const struct vnode *vnode = &store->vnodes->partitions[write->partition];
+
+    return body->versions_count == 1 && body->joined_count == 0 && body->replaced_count == 1 &&
+           dot_equal(body->replaced[0], old->dot) && !dot_equal(next->dot, old->dot) &&
+           next->kind == VERSION_VALUE && next->flags == 0 && next->timestamp > old->timestamp &&
+           vnode->transfer == NULL && !dotset_has(&vnode->vector, next->dot);
+}
+
+bool digest_write_accepts(struct store *store, const struct message *write, struct object *before)
+{
+    const struct message_previous *previous = write->write.previous;
+
+    ASSERT(write->type == MESSAGE_WRITE);
+    if (previous == NULL || !store_may_bypass_cache(store, write->key)) {
+        return false;
+    }
+    const struct object described = {
+        .versions = arena_copy(&store->env->step, &previous->version, sizeof(previous->version)),
+        .versions_count = 1,
+        .versions_capacity = 1,
+        .checksum = previous->digest.checksum,
+    };
+    bool is_same = previous->digest.slot == usable_digest(store, write->key) ||
+                   MUTANT(write_digest_not_compared);
+    /* The digest omits residual dots, which the new record must keep. */
+    bool may_have_residual = summary_slot_has_residual(store->summary, key_slot(write->key));
+    if (!is_same || may_have_residual || key_is_internal(write->key) ||
+        !is_one_plain_string(&described) || !replaces_previous(store, write)) {
+        return false;
+    }
+    *before = described;
+    return true;
 }

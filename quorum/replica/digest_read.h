@@ -1,5 +1,5 @@
-/* quorum/replica/digest_read.h - lets a replica answer a query from the digest of the key's slot,
- * without reading its disk.
+/* quorum/replica/digest_read.h - lets a replica answer a query, or apply a write, from the digest
+ * of the key's slot, without reading its disk.
  *
  * The coordinator sends its digest with the dots of its record, both taken at the same moment. A
  * replica with an equal digest holds the same versions of every key in the slot, so it reports that
@@ -12,8 +12,16 @@
  *     counter or sibling beside others.
  *   - The request has waited for the coordinator's disk. If that disk has returned a replaced
  *     value, the next read finds it cached and compares the records. Each costs one disk read.
- *   - The request only reads. A write would make a wrong result permanent, and would save nothing,
- *     because every replica loads the record to apply it.
+ *   - The request only reads. A write would make a wrong result permanent.
+ *
+ * The query of a SET therefore reads two disks. The other replicas need the old record only to
+ * update their checksums, counts and indexes, so the write describes it: its version without the
+ * payload, its checksum, and the digest of the slot. A replica with that digest uses the
+ * description in place of its record.
+ *
+ * A wrong description would spoil the checksums of intact replicas. The coordinator sends one only
+ * if a second replica has reported both the same record and the same digest. The record alone is
+ * not enough, because that replica may have missed the write that the coordinator's disk has lost.
  *
  * model/silent_loss_model.py is the specification. */
 #pragma once
@@ -21,7 +29,9 @@
 #include "base/bytes.h"
 
 struct message;
+struct message_previous;
 struct object;
+struct record_digest;
 struct store;
 
 /* Return the digest for a query about `key`, whose current record is `local`, or 0 if the replicas
@@ -31,3 +41,19 @@ uint64_t digest_read_offer(const struct store *store, struct bytes key, const st
  * listed dots and no other version. The result is false if the record is cached, because the
  * comparison of records is then as cheap and detects more. */
 bool digest_read_confirms(struct store *store, const struct message *read);
+
+/* Return true if a write could describe `local`, so that its query should ask for digests. The
+ * record must be one plain string, and the cluster must have adopted feature level 1. */
+bool digest_write_is_possible(const struct store *store, const struct object *local);
+/* Return the digest of `local`, the current record of `key`, in the step's arena. Return NULL if
+ * the record is not one plain string, or if the digest of its slot cannot be used. */
+const struct record_digest *digest_write_report(const struct store *store, struct bytes key,
+                                                const struct object *local);
+/* Return the description of `local`, the current record of `key`, in the step's arena. Return NULL
+ * unless its digest equals `reported`, the result of digest_write_report at another replica. */
+const struct message_previous *digest_write_describe(const struct store *store, struct bytes key,
+                                                     const struct object *local,
+                                                     const struct record_digest *reported);
+/* Return true if `write`, a replicated write, describes this replica's uncached record and replaces
+ * all of it. `before` is then that record without its payload, in the step's arena. */
+bool digest_write_accepts(struct store *store, const struct message *write, struct object *before);

@@ -123,6 +123,9 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
     }
     ASSERT(response.read_response.versions_count <= object->versions_count);
     response.read_response.versions = versions;
+    if (read->read.want_digest) {
+        response.read_response.digest = digest_write_report(replica->store, read->key, object);
+    }
     /* The coordinator needs the dots that the range tombstone will delete. */
     if (key_is_range_tombstone(read->key)) {
         response.read_response.vector = &known;
@@ -395,6 +398,11 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
     if (message->type == MESSAGE_READ && !locks_have(replica->locks, message->key, LOCKS_ALL) &&
         digest_read_confirms(replica->store, message)) {
         on_read_by_digest(replica, from, message);
+        return;
+    }
+    if (message->type == MESSAGE_WRITE && digest_write_accepts(replica->store, message, &object)) {
+        env->stats.replica_writes_by_digest++;
+        on_write(replica, from, message, &object);
         return;
     }
     enum load_result result = store_load(replica->store, message->key, waiter, &object, &sequence);

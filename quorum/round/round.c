@@ -282,6 +282,19 @@ struct message *round_issue(const struct round *round, struct object *object,
     return message;
 }
 
+const struct message_previous *round_describe(const struct round *round, const struct object *local)
+{
+    const struct message_previous *previous = NULL;
+
+    for (unsigned i = 0; i < round->responses_count && previous == NULL; i++) {
+        if (round->responses[i].digest != NULL) {
+            previous = digest_write_describe(&round->rounds->layer->store, round->options.key,
+                                             local, round->responses[i].digest);
+        }
+    }
+    return previous != NULL ? arena_copy(round->options.arena, previous, sizeof(*previous)) : NULL;
+}
+
 struct message *round_repair_message(const struct round *round, const struct object *object)
 {
     struct arena *arena = round->options.arena;
@@ -331,6 +344,7 @@ static void send_read(struct round *round, unsigned replica)
         .read.want_payloads = round->query.want_payloads,
         .read.wall_ms = wall_clock_reported_ms(env),
         .read.want_vector = round->query.want_vector,
+        .read.want_digest = round->query.want_digest,
         .read.digest = round->digest,
         .read.locks = round->query.locks,
     };
@@ -858,6 +872,9 @@ static void on_read_response(struct round *round, unsigned replica,
     slot->versions_count = body->versions_count;
     if (body->versions_count > 0) {
         slot->versions = keep_versions(round, body->versions, body->versions_count);
+    }
+    if (body->digest != NULL) {
+        slot->digest = arena_copy(arena, body->digest, sizeof(*body->digest));
     }
     if (body->vector != NULL) {
         const struct dotset *dots = &body->vector->vector;

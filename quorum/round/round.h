@@ -98,6 +98,7 @@ struct round_query {
     bool all;            /* All ready replicas are asked and awaited, however few they are. */
     bool want_payloads;  /* Responses carry values, and not only dots and timestamps. */
     bool want_vector;    /* Responses carry the replica's dot set. */
+    bool want_digest;    /* Responses carry the digest of the record, for round_describe. */
     bool may_use_digest; /* Replicas may skip their disk read (replica/digest_read.h). */
 };
 
@@ -210,6 +211,10 @@ struct message *round_issue(const struct round *round, struct object *object,
 /* Return a copy of a replicated write of one version without its payload, for the `short_form` of
  * struct round_write. */
 struct message *round_short_form(const struct round *round, const struct message *write);
+/* Return the description of `local`, this node's current record, for the `previous` of a write that
+ * replaces it. Return NULL unless a response to the last query has confirmed its digest. */
+const struct message_previous *round_describe(const struct round *round,
+                                              const struct object *local);
 /* Return a read repair with copies of the versions of `object`. */
 struct message *round_repair_message(const struct round *round, const struct object *object);
 

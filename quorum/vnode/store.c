@@ -322,7 +322,7 @@ static uint64_t stored_size(struct bytes key, const struct object *object)
     uint64_t size = 0;
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        size += key.size + VERSION_SIZE + object->versions[i].payload.size;
+        size += key.size + VERSION_SIZE + version_payload_size(&object->versions[i]);
     }
     return size;
 }

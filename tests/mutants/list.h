@@ -330,6 +330,8 @@
     X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \
     X(digest_for_any_record, 6, "a slot digest confirms only a single plain value")                \
     X(digest_repeated, 6, "a read of a cached record has the replicas compare records")            \
+    X(write_digest_not_compared, 6, "a write skips its read only if the slot digests are equal")   \
+    X(write_digest_unconfirmed, 6, "a write describes a record only if two digests agree")         \
     X(siblings_not_listed, 6, "a causal write lists the siblings that it leaves in place")         \
     X(siblings_not_queried, 6, "a causal write on an empty key checks for lost siblings")          \
     X(missed_write_suspected, 18, "a replica that has missed a write casts no suspicion")          \

@@ -101,6 +101,7 @@
     X(NO_QUORUM, "operation rejected for lack of a quorum")                                        \
     X(UNCERTAIN, "operation ended with an unknown outcome")                                        \
     X(WRITE_DUPLICATE, "replicated write received twice")                                          \
+    X(WRITE_BY_DIGEST, "write applied without a read")                                             \
     X(REPAIR, "read repair applied")                                                               \
     X(REQUERY, "replicas queried again about unreported dots")                                     \
     X(STATE_MERGED, "anti-entropy response merged")                                                \

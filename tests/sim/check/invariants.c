@@ -356,6 +356,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.outcome_no_quorum, MARK_NO_QUORUM},
         {stats.outcome_uncertain, MARK_UNCERTAIN},
         {stats.replica_writes_duplicate, MARK_WRITE_DUPLICATE},
+        {stats.replica_writes_by_digest, MARK_WRITE_BY_DIGEST},
         {stats.read_repair_applied, MARK_REPAIR},
         {stats.replica_reads, MARK_REQUERY},
         {stats.anti_entropy_responses_applied, MARK_STATE_MERGED},

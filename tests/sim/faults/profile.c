@@ -548,6 +548,30 @@ static void profile_silent_loss(struct swarm *swarm, struct prng *prng, bool any
     swarm->anti_entropy_interval_ms = 200;
 }
 
+/* The cache is disabled, and a slot is usually durable before its next write. The replicas that
+ * were not queried therefore apply many writes without a read. Each restart checks their checksums
+ * and counts. */
+static void profile_overwrites(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (any_shape) {
+        swarm->shape =
+            prng_chance(prng, 4) ? (struct shape){5, 5, 3, 3} : (struct shape){3, 3, 2, 2};
+    }
+    only_keys(swarm, KEY_PLAIN, 6);
+    swarm->keys[KEY_EXPIRY] = 2;
+    swarm->one_slot = prng_chance(prng, 4);
+    swarm->faults[FAULT_KILL] = swarm->faults_any;
+    busy(swarm, 300);
+    swarm->write_percent = 80;
+    swarm->delete_percent = 5;
+    if (prng_chance(prng, 5)) {
+        swarm->flush_percent = 1;
+        swarm->keys[KEY_PLAIN] = 2; /* The history of a flush has room for four keys. */
+    }
+    swarm->cache_bytes = 0;
+    swarm->net = swarm->disk_sync = (struct delay){50 * NS_PER_US, NS_PER_MS, 1, 0};
+}
+
 /* A disk returns earlier states of the records of a `quorum` database. No other node fails, because
  * only a third replica can tell an outdated record from a lost one. */
 static void profile_outdated(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -1101,6 +1125,7 @@ static const struct {
     [PROFILE_TRANSFERS] = {"transfers", profile_transfers},
     [PROFILE_COPYSETS] = {"copysets", profile_copysets},
     [PROFILE_RACKS] = {"racks", profile_racks},
+    [PROFILE_OVERWRITES] = {"overwrites", profile_overwrites},
 };
 
 const char *profile_name(enum profile profile)

@@ -61,6 +61,7 @@ enum profile {
     PROFILE_RACKS,           /* Nodes restart with other racks, while others join and leave. */
     PROFILE_TRANSFERS,       /* Siblings are transferred slowly, by replicas that are behind too. */
     PROFILE_UNDO,            /* The undo of flushes meets the faults that the seed generates. */
+    PROFILE_OVERWRITES,      /* Overwrites of uncached strings meet them. */
     PROFILES_COUNT,
 };
 

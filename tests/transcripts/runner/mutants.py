@@ -166,6 +166,8 @@ KILLED_BY = {
     "undo_ignores_implied": "a_replica_that_missed_a_flush_can_undo_it",
     "undo_ignores_late_commit": "an_undo_has_a_transaction_below_the_flush",
     "digest_for_any_record": "a_digest_confirms_no_lost_record",
+    "write_digest_not_compared": "a_replica_that_missed_a_write_reads_before_the_next",
+    "write_digest_unconfirmed": "an_outdated_record_spoils_no_other_checksum",
     "digest_repeated": "a_replaced_value_returns_from_a_disk",
     "not_found_unconfirmed": "one_replica_does_not_report_a_key_as_missing",
     "handoff_drops_abandoned": "a_record_is_discarded_during_a_handoff",
