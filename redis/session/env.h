@@ -153,6 +153,7 @@ struct clients {
     struct slowlog *slowlog; /* Each of the three logs creates itself when it is first used. */
     struct acl_log *acl_log;
     struct latency_events *latency_events;
+    uint64_t reports_started, reports_ended; /* members.c: the commands that use the planner. */
 };
 
 /* Return this node's view of the cluster. The view is borrowed until the current event ends. */

@@ -7,6 +7,7 @@
 #include "redis/command/admin/users.h"
 #include "redis/info/audit.h"
 #include "redis/info/status.h"
+#include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "ring/host.h"
 
@@ -70,38 +71,58 @@ static unsigned parse_force(const struct invocation *in, struct change_request *
 struct report {
     struct change_request request; /* CHANGE_NONE for RF.RECOVER. */
     bool accepts_loss;
+    uint64_t number; /* Of the reports that were started before this one. */
 };
 
-/* Give the planner one slice in each step, until the report is ready. */
-static void continue_report(struct call *call)
+/* Give the planner one slice. Return false if it needs more, and otherwise write the reply. */
+static bool try_report(struct call *call, const struct report *report)
 {
     const struct clients_io *io = &call->clients->io;
-    const struct report *report = call->state;
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
     const char *problem = report->request.kind == CHANGE_NONE
                               ? io->recover(io->context, report->accepts_loss, &text)
                               : io->plan(io->context, &report->request, &text);
-    if (problem == NULL && text.size == 0) {
-        call_sleep(call, call->clients->now.ns + 1, continue_report);
-    } else {
+    bool is_ready = problem != NULL || text.size > 0;
+    if (is_ready) {
         struct reply reply = call_reply(call);
         if (problem != NULL) {
             reply_problem(call->clients, &reply, &report->request, problem);
         } else {
             reply_verbatim(&reply, buf_bytes(&text));
         }
-        call_finish(call);
     }
     buf_release(&text);
+    return is_ready;
 }
 
-static enum run start_report(struct invocation *in, const struct report *report)
+/* The planner keeps only a few results. If many reports ran together, each result would be replaced
+ * before its report had fetched it. They therefore run one at a time, in order of arrival. */
+static void continue_report(struct call *call)
+{
+    struct clients *clients = call->clients;
+    const struct report *report = call->state;
+    uint64_t ahead = report->number - clients->reports_ended;
+    bool is_wanted = call->session != NULL || report->accepts_loss;
+
+    if (hold_is_draining(clients)) {
+        struct reply reply = call_reply(call);
+        reply_error_printf(&reply, "LOADING Ringfort is stopping");
+    } else if (ahead > 0 || (is_wanted && !try_report(call, report))) {
+        call_sleep(call, clients->now.ns + 1 + ahead * NS_PER_MS, continue_report);
+        return;
+    }
+    clients->reports_ended++;
+    call_finish(call);
+}
+
+static enum run start_report(struct invocation *in, struct report *report)
 {
     if (!report->accepts_loss) {
         audit_omit(in->call);
     }
+    report->number = in->clients->reports_started++;
     memcpy(call_set_state(in->call, mem_alloc(sizeof(*report)), NULL), report, sizeof(*report));
     continue_report(in->call);
     return RUN_STARTED;

@@ -140,5 +140,53 @@ TEST(an_upgraded_cluster_changes_its_shape_only_on_request)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(a_new_cluster_keeps_its_copysets_through_restarts_and_lost_stores,
+enum { CALLERS = 6 * PLANNER_RESULTS_MAX };
+
+static unsigned plans_count, refusals_count;
+
+static bool count_replies(struct cluster *unused, unsigned index, struct effect *effect)
+{
+    (void)unused;
+    if (index == 0 && effect->type == EFFECT_CLIENT_SEND) {
+        struct resp_value sent = {.text = effect->client_send.bytes};
+        plans_count += says(sent, "copies to make");
+        refusals_count += says(sent, "-LOADING");
+    }
+    return true;
+}
+
+/* Ask for different plans at once, and close every other connection. */
+static void request_plans(const char *member)
+{
+    for (unsigned i = 0; i < CALLERS; i++) {
+        char command[64];
+        uint64_t id = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
+        (void)snprintf(command, sizeof(command), "RF.REBALANCE %s %u PLAN\r\n", member, 2 + i);
+        cluster_send(&cluster, 0, id, bytes_of(command));
+        if (i % 2 == 0) {
+            cluster_disconnect(&cluster, 0, id);
+        }
+    }
+}
+
+TEST(concurrent_plans_run_one_at_a_time_until_the_node_stops)
+{
+    begin(FEATURE_LEVEL_2_1);
+    const struct planner *planner = &cluster.hosts[0].core->planner;
+    uint64_t deferrals = planner->deferrals;
+    cluster.hooks.effect = count_replies;
+    request_plans("n1");
+    ck_assert_uint_eq(planner->deferrals, deferrals + 1);
+    cluster_run(&cluster, NS_PER_SECOND);
+    ck_assert_uint_eq(plans_count, CALLERS / 2);
+    request_plans("n2");
+    cluster_deliver(&cluster, 0, &(struct event){.type = EVENT_STOP});
+    cluster_run(&cluster, 5 * NS_PER_SECOND);
+    ck_assert_uint_eq(plans_count + refusals_count, CALLERS);
+    ck_assert_uint_gt(refusals_count, 0);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(concurrent_plans_run_one_at_a_time_until_the_node_stops,
+          a_new_cluster_keeps_its_copysets_through_restarts_and_lost_stores,
           an_upgraded_cluster_changes_its_shape_only_on_request)
