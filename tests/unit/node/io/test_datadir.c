@@ -173,8 +173,13 @@ static void tick(void)
 static void outgrow_filters(bool during_compact)
 {
     struct storage_stats stats;
+    char text[4096] = "";
+    int ends[2];
 
     begin("MANIFEST-000001\n");
+    ck_assert_int_eq(pipe2(ends, O_NONBLOCK | O_CLOEXEC), 0);
+    close(log_out.fd);
+    log_out.fd = ends[1];
     options.cache_bytes = 64 << 10;
     ck_assert(datadir_open(&datadir, &log_out, &options));
     if (during_compact) {
@@ -192,6 +197,10 @@ static void outgrow_filters(bool during_compact)
     while (rocks_needs_reopen(datadir.storage) || rocks_needs_rewrite(datadir.storage)) {
         tick();
     }
+    ck_assert_int_gt(read(ends[0], text, sizeof(text) - 1), 0);
+    close(ends[0]);
+    ck_assert_ptr_nonnull(strstr(text, "to reopen its store"));
+    ck_assert_ptr_nonnull(strstr(text, "rewriting the table files"));
     ck_assert_int_eq(datadir.compactor.report.state == COMPACTION_DONE, during_compact);
     storage_stats(datadir.storage, &stats);
     ck_assert_uint_lt(stats.cache_bytes, options.cache_bytes);
