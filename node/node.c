@@ -365,6 +365,11 @@ uint64_t *node_shrinkage(struct node *node)
     return quorum_shrinkage(node->env.quorum);
 }
 
+uint8_t node_feature_level(const struct node *node)
+{
+    return node->topology.latest.feature_level;
+}
+
 void node_step(struct node *node, const struct event *event, struct effects *effects)
 {
     struct node_env *env = &node->env;

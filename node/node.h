@@ -53,5 +53,7 @@ bool node_has_handed_off(const struct node *node);
  * since their peak. The array is valid until the next step. The caller lowers the entries of the
  * ranges that it compacts; the node's behaviour does not depend on them. */
 uint64_t *node_shrinkage(struct node *node);
+/* Return the feature level that the cluster has adopted, or 0 while that is unknown. */
+uint8_t node_feature_level(const struct node *node);
 /* For tests: return the quorum layer, or NULL before EVENT_START. */
 const struct quorum *node_quorum(const struct node *node);

@@ -11,6 +11,7 @@
 #include "base/mutant.h"
 #include "base/prefix_filter.h"
 #include "base/time_units.h"
+#include "storage/rocks_blobs.h"
 #include "storage/rocks_compaction.h"
 #include "storage/rocks_db.h"
 #include "storage/rocks_failure.h"
@@ -27,6 +28,7 @@ struct rocks_counters {
     atomic_uint_least64_t gets, gets_missed_memory, puts, commits, syncs, scans;
     atomic_uint_least64_t deletes[STORAGE_FAMILIES_COUNT];
     atomic_uint_least64_t commit_bytes;
+    atomic_uint_least64_t failed_writes; /* Of rocks_on_failed_write. */
 };
 
 struct rocks {
@@ -38,6 +40,7 @@ struct rocks {
     rocksdb_writeoptions_t *write;
     rocksdb_writebatch_t *batch; /* The open batch. Only the event loop uses it. */
     const rocksdb_snapshot_t *snapshots[STORAGE_SNAPSHOTS_MAX]; /* By number - 1; NULL: none. */
+    bool has_large_values, writes_blobs;                        /* See rocks_allow_blobs. */
     struct rocks_counters counters;
     struct rocks_failures failures;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
@@ -157,6 +160,7 @@ static void put(struct storage *storage, enum storage_family family, struct byte
     rocksdb_writebatch_put_cf(rocks->batch, rocks->db.families[family], (const char *)key.data,
                               key.size, (const char *)value.data, value.size);
     count(&rocks->counters.puts, 1);
+    rocks->has_large_values |= family == STORAGE_DATA && value.size >= ROCKS_BLOB_SIZE_MIN;
 }
 
 static void del(struct storage *storage, enum storage_family family, struct bytes key)
@@ -206,9 +210,7 @@ static enum err commit(struct storage *storage)
 
 static uint64_t property(struct rocks *rocks, enum storage_family family, const char *name)
 {
-    uint64_t value = 0;
-    (void)rocksdb_property_int_cf(rocks->db.handle, rocks->db.families[family], name, &value);
-    return value;
+    return rocks_db_property(&rocks->db, family, name);
 }
 
 /* Check for failed flushes and compactions, which the C API only counts. After most such failures
@@ -452,19 +454,21 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .syncs = atomic_load(&counters->syncs),
         .scans = atomic_load(&counters->scans),
         .commit_bytes = atomic_load(&counters->commit_bytes),
-        .background_errors = property(rocks, STORAGE_DATA, "rocksdb.background-errors"),
+        .background_errors = property(rocks, STORAGE_DATA, "rocksdb.background-errors") +
+                             atomic_load(&counters->failed_writes),
         .compactions_failed = atomic_load(&rocks->compactions_failed),
         .write_stopped = property(rocks, STORAGE_DATA, "rocksdb.is-write-stopped") != 0,
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
         .compactions_running = property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions"),
         .level0_files = level0_files(rocks),
         .cache_bytes = rocks_filters_count_bytes(&rocks->db),
+        .garbage_bytes = property(rocks, STORAGE_DATA, "rocksdb.live-blob-file-garbage-size"),
         .unflushed_bytes = property(rocks, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables"),
     };
     out->memory_bytes = out->cache_bytes;
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
         out->deletes += atomic_load(&counters->deletes[family]);
-        out->disk_bytes += property(rocks, family, "rocksdb.live-sst-files-size");
+        out->disk_bytes += rocks_count_bytes(storage, family);
         uint64_t debt = property(rocks, family, "rocksdb.estimate-pending-compaction-bytes");
         uint64_t upper = debt > 0 ? upper_levels_bytes(rocks, family) : 0;
         out->compaction_debt_bytes += debt;
@@ -525,6 +529,7 @@ void rocks_reopen(struct storage *storage)
         rocks_failure_exit(text);
     }
     buf_release(&message);
+    rocks->writes_blobs = false;
     atomic_store(&rocks->compactions_failed, 0); /* RocksDB's count of errors has restarted. */
     pthread_rwlock_unlock(&rocks->db_lock);
 }
@@ -616,6 +621,15 @@ enum err rocks_set_compaction(struct storage *storage, bool on)
     return set_option(storage, "disable_auto_compactions", on ? "false" : "true");
 }
 
+void rocks_allow_blobs(struct storage *storage)
+{
+    struct rocks *rocks = rocks_of(storage);
+
+    if (rocks->has_large_values && !rocks->writes_blobs) {
+        rocks->writes_blobs = rocks_blobs_configure(storage, 0 /* moved_count */) == OK;
+    }
+}
+
 void rocks_reclaim_space(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
@@ -690,13 +704,23 @@ enum err rocks_compact(struct storage *storage)
 uint64_t rocks_count_bytes(struct storage *storage, enum storage_family family)
 {
     ASSERT(storage->functions == &rocks_functions);
-    return property(rocks_of(storage), family, "rocksdb.live-sst-files-size");
+    return property(rocks_of(storage), family, "rocksdb.live-sst-files-size") +
+           property(rocks_of(storage), family, "rocksdb.live-blob-file-size");
 }
 
 uint64_t rocks_count_deletes(struct storage *storage, enum storage_family family)
 {
     ASSERT(storage->functions == &rocks_functions);
     return atomic_load(&rocks_of(storage)->counters.deletes[family]);
+}
+
+enum err rocks_on_failed_write(struct storage *storage, const char *what, char *status)
+{
+    struct rocks *rocks = rocks_of(storage);
+    enum err err = rocks_failure_on_write(&rocks->failures, what, status);
+
+    atomic_fetch_add(&rocks->counters.failed_writes, 1);
+    return err;
 }
 
 const struct rocks_db *rocks_db_of(struct storage *storage)

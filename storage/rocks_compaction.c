@@ -18,16 +18,18 @@ enum {
     SHRINKING_DIVISOR = 2,
     SHRINKING_PACE = 100,
     DELETED_DIVISOR = 4, /* The divisor for the entries of the other families. */
+    /* The garbage that may stay in blob files, as a part of the data family: usually, after a mass
+     * deletion, and on a full disk. A byte of garbage costs up to so many bytes of writes. */
+    GARBAGE_DIVISOR = 3,
+    GARBAGE_SHRUNK_DIVISOR = 2 * SHRUNK_DIVISOR,
+    GARBAGE_FULL_DIVISOR = 100,
+    /* A sweep rewrites all table files, so it should empty blob files of several times their size.
+     * The smallest sweep fits in the space that any compaction needs. */
+    SWEEP_TABLES_FACTOR = 4,
+    SWEEP_BUFFERS_MIN = UPPER_BUFFERS / 2,
+    SMALL_FILES_MAX = 128,
     ARENA_SIZE = 4096,
 };
-
-static uint64_t property(const struct rocks_db *db, enum storage_family family, const char *name)
-{
-    uint64_t value = 0;
-
-    (void)rocksdb_property_int_cf(db->handle, db->families[family], name, &value);
-    return value;
-}
 
 static void plan_init(struct rocks_plan *plan)
 {
@@ -67,14 +69,14 @@ static void plan_cut(struct rocks_plan *plan, struct rocks_step *step,
 /* Add steps that cover a family. They end where files of the last level end, because that level has
  * most of the data. The other levels are assumed to be spread like it. */
 static void plan_family(struct rocks_plan *plan, const struct rocks_db *db,
-                        enum storage_family family)
+                        enum storage_family family, uint64_t steps_min)
 {
     rocksdb_column_family_metadata_t *all =
         rocksdb_get_column_family_metadata_cf(db->handle, db->families[family]);
     rocksdb_level_metadata_t *level = rocksdb_column_family_metadata_get_level_metadata(
         all, rocksdb_column_family_metadata_get_level_count(all) - 1);
     uint64_t total = rocksdb_column_family_metadata_get_size(all), planned = 0;
-    uint64_t step_bytes = MIN(total / STEPS_MIN, STEP_BUFFERS_MAX * db->write_buffer_bytes);
+    uint64_t step_bytes = MIN(total / steps_min, STEP_BUFFERS_MAX * db->write_buffer_bytes);
     double scale = (double)total / (double)MAX(rocksdb_level_metadata_get_size(level), 1);
     struct rocks_step step = {.family = family};
 
@@ -93,6 +95,18 @@ static void plan_family(struct rocks_plan *plan, const struct rocks_db *db,
     rocksdb_column_family_metadata_destroy(all);
 }
 
+/* Change the bytes of the steps in proportion, so that their sum is about `bytes`. */
+static void plan_scale(struct rocks_plan *plan, uint64_t bytes)
+{
+    double scale = (double)bytes / (double)MAX(plan->bytes, 1);
+
+    plan->bytes = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        plan->steps[i].bytes = (uint64_t)(scale * (double)plan->steps[i].bytes);
+        plan->bytes += plan->steps[i].bytes;
+    }
+}
+
 static bool has_last_level(const struct rocks_db *db, enum storage_family family)
 {
     char *files =
@@ -108,11 +122,12 @@ void rocks_plan_all(struct storage *storage, bool rewrites_all, struct rocks_pla
     const struct rocks_db *db = rocks_db_of(storage);
 
     plan_init(plan);
+    plan->gc.files = ROCKS_BLOB_FILES_ALL;
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
         /* A file that overlaps no other is only moved down, with its deletion markers. */
         bool rewrites = rewrites_all || !has_last_level(db, family);
         size_t first = plan->count;
-        plan_family(plan, db, family);
+        plan_family(plan, db, family, STEPS_MIN);
         for (size_t i = first; i < plan->count; i++) {
             plan->steps[i].rewrites_all = rewrites;
         }
@@ -187,8 +202,10 @@ static void plan_data(struct rocks_plan *plan, const struct rocks_db *db,
     uint64_t sum = sum_of(shrinkage), left[STORAGE_RANGES_COUNT];
     bool is_shrinking = sum > planner->shrinkage + sum / SHRINKING_PACE;
     uint64_t divisor = is_shrinking ? SHRINKING_DIVISOR : SHRUNK_DIVISOR;
-    uint64_t size = property(db, STORAGE_DATA, "rocksdb.live-sst-files-size") +
-                    property(db, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables");
+    uint64_t blob_bytes = rocks_blobs_totals(db).live_bytes;
+    uint64_t size = blob_bytes +
+                    rocks_db_property(db, STORAGE_DATA, "rocksdb.live-sst-files-size") +
+                    rocks_db_property(db, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables");
     uint64_t least = MIN(size, UPPER_BUFFERS * db->write_buffer_bytes) / divisor;
     bool is_unchanged = planner->is_settled && sum == planner->shrinkage;
 
@@ -198,14 +215,18 @@ static void plan_data(struct rocks_plan *plan, const struct rocks_db *db,
         return;
     }
     memcpy(left, shrinkage, sizeof(left));
-    plan_family(plan, db, STORAGE_DATA);
+    plan_family(plan, db, STORAGE_DATA, STEPS_MIN);
+    plan_scale(plan, plan->bytes + blob_bytes);
     keep_shrunk(plan, left, divisor);
-    if (sum - sum_of(left) <= least) {
+    uint64_t shrunk = sum - sum_of(left);
+    if (shrunk <= least) {
         plan->count = plan->bytes = 0;
         return;
     }
     memcpy(shrinkage, left, sizeof(left));
-    planner->shrinkage = sum_of(left);
+    planner->shrinkage = sum - shrunk;
+    plan->gc.files = ROCKS_BLOB_FILES_ALL;
+    plan->gc.garbage_bytes_max = (size - MIN(shrunk, size)) / GARBAGE_SHRUNK_DIVISOR;
 }
 
 void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
@@ -221,17 +242,104 @@ void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
         planner->deletes_seen[family] = deletes;
         if (has_paused && rocks_count_bytes(storage, family) >= db->write_buffer_bytes &&
             deletes - planner->deletes_planned[family] >
-                property(db, family, "rocksdb.estimate-num-keys") / DELETED_DIVISOR) {
+                rocks_db_property(db, family, "rocksdb.estimate-num-keys") / DELETED_DIVISOR) {
             planner->deletes_planned[family] = deletes;
-            plan_family(plan, db, family);
+            plan_family(plan, db, family, STEPS_MIN);
         }
     }
 }
 
-enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *step)
+/* A flush writes a blob file even for one value, so the files can multiply without any garbage.
+ * Return true if they are too many for a data family of `size` bytes. A sweep merges them. */
+static bool has_small_files(const struct rocks_db *db, struct rocks_blob_totals blobs,
+                            uint64_t size)
+{
+    return blobs.files_count > SMALL_FILES_MAX + 2 * size / db->write_buffer_bytes;
+}
+
+bool rocks_plan_garbage(struct storage *storage, struct rocks_planner *planner,
+                        uint64_t spare_bytes, struct rocks_plan *plan)
 {
     const struct rocks_db *db = rocks_db_of(storage);
-    uint64_t errors = property(db, STORAGE_DATA, "rocksdb.background-errors");
+    struct rocks_blob_totals blobs = rocks_blobs_totals(db);
+    uint64_t size = rocks_count_bytes(storage, STORAGE_DATA);
+    uint64_t allowed = MAX(size / GARBAGE_DIVISOR, SWEEP_BUFFERS_MIN * db->write_buffer_bytes);
+
+    allowed = MAX(MIN(allowed, spare_bytes), size / GARBAGE_FULL_DIVISOR);
+    if (!planner->has_live_bytes_min || blobs.live_bytes < planner->live_bytes_min) {
+        planner->has_live_bytes_min = true;
+        planner->live_bytes_min = blobs.live_bytes;
+    }
+    /* References are too small to fill a level, so among many small keys a new one may not meet the
+     * one that it replaces for a long time. Any growth may therefore be garbage. */
+    uint64_t growth = blobs.live_bytes - planner->live_bytes_min;
+    if (blobs.garbage_bytes + growth <= allowed && !has_small_files(db, blobs, size)) {
+        return false;
+    }
+    planner->has_live_bytes_min = false;
+    plan_init(plan);
+    /* Writes may add garbage as fast as it is removed, and other plans must get their turn. */
+    plan->gc = (struct rocks_gc){.files = ROCKS_BLOB_FILES_ALL,
+                                 .files_max = blobs.files_count / 2,
+                                 .garbage_bytes_max = allowed};
+    if (blobs.garbage_bytes == 0) {
+        /* The store may only be growing, which a compaction shows without moving any value. */
+        plan_family(plan, db, STORAGE_DATA, 1 /* steps_min */);
+    } else {
+        plan->gc.suspected_bytes = growth;
+    }
+    return true;
+}
+
+/* Return how many blob files a sweep may empty. RocksDB is told only a fraction of the files, and
+ * goes on to the next ones when the oldest are gone, so every file is assumed to be full. */
+static uint64_t sweep_files_max(const struct rocks_db *db, struct rocks_blob_totals blobs,
+                                uint64_t spare_bytes)
+{
+    uint64_t tables = rocks_db_property(db, STORAGE_DATA, "rocksdb.live-sst-files-size");
+    uint64_t total = blobs.live_bytes + blobs.garbage_bytes;
+    uint64_t bytes = MIN(SWEEP_TABLES_FACTOR * tables, MIN(tables + total, spare_bytes) / 2);
+    uint64_t file_size = MAX(rocks_blobs_file_size(db), total / blobs.files_count);
+
+    bytes = MAX(bytes, SWEEP_BUFFERS_MIN * db->write_buffer_bytes);
+    return blobs.live_bytes <= bytes ? UINT64_MAX : MAX(bytes / file_size, 1);
+}
+
+enum err rocks_plan_sweep(struct storage *storage, struct rocks_gc *gc, uint64_t spare_bytes,
+                          struct rocks_plan *plan)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+    struct rocks_blob_totals blobs = rocks_blobs_totals(db);
+    bool is_wasteful = blobs.garbage_bytes + gc->suspected_bytes > gc->garbage_bytes_max ||
+                       has_small_files(db, blobs, rocks_count_bytes(storage, STORAGE_DATA));
+
+    plan_init(plan);
+    gc->suspected_bytes = 0;
+    if (gc->files.count == 0 || blobs.files_count == 0 || !is_wasteful) {
+        gc->files = (struct rocks_blob_files){0};
+        return OK;
+    }
+    enum err err = rocks_blobs_find(db, gc->files, &gc->files);
+    if (err != OK || gc->files.count <= gc->files_max) {
+        return err;
+    }
+    struct rocks_blob_files swept = {sweep_files_max(db, blobs, spare_bytes), gc->files.last};
+    err = rocks_blobs_find(db, swept, &swept);
+    if (err != OK || swept.count == 0) {
+        return err;
+    }
+    plan_family(plan, db, STORAGE_DATA, 1 /* steps_min */);
+    plan_scale(plan, (blobs.live_bytes + blobs.garbage_bytes) / blobs.files_count * swept.count);
+    for (size_t i = 0; i < plan->count; i++) {
+        plan->steps[i].rewrites_all = true;
+        plan->steps[i].blob_last = swept.last;
+    }
+    return OK;
+}
+
+static enum err compact_range(const struct rocks_db *db, const struct rocks_step *step)
+{
+    uint64_t errors = rocks_db_property(db, STORAGE_DATA, "rocksdb.background-errors");
     rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
 
     rocksdb_compactoptions_set_bottommost_level_compaction(
@@ -242,7 +350,30 @@ enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *
                                  (const char *)step->last.data, step->last.size);
     rocksdb_compactoptions_destroy(options);
     /* The C function returns no status, so only the error counter reveals a failure. */
-    return property(db, STORAGE_DATA, "rocksdb.background-errors") == errors ? OK : ERR_IO;
+    return rocks_db_property(db, STORAGE_DATA, "rocksdb.background-errors") == errors ? OK : ERR_IO;
+}
+
+enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *step)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+
+    if (step->blob_last != 0) {
+        /* Files come and go during a sweep, so each step computes their fraction again. */
+        struct rocks_blob_files files = {.count = UINT64_MAX, .last = step->blob_last};
+        enum err err = rocks_blobs_find(db, files, &files);
+        if (err != OK || files.count == 0) {
+            return err;
+        }
+        if (rocks_blobs_configure(storage, files.count) != OK) {
+            return ERR_IO;
+        }
+    }
+    return compact_range(db, step);
+}
+
+enum err rocks_compaction_end_sweep(struct storage *storage)
+{
+    return rocks_blobs_configure(storage, 0 /* moved_count */);
 }
 
 void rocks_compaction_abort(struct storage *storage)
@@ -264,9 +395,9 @@ void rocks_compaction_resume_flush(struct storage *storage)
     char *status = NULL;
 
     /* Only the data family lets full memtables wait for each other. */
-    if (property(db, STORAGE_DATA, "rocksdb.num-immutable-mem-table") == 0 ||
-        property(db, STORAGE_DATA, "rocksdb.num-running-flushes") > 0 ||
-        property(db, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
+    if (rocks_db_property(db, STORAGE_DATA, "rocksdb.num-immutable-mem-table") == 0 ||
+        rocks_db_property(db, STORAGE_DATA, "rocksdb.num-running-flushes") > 0 ||
+        rocks_db_property(db, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
         return;
     }
     rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();

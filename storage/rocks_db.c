@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "storage/directory.h"
+#include "storage/rocks_blobs.h"
 #include "storage/rocks_filters.h"
 #include "storage/rocks_wal.h"
 
@@ -417,6 +418,17 @@ static rocksdb_options_t *pin_partitions(rocksdb_options_t *base)
     return options;
 }
 
+/* These options have no effect before rocks_blobs_configure. With RocksDB's default cutoff, every
+ * compaction would move the values of the oldest quarter of the files, even without garbage. */
+static void set_blob_options(rocksdb_options_t *options, const struct rocks_db *db)
+{
+    rocksdb_options_set_min_blob_size(options, ROCKS_BLOB_SIZE_MIN);
+    rocksdb_options_set_blob_file_size(options, rocks_blobs_file_size(db));
+    rocksdb_options_set_blob_compression_type(options, rocksdb_lz4_compression);
+    rocksdb_options_set_enable_blob_gc(options, 1);
+    rocksdb_options_set_blob_gc_age_cutoff(options, 0);
+}
+
 /* Open db->handle and db->families. Return NULL, or a RocksDB status that the caller frees. */
 static char *open_database(struct rocks_db *db, const struct rocks_options *from)
 {
@@ -442,6 +454,7 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
         }
     }
     db->write_buffer_bytes = write_buffer_bytes;
+    set_blob_options(options[STORAGE_DATA], db);
     db->handle = rocksdb_open_column_families(global, db->directory, STORAGE_FAMILIES_COUNT, names,
                                               (const rocksdb_options_t *const *)options,
                                               db->families, &status);
@@ -506,10 +519,23 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
      * most files when they are first read, so a wrong setting takes little memory. */
     bool holds = rocks_filters_may_be_whole(db->directory);
     err = open_as(db, holds ? ROCKS_FILTERS_HELD : ROCKS_FILTERS_CACHED, message);
+    if (err == OK && rocks_blobs_are_incomplete(db)) {
+        rocks_db_close(db);
+        return open_failed(options->directory, "Corruption: a blob file is missing or truncated",
+                           message);
+    }
     if (err != OK || rocks_filters_should_hold(db) == holds) {
         return err;
     }
     return rocks_db_reopen(db, holds ? ROCKS_FILTERS_REWRITING : ROCKS_FILTERS_HELD, message);
+}
+
+uint64_t rocks_db_property(const struct rocks_db *db, enum storage_family family, const char *name)
+{
+    uint64_t value = 0;
+
+    (void)rocksdb_property_int_cf(db->handle, db->families[family], name, &value);
+    return value;
 }
 
 int rocks_db_peek_meta(const char *directory, struct bytes name)

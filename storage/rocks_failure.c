@@ -19,7 +19,9 @@ static enum err err_of_status(const char *status)
     if (strncmp(status, "Result incomplete", 17) == 0) {
         return ERR_WOULD_BLOCK;
     }
-    return strncmp(status, "Corruption", 10) == 0 ? ERR_CORRUPT : ERR_IO;
+    /* RocksDB opens some files only when it first reads them. */
+    bool is_missing = strstr(status, "No such file") != NULL;
+    return is_missing || strncmp(status, "Corruption", 10) == 0 ? ERR_CORRUPT : ERR_IO;
 }
 
 void rocks_failure_note(struct rocks_failures *failures, const char *what, const char *status)

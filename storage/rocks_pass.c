@@ -45,6 +45,9 @@ static void save(const struct rocks_pass *pass)
         if (step->first.size > 0) {
             memcpy(file + KEY_AT, step->first.data, file[KEY_SIZE_AT]);
         }
+    } else if (pass->blobs.count > 0) {
+        file[KEY_SIZE_AT] = sizeof(pass->blobs.last);
+        be64_set(file + KEY_AT, pass->blobs.last);
     }
     int fd = open(pass->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd >= 0) {
@@ -82,6 +85,9 @@ static void load(struct rocks_pass *pass, struct storage *storage)
     pass->began_s = is_valid ? be64_at(file) : UINT64_MAX;
     if (is_valid && file[FAMILY_AT] < STORAGE_FAMILIES_COUNT) {
         begin_at(pass, storage, file[FAMILY_AT], (struct bytes){file + KEY_AT, file[KEY_SIZE_AT]});
+    } else if (is_valid && file[KEY_SIZE_AT] == sizeof(pass->blobs.last)) {
+        pass->blobs =
+            (struct rocks_blob_files){.count = UINT64_MAX, .last = be64_at(file + KEY_AT)};
     }
 }
 
@@ -95,7 +101,8 @@ size_t rocks_pass_count_due(struct rocks_pass *pass, struct storage *storage, ui
         save(pass);
     }
     if (pass->plan.count == 0) {
-        if (now_s - pass->began_s < pass->age_s - pass->age_s / MARGIN_DIVISOR) {
+        if (pass->blobs.count > 0 ||
+            now_s - pass->began_s < pass->age_s - pass->age_s / MARGIN_DIVISOR) {
             return 0;
         }
         pass->began_s = now_s;
@@ -104,8 +111,9 @@ size_t rocks_pass_count_due(struct rocks_pass *pass, struct storage *storage, ui
         begin_at(pass, storage, STORAGE_DATA, (struct bytes){0});
         save(pass);
     }
-    double seconds_per_byte =
-        (double)pass->age_s / DURATION_DIVISOR / (double)MAX(pass->plan.bytes, 1);
+    bool has_blobs = rocks_blobs_totals(rocks_db_of(storage)).files_count > 0;
+    double seconds_per_byte = (double)pass->age_s / DURATION_DIVISOR / (has_blobs ? 2 : 1) /
+                              (double)MAX(pass->plan.bytes, 1);
     size_t end = pass->next;
     for (uint64_t bytes = pass->done_bytes;
          end < pass->plan.count &&
@@ -121,7 +129,34 @@ void rocks_pass_advance(struct rocks_pass *pass)
     ASSERT(pass->next < pass->plan.count);
     pass->done_bytes += pass->plan.steps[pass->next++].bytes;
     if (pass->next == pass->plan.count) {
+        pass->blobs = pass->plan.gc.files;
+        pass->blobs_count_first = 0;
         rocks_pass_release(pass);
+    }
+    save(pass);
+}
+
+bool rocks_pass_is_gc_due(const struct rocks_pass *pass, uint64_t now_s, struct rocks_gc *gc)
+{
+    uint64_t duration_s = pass->age_s / DURATION_DIVISOR;
+    uint64_t left_s = duration_s - MIN(now_s - pass->began_s, duration_s);
+    uint64_t files_max = pass->blobs_count_first * 2 * left_s / MAX(duration_s, 1);
+
+    if (pass->blobs.count <= files_max) {
+        return false;
+    }
+    /* The pace depends on the number of files, so the first collection only counts them. */
+    bool only_counts = pass->blobs_count_first == 0 && left_s > 0;
+    *gc =
+        (struct rocks_gc){.files = pass->blobs, .files_max = only_counts ? UINT64_MAX : files_max};
+    return true;
+}
+
+void rocks_pass_advance_gc(struct rocks_pass *pass, const struct rocks_gc *gc)
+{
+    pass->blobs = gc->files;
+    if (pass->blobs_count_first == 0 && gc->files.count != UINT64_MAX) {
+        pass->blobs_count_first = gc->files.count;
     }
     save(pass);
 }

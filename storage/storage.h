@@ -77,10 +77,11 @@ struct storage_stats {
     uint64_t background_errors; /* rocksdb.background-errors */
     /* Background errors that were compactions out of space. These lose no data. */
     uint64_t compactions_failed;
-    uint64_t disk_bytes;            /* Live SST bytes. */
-    uint64_t unflushed_bytes;       /* Size of the STORAGE_DATA memtables. */
-    uint64_t memory_bytes;          /* Memtables, block cache and index blocks. */
-    uint64_t cache_bytes;           /* The part of memory_bytes that is not memtables. */
+    uint64_t disk_bytes;      /* Size of the table and blob files in use. */
+    uint64_t garbage_bytes;   /* The part of disk_bytes that is known garbage in blob files. */
+    uint64_t unflushed_bytes; /* Size of the STORAGE_DATA memtables. */
+    uint64_t memory_bytes;    /* Memtables, block cache and index blocks. */
+    uint64_t cache_bytes;     /* The part of memory_bytes that is not memtables. */
     uint64_t compaction_debt_bytes; /* What compaction must rewrite to restore the level sizes. */
     /* The free space that the largest due or running compaction may need, to the nearest MB. */
     uint64_t compaction_space_bytes;

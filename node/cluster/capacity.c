@@ -22,7 +22,8 @@ uint64_t capacity_used_bytes(const struct capacity *capacity)
 {
     const struct storage_stats *storage = &capacity->env->shell.storage;
 
-    return storage->disk_bytes + storage->unflushed_bytes;
+    return storage->disk_bytes - MIN(storage->garbage_bytes, storage->disk_bytes) +
+           storage->unflushed_bytes;
 }
 
 uint64_t capacity_bytes_per_replica(const struct capacity *capacity, uint32_t replicas_count)

@@ -34,7 +34,7 @@ struct capacity {
 
 /* Return the bytes that a member has available for partitions, or UINT64_MAX if it cannot know. */
 uint64_t capacity_available_bytes(const struct capacity *capacity, uint16_t member);
-/* Return the size of this node's store in bytes. */
+/* Return the size of this node's store in bytes, without the garbage of its blob files. */
 uint64_t capacity_used_bytes(const struct capacity *capacity);
 /* Return the number of complete replicas on the live members. This visits every partition. */
 uint32_t capacity_count_live_replicas(const struct capacity *capacity);

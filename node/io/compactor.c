@@ -44,30 +44,78 @@ static uint64_t stored_bytes(struct storage *storage)
     return stats.disk_bytes + stats.unflushed_bytes;
 }
 
+/* The state of the thread. */
+struct worker {
+    struct compactor *compactor;
+    uint64_t pause_ns; /* Precedes the next step. */
+    bool is_stopped;
+    enum err err;
+};
+
+static bool can_continue(const struct worker *worker)
+{
+    return worker->err == OK && !worker->is_stopped;
+}
+
+static void run_step(struct worker *worker, const struct rocks_step *step)
+{
+    struct compactor *compactor = worker->compactor;
+
+    worker->is_stopped = wait_for_stop(compactor, worker->pause_ns);
+    if (!worker->is_stopped) {
+        uint64_t began_ns = uv_hrtime();
+        worker->err = rocks_compaction_run(compactor->storage, step);
+        atomic_fetch_add(&compactor->done_bytes, step->bytes);
+        bool pauses =
+            compactor->reason != COMPACTOR_REQUEST && compactor->reason != COMPACTOR_GARBAGE;
+        worker->pause_ns = pauses ? uv_hrtime() - began_ns : 0;
+    }
+}
+
+/* Run the next sweep of the garbage collection. Return false if there is none. */
+static bool run_sweep(struct worker *worker)
+{
+    struct compactor *compactor = worker->compactor;
+    uint64_t spare_bytes = atomic_load(&compactor->spare_bytes);
+    struct rocks_plan sweep;
+
+    worker->err = rocks_plan_sweep(compactor->storage, &compactor->gc, spare_bytes, &sweep);
+    for (size_t i = 0; i < sweep.count && can_continue(worker); i++) {
+        if (spare_bytes > 0 && atomic_load(&compactor->spare_bytes) == 0) {
+            break; /* Writes have taken the space for this sweep. The next one is smaller. */
+        }
+        run_step(worker, &sweep.steps[i]);
+    }
+    bool has_run = sweep.count > 0;
+    if (has_run && rocks_compaction_end_sweep(compactor->storage) != OK) {
+        worker->err = ERR_IO;
+    }
+    rocks_plan_release(&sweep);
+    return has_run;
+}
+
 static void run(void *context)
 {
     struct compactor *compactor = context;
-    uint64_t before = stored_bytes(compactor->storage), pause_ns = 0;
-    enum err err = rocks_flush(compactor->storage);
+    uint64_t before = stored_bytes(compactor->storage);
+    struct worker worker = {.compactor = compactor, .err = rocks_flush(compactor->storage)};
 
-    for (size_t i = 0; i < compactor->count && err == OK && !wait_for_stop(compactor, pause_ns);
-         i++) {
-        uint64_t began_ns = uv_hrtime();
-        err = rocks_compaction_run(compactor->storage, &compactor->steps[i]);
-        atomic_fetch_add(&compactor->done_bytes, compactor->steps[i].bytes);
-        atomic_fetch_add(&compactor->done_count, err == OK);
-        pause_ns = compactor->is_forced ? 0 : uv_hrtime() - began_ns;
+    for (size_t i = 0; i < compactor->count && can_continue(&worker); i++) {
+        run_step(&worker, &compactor->steps[i]);
+        atomic_fetch_add(&compactor->done_count, can_continue(&worker));
+    }
+    while (can_continue(&worker) && run_sweep(&worker)) {
     }
     rocks_compaction_wake(compactor->storage);
     uint64_t after = stored_bytes(compactor->storage);
     compactor->freed_bytes = before - MIN(after, before);
-    compactor->err = err;
+    compactor->err = worker.err;
     atomic_store(&compactor->is_done, true);
 }
 
-/* Run `count` steps of compactor->plan, or else of the pass. */
+/* Run `count` steps of compactor->plan, or else of the pass, and then compactor->gc. */
 static void start(struct compactor *compactor, const struct rocks_step *steps, size_t count,
-                  bool is_forced)
+                  enum compactor_reason reason)
 {
     ASSERT(!compactor->is_running);
     compactor->steps = steps;
@@ -75,13 +123,19 @@ static void start(struct compactor *compactor, const struct rocks_step *steps, s
     compactor->recorded = 0;
     atomic_store(&compactor->done_count, 0);
     compactor->is_running = true;
-    compactor->is_forced = is_forced;
+    compactor->reason = reason;
     compactor->is_stopping = false;
     atomic_store(&compactor->done_bytes, 0);
     atomic_store(&compactor->is_done, false);
     (void)sem_init(&compactor->stop, 0, 0);
     int result = uv_thread_create(&compactor->thread, run, compactor);
     ASSERT(result == 0);
+}
+
+static void start_plan(struct compactor *compactor, enum compactor_reason reason)
+{
+    compactor->gc = compactor->plan.gc;
+    start(compactor, compactor->plan.steps, compactor->plan.count, reason);
 }
 
 static void ask_to_stop(struct compactor *compactor)
@@ -96,14 +150,18 @@ static void join(struct compactor *compactor)
 {
     uv_thread_join(&compactor->thread);
     (void)sem_destroy(&compactor->stop);
-    if (!compactor->is_pass && compactor->count > 0) {
+    if (compactor->reason != COMPACTOR_AGE && compactor->reason != COMPACTOR_REOPENING) {
         rocks_plan_release(&compactor->plan);
+    } else if (compactor->reason == COMPACTOR_AGE && compactor->count == 0) {
+        rocks_pass_advance_gc(&compactor->pass, &compactor->gc);
     }
-    if (compactor->rewrites_all && atomic_load(&compactor->done_count) == compactor->count &&
+    bool rewrites_all =
+        compactor->reason == COMPACTOR_REQUEST || compactor->reason == COMPACTOR_FILTERS;
+    if (rewrites_all && atomic_load(&compactor->done_count) == compactor->count &&
         !compactor->is_stopping) { /* An aborted step counts as done. */
         rocks_on_rewritten(compactor->storage);
     }
-    compactor->is_running = compactor->is_pass = compactor->rewrites_all = false;
+    compactor->is_running = false;
 }
 
 /* Report the progress of the running plan, and join its thread once it is done. */
@@ -113,12 +171,16 @@ static void follow(struct compactor *compactor, bool has_space)
     bool is_done = atomic_load(&compactor->is_done);
 
     /* The thread reads no step that it has counted, so the last call may free them. */
-    for (; compactor->is_pass && compactor->recorded < atomic_load(&compactor->done_count);
+    for (; compactor->reason == COMPACTOR_AGE &&
+           compactor->recorded < atomic_load(&compactor->done_count);
          compactor->recorded++) {
         rocks_pass_advance(&compactor->pass);
     }
-    if (compactor->is_forced && !compactor->is_stopping) {
-        report->done_bytes = atomic_load(&compactor->done_bytes);
+    if (compactor->reason == COMPACTOR_REQUEST && !compactor->is_stopping) {
+        /* The bytes of a sweep are an estimate, and files without garbage need none. */
+        uint64_t done_bytes =
+            is_done && compactor->err == OK ? UINT64_MAX : atomic_load(&compactor->done_bytes);
+        report->done_bytes = MIN(done_bytes, report->total_bytes);
         if (is_done) {
             report->state = compactor->err == OK ? COMPACTION_DONE : COMPACTION_FAILED;
             report->freed_bytes = compactor->freed_bytes;
@@ -136,13 +198,6 @@ static void follow(struct compactor *compactor, bool has_space)
     rocks_compaction_resume_flush(compactor->storage);
 }
 
-static void start_rewrite(struct compactor *compactor, bool is_forced)
-{
-    rocks_plan_all(compactor->storage, true /* rewrites_all */, &compactor->plan);
-    compactor->rewrites_all = true;
-    start(compactor, compactor->plan.steps, compactor->plan.count, is_forced);
-}
-
 static void start_requested(struct compactor *compactor, bool has_space)
 {
     compactor->is_requested = false;
@@ -151,27 +206,35 @@ static void start_requested(struct compactor *compactor, bool has_space)
         compactor->report.state = COMPACTION_NO_SPACE;
         return;
     }
-    start_rewrite(compactor, true /* is_forced */);
-    compactor->report.total_bytes = compactor->plan.bytes;
+    rocks_plan_all(compactor->storage, true /* rewrites_all */, &compactor->plan);
+    struct storage_stats stats;
+    storage_stats(compactor->storage, &stats);
+    compactor->report.total_bytes = stats.disk_bytes;
+    start_plan(compactor, COMPACTOR_REQUEST);
 }
 
-/* Start the steps of the pass that are due, if any. */
-static void start_pass(struct compactor *compactor)
+/* Start the steps or the garbage collection of the pass. Return false if neither is due. */
+static bool start_pass(struct compactor *compactor)
 {
     struct rocks_pass *pass = &compactor->pass;
-    size_t count = rocks_pass_count_due(pass, compactor->storage, (uint64_t)time(NULL));
+    uint64_t now_s = (uint64_t)time(NULL);
+    size_t count = rocks_pass_count_due(pass, compactor->storage, now_s);
 
-    compactor->is_pass = count > 0;
-    if (count > 0) {
-        start(compactor, &pass->plan.steps[pass->next], count, false /* is_forced */);
+    compactor->gc = (struct rocks_gc){0};
+    if (count == 0 && !rocks_pass_is_gc_due(pass, now_s, &compactor->gc)) {
+        return false;
     }
+    start(compactor, count > 0 ? &pass->plan.steps[pass->next] : NULL, count, COMPACTOR_AGE);
+    return true;
 }
 
 /* Start a plan if the filters must be rewritten or ranges have shrunk. Return false otherwise. */
 static bool start_needed(struct compactor *compactor, uint64_t *shrinkage)
 {
     if (rocks_needs_rewrite(compactor->storage)) {
-        start_rewrite(compactor, false /* is_forced */);
+        rocks_plan_all(compactor->storage, true /* rewrites_all */, &compactor->plan);
+        compactor->plan.gc = (struct rocks_gc){0}; /* Blob files have no filters. */
+        start_plan(compactor, COMPACTOR_FILTERS);
         return true;
     }
     rocks_plan_shrunk(compactor->storage, &compactor->planner, shrinkage, &compactor->plan);
@@ -179,7 +242,7 @@ static bool start_needed(struct compactor *compactor, uint64_t *shrinkage)
         rocks_plan_release(&compactor->plan);
         return false;
     }
-    start(compactor, compactor->plan.steps, compactor->plan.count, false /* is_forced */);
+    start_plan(compactor, COMPACTOR_SHRINKAGE);
     return true;
 }
 
@@ -193,15 +256,17 @@ static void advance_reopening(struct compactor *compactor, bool has_flushed)
     } else if (has_flushed) {
         rocks_reopen(compactor->storage);
     } else {
-        start(compactor, NULL, 0, false /* is_forced */);
+        compactor->gc = (struct rocks_gc){0};
+        start(compactor, NULL, 0, COMPACTOR_REOPENING);
     }
 }
 
 void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space,
-                    bool is_urgent)
+                    uint64_t spare_bytes)
 {
-    bool was_flushing = compactor->is_running && compactor->count == 0;
+    bool was_flushing = compactor->is_running && compactor->reason == COMPACTOR_REOPENING;
 
+    atomic_store(&compactor->spare_bytes, spare_bytes);
     if (compactor->is_running) {
         follow(compactor, has_space);
     }
@@ -216,9 +281,13 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
         return;
     }
     /* Only idle ticks count, so that neither kind of plan can keep the other from starting. */
-    bool may_plan = ++compactor->ticks % (is_urgent ? PLAN_URGENT_TICKS : PLAN_TICKS) == 0;
-    if (has_space && !(may_plan && start_needed(compactor, shrinkage))) {
-        start_pass(compactor);
+    bool may_plan = ++compactor->ticks % (spare_bytes == 0 ? PLAN_URGENT_TICKS : PLAN_TICKS) == 0;
+    if (!has_space || (may_plan && start_needed(compactor, shrinkage)) || start_pass(compactor)) {
+        return;
+    }
+    if (rocks_plan_garbage(compactor->storage, &compactor->planner, spare_bytes,
+                           &compactor->plan)) {
+        start_plan(compactor, COMPACTOR_GARBAGE);
     }
 }
 

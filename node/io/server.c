@@ -601,7 +601,8 @@ static void on_second(uv_timer_t *handle)
     if (stats.disk_free_bytes != UINT64_MAX) {
         ballast_ensure(server->options, stats.disk_free_bytes);
     }
-    datadir_tick(&server->datadir, stats.disk_free_bytes, node_shrinkage(server->node));
+    datadir_tick(&server->datadir, stats.disk_free_bytes, node_shrinkage(server->node),
+                 node_feature_level(server->node));
     stats.compaction = server->datadir.compactor.report;
     disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);

@@ -23,7 +23,7 @@ struct compaction_report {
         COMPACTION_NO_SPACE,
         COMPACTION_FAILED,
     } state;
-    uint64_t done_bytes, total_bytes; /* Of the table files that existed at its start. */
+    uint64_t done_bytes, total_bytes; /* Of the data files that existed at its start. */
     uint64_t freed_bytes;             /* By how much the store has shrunk, once it is done. */
 };
 

@@ -195,7 +195,7 @@
         "Size of the data on disk.") \
     SAMPLED(disk_used_bytes, shell->storage.disk_bytes + shell->storage.unflushed_bytes, GAUGE, \
         NONE, "ringfort_disk_used_bytes", \
-        "Size of the table files and the data that is not yet flushed.") \
+        "Size of the table files, blob files and unflushed data.") \
     SAMPLED(disk_free_bytes, shell->process_id != 0 ? shell->disk_free_bytes : FIGURE_UNKNOWN, \
         GAUGE, RINGFORT, "ringfort_disk_free_bytes", \
         "Free space on the file system of the data directory.") \

@@ -2,7 +2,9 @@
 #include "storage/rocks_pass.h"
 
 #include <ftw.h>
+#include <glob.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"
@@ -12,6 +14,10 @@ enum {
     KEY_SIZE = 8,
     VALUE_SIZE = 200,
     LARGE_SIZE = 20000,
+    BLOB_SIZE = ROCKS_BLOB_SIZE_MIN,
+    BLOBS = 256,
+    BLOB_EVERY = KEYS / BLOBS,
+    BUFFER_SIZE = 2 * ROCKS_WRITE_BUFFER_BYTES_MIN,
     AGE_S = 2000,
     START_S = 1000000,
 };
@@ -21,6 +27,7 @@ static struct storage *storage;
 static struct rocks_planner planner;
 static uint64_t shrinkage[STORAGE_RANGES_COUNT];
 static struct prng prng;
+static uint64_t sweep_bytes_max; /* The most that one sweep has written. */
 
 static struct bytes key_of(unsigned slot)
 {
@@ -33,10 +40,10 @@ static struct bytes key_of(unsigned slot)
 /* Write a value that cannot be compressed. */
 static void put(enum storage_family family, unsigned slot, size_t size)
 {
-    static uint8_t value[LARGE_SIZE];
+    static uint8_t value[BLOB_SIZE];
 
-    for (size_t at = 0; at < size; at++) {
-        value[at] = (uint8_t)prng_below(&prng, 256);
+    for (size_t at = 0; at < size; at += sizeof(uint64_t)) {
+        be64_set(value + at, prng_next(&prng));
     }
     storage_put(storage, family, key_of(slot), (struct bytes){value, size});
     ck_assert_int_eq(storage_commit(storage), OK);
@@ -49,22 +56,30 @@ static void delete_data(unsigned slot, size_t size)
     shrinkage[slot >> STORAGE_RANGE_SHIFT] += size;
 }
 
+static enum err open_directory(void)
+{
+    struct rocks_options options = {.directory = directory,
+                                    .cache_bytes = 8 << 20,
+                                    .write_buffer_bytes = BUFFER_SIZE,
+                                    .create = true};
+    struct buf message;
+
+    buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = rocks_open(&options, &storage, &message);
+    buf_release(&message);
+    return err;
+}
+
 static void open_store(void)
 {
     const char *temporary = getenv("TMPDIR");
-    struct rocks_options options = {.directory = directory,
-                                    .cache_bytes = 8 << 20,
-                                    .write_buffer_bytes = 2 * ROCKS_WRITE_BUFFER_BYTES_MIN,
-                                    .create = true};
-    struct buf message;
 
     snprintf(parent, sizeof(parent), "%s/test_rocks.XXXXXX",
              temporary != NULL ? temporary : "/tmp");
     ck_assert_ptr_nonnull(mkdtemp(parent));
     snprintf(directory, sizeof(directory), "%s/store", parent);
-    buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
-    ck_assert_int_eq(rocks_open(&options, &storage, &message), OK);
-    buf_release(&message);
+    ck_assert_int_eq(open_directory(), OK);
+    sweep_bytes_max = 0;
     prng_init(&prng, 1);
     planner = (struct rocks_planner){0};
     memset(shrinkage, 0, sizeof(shrinkage));
@@ -109,6 +124,23 @@ static uint64_t written_bytes(void)
     return bytes;
 }
 
+static void run_gc(struct rocks_gc *gc)
+{
+    for (bool has_swept = true; has_swept;) {
+        uint64_t before = written_bytes();
+        struct rocks_plan sweep;
+        ck_assert_int_eq(rocks_plan_sweep(storage, gc, UINT64_MAX, &sweep), OK);
+        for (size_t i = 0; i < sweep.count; i++) {
+            ck_assert_int_eq(rocks_compaction_run(storage, &sweep.steps[i]), OK);
+        }
+        has_swept = sweep.count > 0;
+        ck_assert(!has_swept || rocks_compaction_end_sweep(storage) == OK);
+        rocks_plan_release(&sweep);
+        uint64_t bytes = written_bytes() - before;
+        sweep_bytes_max = MAX(sweep_bytes_max, bytes);
+    }
+}
+
 static void run_plan(struct rocks_plan *plan)
 {
     if (plan->count > 0) {
@@ -117,6 +149,7 @@ static void run_plan(struct rocks_plan *plan)
     for (size_t i = 0; i < plan->count; i++) {
         ck_assert_int_eq(rocks_compaction_run(storage, &plan->steps[i]), OK);
     }
+    run_gc(&plan->gc);
     rocks_plan_release(plan);
 }
 
@@ -207,6 +240,10 @@ static uint64_t continue_pass(uint64_t now_s)
         ck_assert_int_eq(rocks_flush(storage), OK);
         ck_assert_int_eq(rocks_compaction_run(storage, &pass.plan.steps[pass.next]), OK);
         rocks_pass_advance(&pass);
+    }
+    for (struct rocks_gc gc; rocks_pass_is_gc_due(&pass, now_s, &gc);) {
+        run_gc(&gc);
+        rocks_pass_advance_gc(&pass, &gc);
     }
     rocks_pass_release(&pass);
     return written_bytes() - before;
@@ -315,6 +352,186 @@ TEST(the_space_for_a_compaction_follows_the_upper_levels)
     close_store();
 }
 
+static struct rocks_blob_totals blobs(void)
+{
+    return rocks_blobs_totals(rocks_db_of(storage));
+}
+
+static unsigned blob_slot(unsigned number)
+{
+    return number * 7919 % BLOBS * BLOB_EVERY;
+}
+
+/* Write `count` large values to blob files of one write buffer. Return the size of the family. */
+static uint64_t fill_blobs(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        put(STORAGE_DATA, blob_slot(i), BLOB_SIZE);
+        rocks_allow_blobs(storage);
+        ck_assert((i + 1) % (BUFFER_SIZE / BLOB_SIZE) != 0 || rocks_flush(storage) == OK);
+    }
+    ck_assert_int_eq(rocks_compact(storage), OK);
+    ck_assert_uint_ge(blobs().live_bytes, count * BLOB_SIZE);
+    return rocks_count_bytes(storage, STORAGE_DATA);
+}
+
+static void collect_garbage(uint64_t spare_bytes)
+{
+    struct rocks_plan plan;
+
+    while (rocks_plan_garbage(storage, &planner, spare_bytes, &plan)) {
+        run_plan(&plan);
+    }
+}
+
+TEST(a_pass_removes_one_value_from_the_newest_blob_file_without_a_second_copy)
+{
+    uint64_t burst;
+
+    open_store();
+    uint64_t full = fill_blobs(BLOBS);
+    delete_data(blob_slot(BLOBS - 1), 0);
+    ck_assert_uint_lt(age(START_S, &burst), 2 * full);
+    ck_assert_uint_lt(burst, full * 2 / 3);
+    ck_assert_uint_lt(sweep_bytes_max, full / 3);
+    ck_assert_uint_eq(blobs().garbage_bytes, 0);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full - BLOB_SIZE / 2);
+    ck_assert_uint_lt(age(START_S + AGE_S, &burst), full / 100);
+    close_store();
+}
+
+TEST(a_mass_deletion_frees_blob_files_and_a_small_one_does_on_a_full_disk)
+{
+    open_store();
+    uint64_t full = fill_blobs(BLOBS);
+    for (unsigned slot = 0; slot < KEYS / 16; slot += BLOB_EVERY) {
+        delete_data(slot, 0);
+    }
+    ck_assert_int_eq(rocks_compact(storage), OK);
+    collect_garbage(UINT64_MAX);
+    ck_assert_uint_eq(sweep_bytes_max, 0);
+    collect_garbage(0 /* spare_bytes */);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full * 96 / 100);
+    for (unsigned slot = KEYS / 2; slot < KEYS * 3 / 4; slot += BLOB_EVERY) {
+        delete_data(slot, BLOB_SIZE);
+    }
+    (void)idle();
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full * 3 / 4);
+    close_store();
+}
+
+/* Overwrite large values at random, as many as there are, and return the bytes that this writes.
+ * The family must never take twice its first size. */
+static uint64_t overwrite_blobs(uint64_t full)
+{
+    uint64_t before = written_bytes();
+
+    for (unsigned i = 0; i < BLOBS; i++) {
+        if (i % 16 == 0) {
+            ck_assert_int_eq(rocks_flush(storage), OK);
+            collect_garbage(UINT64_MAX);
+            ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), 2 * full);
+        }
+        put(STORAGE_DATA, blob_slot((unsigned)prng_below(&prng, BLOBS)), BLOB_SIZE);
+    }
+    return written_bytes() - before;
+}
+
+TEST(an_overwritten_large_value_is_written_at_most_four_times)
+{
+    open_store();
+    uint64_t full = fill_blobs(BLOBS);
+    (void)overwrite_blobs(full);
+    uint64_t written = overwrite_blobs(full);
+    printf("%.2f bytes written per byte\n", (double)written / (BLOBS * BLOB_SIZE));
+    ck_assert_uint_le(written, 4 * BLOBS * BLOB_SIZE);
+    close_store();
+}
+
+/* The small keys fill two levels, and RocksDB has no reason to compact the upper one. */
+TEST(replaced_large_values_are_freed_among_many_small_keys)
+{
+    open_store();
+    (void)fill(STORAGE_DATA, 0);
+    uint64_t full = fill_blobs(BLOBS);
+    for (unsigned i = 0; i < BLOBS; i++) {
+        collect_garbage(UINT64_MAX);
+        delete_data(blob_slot(i), 0);
+        put(STORAGE_DATA, blob_slot(i) + 1, BLOB_SIZE);
+    }
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    collect_garbage(UINT64_MAX);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full * 3 / 2);
+    close_store();
+}
+
+TEST(small_blob_files_are_merged)
+{
+    enum { FILES = 140 };
+    static const uint8_t zeros[BLOB_SIZE];
+
+    open_store();
+    for (unsigned slot = 0; slot < FILES; slot++) {
+        storage_put(storage, STORAGE_DATA, key_of(slot), (struct bytes){zeros, sizeof(zeros)});
+        ck_assert_int_eq(storage_commit(storage), OK);
+        rocks_allow_blobs(storage);
+        ck_assert_int_eq(rocks_flush(storage), OK);
+    }
+    ck_assert_uint_eq(blobs().files_count, FILES);
+    collect_garbage(UINT64_MAX);
+    ck_assert_uint_lt(blobs().files_count, FILES);
+    close_store();
+}
+
+static void check_reads_are_corrupt(void)
+{
+    struct storage_read read = {.key = key_of(0)};
+    const struct storage_range all = {.entries_max = KEYS, .bytes_max = SIZE_MAX};
+    struct storage_entry *entries;
+    struct arena arena;
+    size_t count;
+    bool more;
+
+    buf_init(&read.value, SIZE_MAX);
+    arena_init(&arena, BLOB_SIZE);
+    ck_assert_int_eq(storage_get(storage, STORAGE_DATA, read.key, STORAGE_TIER_ALL, &read.value),
+                     ERR_CORRUPT);
+    storage_get_many(storage, STORAGE_DATA, &read, 1);
+    ck_assert_int_eq(read.err, ERR_CORRUPT);
+    ck_assert_int_eq(storage_scan(storage, &all, &arena, &entries, &count, &more), ERR_CORRUPT);
+    arena_release(&arena);
+    buf_release(&read.value);
+}
+
+TEST(a_damaged_blob_file_fails_reads_and_an_incomplete_one_fails_the_start)
+{
+    enum { MISSING, TRUNCATED, CHANGED, DAMAGES_COUNT };
+
+    for (int damage = 0; damage < DAMAGES_COUNT; damage++) {
+        char pattern[sizeof(directory) + 8];
+        glob_t found;
+        open_store();
+        (void)fill_blobs(1);
+        snprintf(pattern, sizeof(pattern), "%s/*.blob", directory);
+        ck_assert_int_eq(glob(pattern, 0, NULL, &found), 0);
+        FILE *file = fopen(found.gl_pathv[0], "r+e");
+        ck_assert_ptr_nonnull(file);
+        ck_assert(damage == MISSING     ? unlink(found.gl_pathv[0]) == 0
+                  : damage == TRUNCATED ? ftruncate(fileno(file), BLOB_SIZE / 2) == 0
+                                        : pwrite(fileno(file), "damage", 6, BLOB_SIZE / 2) == 6);
+        fclose(file);
+        globfree(&found);
+        check_reads_are_corrupt();
+        if (damage != CHANGED) {
+            storage_close(storage);
+            ck_assert_int_eq(open_directory(), ERR_CORRUPT);
+            ck_assert_int_eq(nftw(parent, remove_one, 4, FTW_DEPTH | FTW_PHYS), 0);
+        } else {
+            close_store();
+        }
+    }
+}
+
 UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_deleted_range_is_freed_without_rewriting_the_others,
           a_few_deleted_large_values_are_freed, delivered_hints_are_freed,
@@ -323,4 +540,9 @@ UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_clock_that_was_ahead_does_not_postpone_the_pass,
           a_deletion_marker_that_hides_nothing_is_removed_too,
           an_aborted_compaction_does_nothing_more,
-          the_space_for_a_compaction_follows_the_upper_levels)
+          the_space_for_a_compaction_follows_the_upper_levels,
+          a_pass_removes_one_value_from_the_newest_blob_file_without_a_second_copy,
+          a_mass_deletion_frees_blob_files_and_a_small_one_does_on_a_full_disk,
+          an_overwritten_large_value_is_written_at_most_four_times,
+          replaced_large_values_are_freed_among_many_small_keys, small_blob_files_are_merged,
+          a_damaged_blob_file_fails_reads_and_an_incomplete_one_fails_the_start)

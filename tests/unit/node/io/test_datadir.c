@@ -12,7 +12,7 @@
 #include "config/options.h"
 #include "node/node.h"
 #include "ring/feature_level.h"
-#include "storage/storage.h"
+#include "storage/rocks_blobs.h"
 #include "tests/lib/unit.h"
 
 static char directory[64];
@@ -146,9 +146,9 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     options.disk_reserve_bytes = UINT64_MAX / 2;
     ck_assert(datadir_open(&datadir, &log_out, &options));
     static uint64_t shrinkage[STORAGE_RANGES_COUNT];
-    datadir_tick(&datadir, 0, shrinkage);
+    datadir_tick(&datadir, 0, shrinkage, 0 /* feature_level */);
     ck_assert(datadir.is_low_on_space);
-    datadir_tick(&datadir, UINT64_MAX, shrinkage);
+    datadir_tick(&datadir, UINT64_MAX, shrinkage, 0 /* feature_level */);
     ck_assert(!datadir.is_low_on_space);
     datadir_quiesce(&datadir);
     storage_close(datadir.storage);
@@ -161,11 +161,32 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     end();
 }
 
+TEST(blob_files_are_written_only_from_feature_level_1)
+{
+    static uint64_t shrinkage[STORAGE_RANGES_COUNT];
+    static const uint8_t value[ROCKS_BLOB_SIZE_MIN];
+
+    begin("MANIFEST-000001\n");
+    ck_assert(datadir_open(&datadir, &log_out, &options));
+    for (uint8_t level = 0; level <= FEATURE_LEVEL_2_1; level++) {
+        storage_put(datadir.storage, STORAGE_DATA, BYTES_LITERAL("key"),
+                    (struct bytes){value, sizeof(value)});
+        ck_assert_int_eq(storage_commit(datadir.storage), OK);
+        datadir_tick(&datadir, UINT64_MAX, shrinkage, level);
+        ck_assert_int_eq(rocks_flush(datadir.storage), OK);
+        ck_assert_uint_eq(rocks_blobs_totals(rocks_db_of(datadir.storage)).files_count, level);
+    }
+    datadir_quiesce(&datadir);
+    storage_close(datadir.storage);
+    datadir_close(&datadir);
+    end();
+}
+
 static void tick(void)
 {
     static uint64_t shrinkage[STORAGE_RANGES_COUNT];
 
-    datadir_tick(&datadir, UINT64_MAX, shrinkage);
+    datadir_tick(&datadir, UINT64_MAX, shrinkage, 0 /* feature_level */);
     uv_sleep(1);
 }
 
@@ -220,5 +241,5 @@ UNIT_MAIN(a_store_that_outgrows_its_filters_is_reopened_and_rewritten,
           a_store_that_was_never_open_is_replaced,
           a_store_that_may_have_been_written_is_not_replaced,
           an_opened_store_no_longer_uses_the_first_manifest,
-          a_store_of_another_format_does_not_open,
+          a_store_of_another_format_does_not_open, blob_files_are_written_only_from_feature_level_1,
           pausing_and_resuming_compaction_for_disk_space_is_logged)
