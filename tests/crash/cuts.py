@@ -10,10 +10,11 @@ recovery.
 import random
 
 import powercut
-from rig import LARGE, LARGE_OPTIONS, PATIENCE_S, Load, Truth, Write, number_of, read_all
+from rig import BLOBS, LARGE, LARGE_OPTIONS, PATIENCE_S, Load, Truth, Write, number_of, read_all
 from cluster import Connection, check
 
 STORY_ROUNDS = 60
+BLOB_ROUNDS = 6
 CUTS = 8  # Power failures per scenario.
 DEPTH_MAX = 3
 # Small buffers cause many flushes and compactions in each scenario.
@@ -43,7 +44,12 @@ def tell(machine, truth, rng):
     pin_recovered_values(machine, truth, 2**63, "after the start")
     for _ in range(rng.choice((1, 1, 2, 3))):
         load = Load(machine, truth, rng.random())
-        check(load.run(rng.randrange(2, STORY_ROUNDS)), "the node has gone during the load")
+        if truth.number >= BLOBS:
+            for _ in range(2):  # The first compaction writes blob files, and the second one finds garbage in them.
+                check(load.run(BLOB_ROUNDS), "the node has gone during the load")
+                machine.compact()
+        else:
+            check(load.run(rng.randrange(2, STORY_ROUNDS)), "the node has gone during the load")
         check(load.refused == 0, f"{load.refused} writes are refused: {load.refusal}")
         ending = rng.choice(("kill", "kill", "stop"))
         machine.kill() if ending == "kill" else machine.stop()
@@ -113,9 +119,11 @@ def story(rig, seed, cuts, options, lies=0, depth=1, begin=None, truth=None):
 
 
 def any_story(rig, seed, cuts, **more):
-    """Run a scenario. Every second one uses large values."""
+    """Run a scenario. Every second one uses paged values, and every eighth blob files."""
     options = dict(SMALL) if random.Random(seed).random() < 0.7 else {}
     if seed % 2 == 0:
         options.update(LARGE_OPTIONS)
         more["truth"] = Truth(LARGE)
+    elif seed % 8 == 7:
+        more["truth"] = Truth(BLOBS)
     story(rig, seed, cuts, {**options, **more.pop("options", {})}, **more)

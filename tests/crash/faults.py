@@ -13,7 +13,7 @@ import random
 import re
 import subprocess
 
-from rig import CLASSES, ERRORS, FAULTS, LARGE, LARGE_OPTIONS, PATIENCE_S, Broken, Load, Truth
+from rig import BLOBS, CLASSES, ERRORS, FAULTS, LARGE, LARGE_OPTIONS, PATIENCE_S, Broken, Load, Truth
 from cluster import Failed, check, check_equal, tail
 from cuts import SMALL
 
@@ -24,7 +24,7 @@ from cuts import SMALL
 # this.
 LOG_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open) N\.log")
 STORE_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open|rename) "
-                         r"(N\.log|N\.sst|MANIFEST-N|N\.dbtmp)")
+                         r"(N\.log|N\.sst|N\.blob|MANIFEST-N|N\.dbtmp)")
 IDLE_S = 6     # An idle node notices background errors well within this time.
 ADVICE = ("free disk space", "check the disk")
 AUDITS = 3    # Disks audited per fault: the disk as it is, and power failure variants.
@@ -60,6 +60,7 @@ SCENES = {scene.name: scene for scene in (
     Scene("stop", SMALL, 20, 0, "stop"),
     Scene("large", {**SMALL, **LARGE_OPTIONS}, 2, 4, "load"),
     Scene("large_start", {**SMALL, **LARGE_OPTIONS}, 4, 1, "start"),
+    Scene("large_blobs", {}, 6, 3, "load"),
 )}
 
 
@@ -76,7 +77,8 @@ class Trial:
 
     def __init__(self, rig, scene, seed):
         self.rig, self.scene, self.seed = rig, scene, seed
-        self.truth = Truth(LARGE if scene.name.startswith("large") else 0)
+        self.has_blobs = scene.name == "large_blobs"
+        self.truth = Truth(BLOBS if self.has_blobs else LARGE if scene.name.startswith("large") else 0)
         self.machine = rig.machine(scene.options)
         self.load = None
 
@@ -86,6 +88,9 @@ class Trial:
         if self.scene.rounds_before > 0 or self.scene.arms_at == "load":
             machine.start()
             check(Load(machine, self.truth, self.seed).run(self.scene.rounds_before), "loads before the fault")
+            if self.has_blobs:
+                machine.compact()
+                check(any(name.endswith(".blob") for name in os.listdir(os.path.join(machine.data, "store"))), "a blob file")
             if self.scene.arms_at == "start":
                 machine.kill()
 
@@ -111,7 +116,7 @@ class Trial:
         """Return whether the call may belong to a compaction, which loses nothing on a full disk.
         """
         control = self.machine.control
-        return (control.error == errno.ENOSPC and call.endswith("N.sst") and
+        return (control.error == errno.ENOSPC and call.endswith(("N.sst", "N.blob")) and
                 (control.injected_thread == b"rocksdb:low" or control.fault == FAULTS.index("full")))
 
     def run(self):
@@ -123,6 +128,8 @@ class Trial:
                 return
         self.load = Load(machine, self.truth, self.seed + 1)
         self.load.run(self.scene.rounds)
+        if self.has_blobs:
+            machine.compact()
 
     def end(self):
         """Check the node's reaction, and return whether it continued or stopped."""

@@ -5,6 +5,7 @@ Acknowledgements are timed by journal position: a reply received when the journa
 depend on later operations, so it must hold after a power failure at any position P' >= P.
 """
 
+import contextlib
 import ctypes
 import errno
 import mmap
@@ -27,6 +28,7 @@ PATIENCE_S = 150  # Detects hangs only. This test does not check speed.
 CONNECTIONS = 4
 DELETE_SHARE = 0.1
 LARGE = 10**9  # Value numbers from here on can be large values, stored as pages.
+BLOBS = 2 * LARGE  # Value numbers from here on can be large enough for blob files.
 # Makes 4 KB values large.
 LARGE_OPTIONS = {"large-value-bytes": "4kb"}
 # Small limits speed up startup, which mostly allocates request tables and WAL blocks.
@@ -96,7 +98,7 @@ def value_of(number):
     if number is None:
         return None
     sizes = (10, 100, 900, 4095, 4096, 9000, 17000) if number >= LARGE else (10, 40, 100, 300, 900, 3000)
-    size = random.Random(number).choice(sizes)
+    size = random.Random(number).choice((10, 100, 900, 33000) if number >= BLOBS else sizes)
     return (b"%d:" % number).ljust(size, b"abcdefghijklmnop"[number % 16:][:1])
 
 
@@ -175,6 +177,15 @@ class Machine:
     def start(self, is_watched=True):
         self.spawn(is_watched)
         check(self.wait_serving(), f"the node does not start (status {self.process.returncode}):\n{tail(self.log)}")
+
+    def compact(self):
+        """Compact the store, which also collects the garbage of blob files. Return when that has ended, or the node has."""
+        deadline = time.monotonic() + PATIENCE_S
+        with contextlib.suppress(OSError), Connection(self.rig.port, PATIENCE_S) as connection:
+            connection.call("RF.COMPACT", "START")
+            while b"running" in list(connection.call("RF.COMPACT", "STATUS")):
+                check(time.monotonic() < deadline, f"the compaction does not end:\n{tail(self.log)}")
+                time.sleep(0.05)
 
     def kill(self):
         """Kill the node between two disk operations."""

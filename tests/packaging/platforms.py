@@ -102,7 +102,8 @@ def rocksdb_version(node):
 def write_some(node, expected):
     commands = []
     for number in random.sample(range(KEYS), WRITES):
-        expected[number] = random.randbytes(50) * random.randrange(1, 9) if number % 7 != random.randrange(7) else None
+        repeats = random.randrange(1, 9) if number % 500 else 800  # The large values go to blob files.
+        expected[number] = random.randbytes(50) * repeats if number % 7 != random.randrange(7) else None
         commands.append(("SET", f"key:{number}", expected[number]) if expected[number] else ("DEL", f"key:{number}"))
     with node.connect(60) as connection:
         for first in range(0, WRITES, 1000):

@@ -11,12 +11,13 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import Cluster, arguments, check, check_equal, exit_of, main, run, run_claims, wait_until
 
 KEYS = 400
-VALUES = [random.Random(i).randbytes(10000) for i in range(KEYS)]  # They cannot be compressed.
+# They cannot be compressed, and every tenth goes to a blob file.
+VALUES = [random.Random(i).randbytes(7000 if i % 10 else 40000) for i in range(KEYS)]
 DELETED = 20  # Too few for an automatic compaction.
 
 
 def files_of(node):
-    """Return the contents of the table files and write-ahead logs."""
+    """Return the contents of the table files, blob files and write-ahead logs."""
     contents = []
     for path in glob.glob(os.path.join(node.directory, "store", "[0-9]*")):
         with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
@@ -50,7 +51,9 @@ def compact_removes_deleted_values(cluster, given):
     wait_for_keys(cluster, KEYS - DELETED)
     output = run(compact)
     check(float(output.split(" MB freed")[0].split()[-1]) >= 0.1, output)
-    check_equal([holds(node, 0) for node in cluster], [False, True, True], "nodes with a deleted value")
+    for index in 0, 1:
+        check_equal([holds(node, index) for node in cluster], [False, True, True], "nodes with a deleted value")
+    check(glob.glob(os.path.join(cluster[0].directory, "store", "*.blob")), "a new cluster uses blob files")
     check(holds(cluster[0], DELETED), "the other values remain")
 
 

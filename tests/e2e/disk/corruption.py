@@ -36,7 +36,8 @@ COPIES_MAX = 3
 LAG_S = 1          # A healthy replica has received a write after this time.
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / "docs"
 OPTIONS = {"log-max-bytes": 0, "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
-           "cache-bytes": "1mb", "large-value-bytes": "4kb"}
+           "cache-bytes": "1mb"}
+SMALL_PAGES = {"large-value-bytes": "4kb"}  # For even seeds. With odd seeds, large values are in blob files.
 
 
 @dataclasses.dataclass
@@ -181,6 +182,16 @@ def is_healed(cluster):
     return True
 
 
+def repair(cluster, node):
+    """Scrub the node. If that finds a corrupt file, the node restarts, which may interrupt the command."""
+    log_from = len(read_text(node.log))
+    try:
+        run([cluster.binary, "repair", "-p", str(node.port)], ROUND_S)
+    except Failed:
+        if "this node restarts with an empty store" not in read_text(node.log)[log_from:]:
+            raise
+
+
 class Faults:
     """Applies seeded random faults to nodes."""
 
@@ -236,7 +247,7 @@ class Faults:
         """Damage the data of a stopped node. The times are those of `expose`."""
         copies = [copy for replica, copy in self.copies if replica is node]
         kind = self.random.choice(["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"] +
-                                  3 * ["copy"] * bool(copies))
+                                  3 * ["copy"] * bool(copies) + 3 * ["blob"] * bool(data_loss.blob_files(node)))
         if kind == "copy":
             copy, part = self.random.choice(copies), self.random.choice(["store", "commit-marker", "store and commit-marker"])
             if "store" in part:
@@ -247,8 +258,8 @@ class Faults:
             kind = f"an older {part}"
         elif kind == "bytes":
             kind = self.damage_bytes(node)
-        elif kind == "file":
-            damage = self.random.choice(data_loss.DAMAGES)
+        elif kind in ("file", "blob"):
+            damage = self.random.choice(data_loss.DAMAGES if kind == "file" else data_loss.BLOB_DAMAGES)
             kind = damage.__name__
             try:
                 damage(node)
@@ -266,6 +277,9 @@ class Faults:
         """Damage one node amid other faults, and return it."""
         victim = self.random.choice(self.cluster.nodes)
         others = [node for node in self.cluster if node is not victim]
+        if self.random.random() < 0.5:  # This writes table and blob files.
+            self.wait(1, 2)
+            run([self.cluster.binary, "compact", "-p", str(victim.port)], ROUND_S)
         since = time.monotonic() - LAG_S
         if self.random.random() < 0.5:
             self.disturb(self.random.choice(others))
@@ -351,7 +365,8 @@ def body():
     print(f"--seed {given.seed}", flush=True)
     for excuse in EXCUSES:
         check(excuse.sentence in " ".join((MANUAL / excuse.page).read_text().split()), f"{excuse.page} says: {excuse.sentence}")
-    with Cluster(given.ringfort, given.nodes, options={**OPTIONS, "partitions": partitions}) as cluster:
+    options = {**OPTIONS, **({} if given.seed % 2 else SMALL_PAGES), "partitions": partitions}
+    with Cluster(given.ringfort, given.nodes, options=options) as cluster:
         clients = Load(cluster, lambda node, number: MixedClient(node, number, given.seed), threads=1)
         if given.negative:
             negative_test(cluster, clients)
@@ -364,7 +379,7 @@ def body():
             end_exposure(clients)
             answers, _ = audit(cluster, clients, retries=False)
             # Damage that no read has met would otherwise coincide with that of the next round.
-            run([cluster.binary, "repair", "-p", str(victim.port)], ROUND_S)
+            repair(cluster, victim)
             wait_until(lambda: is_healed(cluster), "all is the same after a scrub", ROUND_S)
             rounds += 1
             print(f"ok round {rounds}: {answers} answers audited", flush=True)

@@ -16,7 +16,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Connection, Error, arguments, check, check_equal, count, exit_of, main, read_text,
-                     reserve_ports, run_claims, spawn, stop, tail, wait_until)
+                     reserve_ports, run, run_claims, served, spawn, stop, tail, wait_until)
 from load import Load, audit
 
 LOAD_WRITES = 30  # Writes that each client of a live node must complete between two faults.
@@ -119,6 +119,29 @@ def table_file_cut(node):
     return ASIDE
 
 
+def write_blob_file(cluster, node):
+    """Give a running node a blob file."""
+    with node.connect(30) as connection:
+        check_equal(served(connection, "SET", "blob", os.urandom(40000)), "OK", "SET")
+    wait_until(lambda: run([cluster.binary, "compact", "-p", str(node.port)]) and blob_files(node),
+               f"{node.name} has a blob file")
+
+
+def blob_files(node):
+    return sorted(glob.glob(os.path.join(store(node), "*.blob")))
+
+
+def blob_file_missing(node):
+    os.unlink(blob_files(node)[-1])
+    return ASIDE
+
+
+def blob_file_cut(node):
+    path = blob_files(node)[-1]
+    os.truncate(path, os.path.getsize(path) // 2)
+    return ASIDE
+
+
 def manifest_missing(node):
     for path in glob.glob(os.path.join(store(node), "MANIFEST-*")):
         os.unlink(path)
@@ -155,6 +178,7 @@ def emptied(node):
 DAMAGES = [log_cut_inside_a_record, table_file_missing, log_cut_between_records, one_sector_of_zeros,
            manifest_missing, one_byte_flipped, log_file_missing, marker_missing, table_file_cut,
            store_missing, manifest_damaged, current_missing, emptied]
+BLOB_DAMAGES = [blob_file_missing, blob_file_cut]
 
 
 # --- test cases
@@ -208,6 +232,12 @@ def all_damage_is_detected_reported_and_repaired(cluster, load):
         left = glob.glob(os.path.join(node.directory, "store.damaged-*"))
         check(len(left) <= 1, f"at most one damaged store is kept: {left}")
     count("data_loss_cases", len(DAMAGES))
+
+
+def a_missing_blob_file_is_detected_and_repaired(cluster, load):
+    write_blob_file(cluster, cluster[1])
+    damage_one(cluster, load, cluster[1], blob_file_missing)
+    count("data_loss_cases", 1)
 
 
 def peers_detect_a_restored_old_copy(cluster, load):
@@ -409,6 +439,7 @@ def body():
         load = Load(cluster, rest_s=LOAD_REST_S)
         run_claims([
             all_damage_is_detected_reported_and_repaired,
+            a_missing_blob_file_is_detected_and_repaired,
             peers_detect_a_restored_old_copy,
             swapped_directories_are_refused_and_work_again_once_swapped_back,
             a_copy_that_runs_beside_the_original_stops_both,

@@ -7,6 +7,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import data_loss
 from cluster import (Cluster, arguments, check, check_equal, count, exit_of, fields, main, read_text, run,
                      run_claims, wait_until)
 
@@ -210,6 +211,16 @@ def a_corrupt_sst_file_is_found_and_replaced(cluster, _):
     begins_anew(cluster, node, log_from, pid)
 
 
+def a_corrupt_blob_file_is_found_and_replaced(cluster, _):
+    node = cluster[2]
+    data_loss.write_blob_file(cluster, node)
+    log_from, pid = len(read_text(node.log)), node.pid
+    data_loss.patch(data_loss.blob_files(node)[-1], 1000, b"damage")
+    with node.connect() as connection:
+        connection.call("RF.SCRUB")
+    begins_anew(cluster, node, log_from, pid)
+
+
 def begins_anew(cluster, node, log_from, pid):
     def healed():
         output = read_text(node.log)[log_from:]
@@ -297,6 +308,7 @@ def body():
             a_full_scrub_runs_on_request,
             a_corrupt_sst_file_is_found_and_replaced,
             an_sst_file_corrupted_while_the_node_is_down_is_replaced,
+            a_corrupt_blob_file_is_found_and_replaced,
             retired_actors_leave_the_version_vectors,
             a_store_with_corrupt_metadata_is_set_aside,
             a_store_of_another_format_is_left_alone,
