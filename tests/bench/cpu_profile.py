@@ -84,8 +84,8 @@ def workloads(given, group):
 
 
 def read_files(system):
-    """Bring the table files into the page cache, so that all systems find them there."""
-    for path in pathlib.Path(system.directory).rglob("*.sst"):
+    """Bring the table and blob files into the page cache, so that all systems find them there."""
+    for path in [path for kind in ("*.sst", "*.blob") for path in pathlib.Path(system.directory).rglob(kind)]:
         with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:  # Compaction deletes files.
             while file.read(MIB):
                 pass
