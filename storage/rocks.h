@@ -37,9 +37,12 @@ struct rocks_watcher {
 };
 
 struct rocks_options {
-    const char *directory;     /* Reserved for the store. The parent must exist. */
-    size_t cache_bytes;        /* For filters and indexes. */
-    unsigned files_open_max;   /* Table files that stay open; 0: 512. */
+    const char *directory;   /* Reserved for the store. The parent must exist. */
+    size_t cache_bytes;      /* For filters and indexes. */
+    unsigned files_open_max; /* Table files that stay open; 0: 512. */
+    /* Lowers the limits of rocks_needs_reopen by so many 2048ths. Replicas grow alike, and with
+     * equal limits they would all pause at once. */
+    uint8_t reopen_jitter;
     unsigned compactions_max;  /* Compactions that may run at once; 0: one. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
     bool create;    /* Create the directory (mode 0700) and the store if they are missing. */

@@ -13,6 +13,7 @@ enum {
     /* These parts of the memory and of the open files are left for growth and for compactions. */
     SPARE_BYTES_DIVISOR = 8,
     SPARE_FILES_DIVISOR = 2,
+    JITTER_DIVISOR = 2048,
 };
 
 static const char MARK[] = "whole-filters";
@@ -72,14 +73,21 @@ static uint64_t count_files(const struct rocks_db *db)
     return count;
 }
 
+static uint64_t usable_part(const struct rocks_db *db, uint64_t limit, unsigned spare_divisor)
+{
+    uint64_t usable = limit - limit / spare_divisor;
+
+    return usable - usable * db->options.reopen_jitter / JITTER_DIVISOR;
+}
+
 static uint64_t bytes_max(const struct rocks_db *db)
 {
-    return db->options.cache_bytes - db->options.cache_bytes / SPARE_BYTES_DIVISOR;
+    return usable_part(db, db->options.cache_bytes, SPARE_BYTES_DIVISOR);
 }
 
 static uint64_t files_max(const struct rocks_db *db)
 {
-    return db->options.files_open_max - db->options.files_open_max / SPARE_FILES_DIVISOR;
+    return usable_part(db, db->options.files_open_max, SPARE_FILES_DIVISOR);
 }
 
 /* Add a number of "name=number; ..." to *sum. Return false if no name begins with `name`. */

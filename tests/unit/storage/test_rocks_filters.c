@@ -253,7 +253,18 @@ TEST(reopening_fails_if_the_wal_has_lost_a_commit)
     ck_assert_int_eq(directory_remove(directory), 0);
 }
 
-UNIT_MAIN(reopening_fails_if_the_wal_has_lost_a_commit,
+TEST(equal_stores_reopen_at_different_sizes)
+{
+    create_store(LARGE, 40);
+    add_files(20, 1);
+    ck_assert(!rocks_needs_reopen(storage));
+    struct rocks_db other = *rocks_db_of(storage);
+    other.options.reopen_jitter = UINT8_MAX;
+    ck_assert(rocks_filters_exceed(&other, 1));
+    remove_store();
+}
+
+UNIT_MAIN(equal_stores_reopen_at_different_sizes, reopening_fails_if_the_wal_has_lost_a_commit,
           files_hold_their_filters_and_indexes_but_no_data, a_start_follows_the_memory,
           filters_are_held_only_while_all_files_stay_open,
           a_snapshot_delays_the_reopening_until_the_filters_have_doubled,
