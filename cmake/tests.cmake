@@ -83,6 +83,8 @@ add_test(NAME rebuild_lock_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/
 add_test(NAME rebuild_lock_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py --mutants)
 add_test(NAME stale_store_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/stale_store_model.py)
 add_test(NAME stale_store_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/stale_store_model.py --mutants)
+add_test(NAME kept_value_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/kept_value_model.py)
+add_test(NAME kept_value_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/kept_value_model.py --mutants)
 add_test(NAME heartbeat_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/heartbeat_model.py)
 add_test(NAME heartbeat_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/heartbeat_model.py --mutants)
 add_test(NAME bulk_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/bulk_model.py)
