@@ -217,7 +217,14 @@ OPTION("timeout", uint32_t, client_idle_s, RANGE(NUMBER, 0, INT32_MAX), "0", SET
     "Close a client connection after this many idle seconds. 0 disables the timeout.")
 OPTION("large-value-bytes", uint64_t, large_value_bytes, RANGE(SIZE, 4 * KB, 8 * MB), "256kb",
     SET_AT_RESTART,
-    "A string of at least this size is stored as pages.", OPTION_INTERNAL)
+    "A string of at least this size is stored as pages, unless it is stored separately.",
+    OPTION_INTERNAL)
+OPTION("separate-value-min-bytes", uint64_t, separate_value_min_bytes, RANGE(SIZE, 1, 8 * MB),
+    "64kb", SET_AT_RESTART,
+    "The smallest string that is stored separately from its metadata.", OPTION_INTERNAL)
+OPTION("separate-value-max-bytes", uint64_t, separate_value_max_bytes, RANGE(SIZE, 1, 8 * MB),
+    "4mb", SET_AT_RESTART,
+    "The largest such string that needs no pages.", OPTION_INTERNAL)
 OPTION("max-value-bytes", uint64_t, max_value_bytes, RANGE(SIZE, KB, 512 * MB), "64mb",
     SET_UP_TO_START,
     "Maximum size of a value that one command writes.")

@@ -295,6 +295,26 @@ static void scanned_add(struct scanned *scanned, struct arena *arena, rocksdb_it
     scanned->bytes += key.size + value.size;
 }
 
+/* Append the payload under `key`, if it exists, to the last entry. Return NULL, or the status of a
+ * failed read. */
+static char *scanned_add_payload(struct scanned *scanned, struct arena *arena, struct rocks *rocks,
+                                 const rocksdb_readoptions_t *options, struct bytes key)
+{
+    char *status = NULL;
+    rocksdb_pinnableslice_t *slice =
+        rocksdb_get_pinned_cf(rocks->db.handle, options, rocks->db.families[STORAGE_DATA],
+                              (const char *)key.data, key.size, &status);
+
+    if (slice != NULL) {
+        struct bytes payload;
+        payload.data = (const uint8_t *)rocksdb_pinnableslice_value(slice, &payload.size);
+        storage_append_payload(&scanned->entries[scanned->count - 1], payload, arena);
+        scanned->bytes += payload.size;
+        rocksdb_pinnableslice_destroy(slice);
+    }
+    return status;
+}
+
 /* Create an iterator at the start of `range`. It reads a snapshot in total order. It leaves nothing
  * in the block cache, because anti-entropy and scrub scans would evict the blocks that clients
  * read. */
@@ -372,11 +392,22 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     rocksdb_perfcontext_t *context = rocksdb_perfcontext_create(); /* Of this thread. */
     uint64_t skipped = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    /* The payloads are read beside the iterator, and must be from the same commit. */
+    const rocksdb_snapshot_t *snapshot =
+        range->snapshot == 0 && range->family == STORAGE_DATA && !range->omits_payloads
+            ? rocksdb_create_snapshot(rocks->db.handle)
+            : NULL;
+    rocksdb_readoptions_set_snapshot(options, snapshot);
     rocksdb_iterator_t *iterator = iterator_of(rocks, range, options);
     struct prefix_filter filter = prefix_filter_of(range->prefixes);
-    while (find_selected(iterator, &filter) && scanned.count < range->entries_max &&
+    while (status == NULL && find_selected(iterator, &filter) &&
+           scanned.count < range->entries_max &&
            scanned.bytes + skipped_bytes(&scanned, context, skipped) <= range->bytes_max) {
         scanned_add(&scanned, arena, iterator);
+        struct bytes key = storage_payload_key(range, &scanned.entries[scanned.count - 1], arena);
+        if (key.size > 0) {
+            status = scanned_add_payload(&scanned, arena, rocks, options, key);
+        }
         uint8_t next[STORAGE_SKIP_SIZE];
         if (storage_skips_after(range, scanned.entries[scanned.count - 1].key, next)) {
             rocksdb_iter_seek(iterator, (const char *)next, sizeof(next));
@@ -388,6 +419,9 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     /* An iterator becomes invalid both at the end and at a corrupt block. */
     rocksdb_iter_get_error(iterator, &status);
     rocksdb_iter_destroy(iterator);
+    if (snapshot != NULL) {
+        rocksdb_release_snapshot(rocks->db.handle, snapshot);
+    }
     pthread_rwlock_unlock(&rocks->db_lock);
     rocksdb_readoptions_destroy(options);
     rocksdb_perfcontext_destroy(context);

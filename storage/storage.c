@@ -71,6 +71,28 @@ bool storage_skips_after(const struct storage_range *range, struct bytes key,
     return true;
 }
 
+struct bytes storage_payload_key(const struct storage_range *range,
+                                 const struct storage_entry *entry, struct arena *arena)
+{
+    if (range->family != STORAGE_DATA || range->omits_payloads || entry->value.size == 0 ||
+        entry->value.data[0] != STORAGE_METADATA || entry->key.size == 0 ||
+        entry->key.data[0] >= STORAGE_PAYLOAD_BIT) {
+        return (struct bytes){NULL, 0};
+    }
+    uint8_t *key = arena_copy(arena, entry->key.data, entry->key.size);
+    key[0] |= STORAGE_PAYLOAD_BIT;
+    return (struct bytes){key, entry->key.size};
+}
+
+void storage_append_payload(struct storage_entry *entry, struct bytes payload, struct arena *arena)
+{
+    struct buf joined = arena_buf(arena, entry->value.size + payload.size);
+
+    buf_put_bytes(&joined, entry->value);
+    buf_put_bytes(&joined, payload);
+    entry->value = buf_bytes(&joined);
+}
+
 void storage_stats(struct storage *storage, struct storage_stats *out)
 {
     storage->functions->stats(storage, out);

@@ -40,8 +40,12 @@ struct storage_entry {
 enum { STORAGE_SNAPSHOTS_MAX = 4 };
 
 /* Deleted bytes are counted per range of STORAGE_DATA. The range of a key is its first two bytes,
- * which are its slot, shifted right. */
-enum { STORAGE_RANGES_COUNT = 1024, STORAGE_RANGE_SHIFT = 4 };
+ * which are its slot and STORAGE_PAYLOAD_BIT, shifted right. */
+enum { STORAGE_RANGES_COUNT = 2048, STORAGE_RANGE_SHIFT = 4 };
+
+/* A value of STORAGE_DATA that begins with STORAGE_METADATA has a separate payload. The key of that
+ * payload is the same, but has STORAGE_PAYLOAD_BIT in its first byte. */
+enum { STORAGE_METADATA = 2, STORAGE_PAYLOAD_BIT = 0x40 };
 
 /* One key of storage_get_many. */
 struct storage_read {
@@ -66,6 +70,9 @@ struct storage_range {
      * to 254, the scan reads only the first key that it meets in each slot. That key is returned,
      * so that the limits bound the number of seeks. 0: none. */
     uint8_t skipped_database;
+    /* Unless this is set, a separate payload that exists is appended to its metadata. Both are from
+     * the same commit. */
+    bool omits_payloads;
 };
 
 enum { STORAGE_SKIP_SIZE = 3 };
@@ -141,6 +148,12 @@ MUST_CHECK enum err storage_scan(struct storage *storage, const struct storage_r
  * `next` to the key at which it continues. */
 bool storage_skips_after(const struct storage_range *range, struct bytes key,
                          uint8_t next[STORAGE_SKIP_SIZE]);
+/* For implementations: return the key of the payload that a scan of `range` appends to `entry`,
+ * allocated from `arena`, or no bytes if it appends none. */
+struct bytes storage_payload_key(const struct storage_range *range,
+                                 const struct storage_entry *entry, struct arena *arena);
+/* For implementations: replace the value of `entry` by a copy in `arena` that `payload` follows. */
+void storage_append_payload(struct storage_entry *entry, struct bytes payload, struct arena *arena);
 /* Fill in *out. */
 void storage_stats(struct storage *storage, struct storage_stats *out);
 /* Return a log message for the last failure, borrowed from the store and never NULL. */

@@ -92,10 +92,15 @@ const char *node_env_copy_text(struct node_env *env, const char *text)
 
 void node_env_scan(struct node_env *env, uint64_t id, const struct storage_range *range)
 {
+    static const uint8_t PAYLOADS[] = {STORAGE_PAYLOAD_BIT, 0};
     struct storage_range *copy = arena_copy(&env->step, range, sizeof(*range));
+    const struct bytes end = {PAYLOADS, sizeof(PAYLOADS)};
+    /* The separate payloads follow the last slot, and are no records. */
+    bool passes_end =
+        range->family == STORAGE_DATA && (range->to.size == 0 || bytes_compare(range->to, end) > 0);
 
     copy->from = arena_copy_bytes(&env->step, range->from);
-    copy->to = arena_copy_bytes(&env->step, range->to);
+    copy->to = passes_end ? end : arena_copy_bytes(&env->step, range->to);
     copy->prefixes = arena_copy_bytes(&env->step, range->prefixes);
     node_env_effect(env, EFFECT_DISK_SCAN)->disk_scan = (struct effect_disk_scan){id, copy};
 }

@@ -255,7 +255,8 @@ static void on_key(void *context, uint64_t index, const void *answer)
         key->type = result->type;
         key->has_siblings = result->has_siblings;
         key->expiry_ms = result->expiry_ms;
-        key->has_value = result->type == VALUE_STRING && result->value.size <= CHANGE_VALUE_MAX;
+        key->has_value = result->type == VALUE_STRING && result->omitted_size == 0 &&
+                         result->value.size <= CHANGE_VALUE_MAX;
         if (key->has_value) {
             key->value = arena_copy_bytes(&response->arena, result->value);
         }
@@ -289,6 +290,7 @@ static void read_keys(struct changes_response *response)
         response->good_count++;
         struct op op = change_source_operation(source->env, OP_GET, response->keys[index].key);
         op.is_local = true;
+        op.omitted_size_min = CHANGE_VALUE_MAX + 1;
         coordinator_start(source->coordinator, &op, (struct callback){on_key, response, index});
     }
     response->is_starting_reads = false;

@@ -251,20 +251,49 @@ static void begin(struct coordinator *coordinator, struct request *request)
     }
 }
 
+static enum load_need need_of(const struct request *request)
+{
+    const struct op *op = &request->op;
+    bool replaces = op->kind == OP_SET || op->kind == OP_DEL || op->evicts;
+
+    if (request->needs_payload || op->want_old) {
+        return LOAD_WHOLE;
+    }
+    if (op->kind == OP_GET && op->omitted_size_min > 0) {
+        return LOAD_METADATA;
+    }
+    return replaces ? LOAD_TO_CHANGE : LOAD_WHOLE;
+}
+
+/* Continue with the local record, now or after a disk read. */
+static void load(struct coordinator *coordinator, const struct request *request, bool from_disk)
+{
+    const struct op *op = &request->op;
+    struct object object;
+    struct local_record local = {.object = &object, .from_disk = from_disk};
+    struct load_waiter waiter = {.on_load = on_disk_read,
+                                 .context = coordinator,
+                                 .id = request->round.pending.id,
+                                 .need = need_of(request)};
+    enum load_result result =
+        store_load(coordinator->store, op->key, waiter, &object, &local.sequence);
+
+    if (result == LOAD_READY && object_lacks_payload(&object) &&
+        object_separate(&object)->payload_size < op->omitted_size_min) {
+        waiter.need = LOAD_WHOLE;
+        result = store_load(coordinator->store, op->key, waiter, &object, &local.sequence);
+    }
+    if (result == LOAD_READY) {
+        on_loaded(coordinator, waiter.id, OK, &local);
+    }
+}
+
 void coordinator_load(struct coordinator *coordinator, struct request *request,
                       enum request_state state)
 {
-    struct object object;
-    struct local_record local = {.object = &object};
-    const struct load_waiter waiter = {
-        .on_load = on_disk_read, .context = coordinator, .id = request->round.pending.id};
-
     ASSERT(state == REQUEST_LOADING || state == REQUEST_DECIDING);
     request_move(coordinator, request, state);
-    if (store_load(coordinator->store, request->op.key, waiter, &object, &local.sequence) ==
-        LOAD_READY) {
-        on_loaded(coordinator, request->round.pending.id, OK, &local);
-    }
+    load(coordinator, request, false /* from_disk */);
 }
 
 /* The record was not in the cache, and its disk read has completed. */
@@ -272,12 +301,13 @@ static void on_disk_read(void *context, const struct load_waiter *waiter, struct
                          enum err err)
 {
     struct coordinator *coordinator = context;
-    struct object object;
-    struct local_record local = {.object = &object, .from_disk = true};
+    const struct request *request = request_find(coordinator, waiter->id);
 
-    if (err != OK ||
-        store_load(coordinator->store, key, *waiter, &object, &local.sequence) == LOAD_READY) {
-        on_loaded(coordinator, waiter->id, err, &local);
+    (void)key;
+    if (err != OK) {
+        on_loaded(coordinator, waiter->id, err, &(struct local_record){.from_disk = true});
+    } else if (request != NULL) {
+        load(coordinator, request, true /* from_disk */);
     }
 }
 

@@ -156,6 +156,15 @@ static bool may_write_single_phase(struct coordinator *coordinator, struct reque
 
 /* -- The main path. */
 
+static bool has_separate_payload(struct coordinator *coordinator, const struct request *request,
+                                 const struct query_result *found)
+{
+    const struct object stored =
+        store_stored_object(coordinator->store, request->op.key, found->local.object);
+
+    return object_separate(&stored) != NULL;
+}
+
 /* A read may return a value only once W replicas hold it. Otherwise a later read could miss it. */
 static void complete_read(struct coordinator *coordinator, struct request *request,
                           const struct query_result *found)
@@ -166,6 +175,12 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
     bool agreed = found->merged.same && (request->op.one_round || (enough && !is_contested));
 
     ASSERT(!request_writes(request));
+    /* A read repair sends the payload. It may also replace one that a range tombstone hides. */
+    if (!agreed && !request->needs_payload && has_separate_payload(coordinator, request, found)) {
+        request->needs_payload = true;
+        coordinator_load(coordinator, request, REQUEST_DECIDING);
+        return;
+    }
     get_fill_result(coordinator, request, &found->merged);
     if (agreed) {
         coordinator->env->stats.reads_without_repair++;

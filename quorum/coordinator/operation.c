@@ -73,6 +73,7 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
         winner = NULL;
     }
     result->found = winner != NULL;
+    result->omitted_size = 0;
     result->plain = is_plain(&merged->object);
     result->valueless = winner != NULL && winner->kind > VERSION_VALUE;
     result->settled =
@@ -101,7 +102,12 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     if (winner->type == VALUE_HASH && page_head_ttls(winner->type, winner->payload).count > 0) {
         result->wall_ms = wall_clock_reported_ms(coordinator->env); /* The caller hides fields. */
     }
-    if (request->op.kind == OP_GET || request->op.want_old) {
+    if (version_is_separate(winner) && merged->object.versions_count == 1 &&
+        request->op.omitted_size_min > 0 &&
+        version_payload_size(winner) >= request->op.omitted_size_min) {
+        result->omitted_size = (uint32_t)version_payload_size(winner);
+        result->value = (struct bytes){NULL, 0};
+    } else if (request->op.kind == OP_GET || request->op.want_old) {
         struct version shown = *winner;
         if (winner->kind != VERSION_CONVERGENT) { /* Add the counters. */
             (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
@@ -225,6 +231,9 @@ static struct version put_new_version(struct coordinator *coordinator,
         version.expiry_ms = op->expiry_ms;
         version.payload = op->value;
         version.payload_size = op->value.size;
+    }
+    if (op->kind == OP_SET) {
+        version.flags = env_separate_flag(coordinator->env, op->key, op->value.size);
     }
     return version;
 }

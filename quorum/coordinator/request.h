@@ -84,6 +84,7 @@ struct request {
      * made a member suspect. The pauses between them therefore double. */
     uint64_t restart_from_ns, restart_pause_ns;
     bool wants_restart;
+    bool needs_payload;     /* A read repair has to send the separate payload. */
     bool has_awaited_locks; /* Newer locks are ignored, and `wall_ms` stays. */
     struct request_write write;
     struct forward forward; /* Valid in state REQUEST_FORWARDED. Last, because it is not cleared. */

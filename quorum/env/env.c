@@ -5,7 +5,9 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
+#include "quorum/record/key.h"
 #include "ring/configuration.h"
+#include "ring/feature_level.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -150,4 +152,14 @@ uint64_t env_next_id(struct env *env)
 {
     ASSERT(env->id_last < UINT64_MAX >> 2);
     return ++env->id_last;
+}
+
+uint8_t env_separate_flag(const struct env *env, struct bytes key, size_t size)
+{
+    const struct quorum_io *io = &env->options.io;
+    bool is_separate = size >= env->config->separate_value_min_bytes && !key_is_internal(key) &&
+                       !key_is_range_tombstone(key) && io->feature_level != NULL &&
+                       io->feature_level(io->context) >= FEATURE_LEVEL_2_1;
+
+    return is_separate ? VERSION_SEPARATE : 0;
 }

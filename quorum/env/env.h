@@ -108,3 +108,7 @@ void env_drain(struct env *env, uint64_t until_ns);
 void env_set_actor(struct env *env, uint64_t actor);
 /* Return a new request id. Ids increase, and begin at a random value in each process. */
 uint64_t env_next_id(struct env *env);
+/* Return VERSION_SEPARATE if a new plain string of `size` bytes under `key` is to be stored
+ * separately, and otherwise 0. The flag decides how the slot checksum covers the payload, so only
+ * the node that creates a version chooses it. */
+uint8_t env_separate_flag(const struct env *env, struct bytes key, size_t size);

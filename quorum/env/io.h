@@ -24,7 +24,9 @@ enum {
     QUORUM_FAMILY_DUE = 4,
 };
 
-enum { QUORUM_RANGES_COUNT = 1024 }; /* The equal ranges of slots of quorum_shrinkage. */
+/* The equal ranges of slots of quorum_shrinkage: those of the records, then those of the separate
+ * payloads. */
+enum { QUORUM_RANGES_COUNT = 2048 };
 
 /* The order of the timers of a node that are due together (base/timers.h). The connections come
  * first, because a late tick must be noticed before any timeout. Background work comes last. */
@@ -74,7 +76,8 @@ struct quorum_io {
     /* Read one record of the data family; quorum_on_read delivers the result. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
     /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. With
-     * `skips_pages`, it may leave out the pages of a slot after the first. */
+     * `skips_pages`, it may leave out separate payloads, and the pages of a slot after the first.
+     */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
                  uint32_t entries_max, uint32_t bytes_max, bool skips_pages);
     /* Scan another family in the key range [from, to); quorum_on_scan delivers the result. */

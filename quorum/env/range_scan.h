@@ -32,7 +32,7 @@ void range_scans_release(struct env *env);
 /* Read a range of the data family. The bounds are borrowed for the call. */
 void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range range);
 /* Like range_scan, but skip the pages of collections and large strings, except for the first page
- * in each slot. */
+ * in each slot. Separate payloads are omitted, so the records need object_decode_metadata. */
 void range_scan_keys(struct env *env, struct scan_waiter waiter, struct scan_range range);
 /* Read a range of another family. The bounds are borrowed for the call. */
 void range_scan_family(struct env *env, int family, struct scan_waiter waiter,

@@ -85,7 +85,7 @@ static void offer_cached(struct sampler *sampler, struct bytes key)
     struct object object;
     uint64_t sequence;
 
-    if (!store_peek(&sampler->layer->store, key, &object, &sequence)) {
+    if (!store_peek_for(&sampler->layer->store, key, LOAD_METADATA, &object, &sequence)) {
         return;
     }
     if (!sampler->uses_expiries && object_is_deleted(&object)) {
@@ -103,7 +103,8 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
 
 static void read_key(struct sampler *sampler, struct bytes key)
 {
-    const struct load_waiter waiter = {.on_load = on_load, .context = sampler};
+    const struct load_waiter waiter = {
+        .on_load = on_load, .context = sampler, .need = LOAD_METADATA};
 
     sampler->work += WORK_OF_SEEK;
     sampler->env->stats.eviction_records_read++;
@@ -136,7 +137,7 @@ static bool read_record(struct sampler *sampler, struct sample_cursor *cursor, u
     }
     cursor->position = key_position(entry->key) + 1;
     if (key_decode(entry->key, &parts) != OK || parts.tag != KEY_TAG_STRING ||
-        object_decode(entry->value, entry->key, &sampler->env->step, &object) != OK) {
+        object_decode_metadata(entry->value, entry->key, &sampler->env->step, &object) != OK) {
         return false;
     }
     range_tombstone_apply(&sampler->layer->vnodes, entry->key, &object, true /* implied */);
@@ -290,7 +291,7 @@ static bool scan_cursor(struct sampler *sampler)
                         (struct scan_waiter){on_live_entries, sampler, index}, range);
     } else {
         range.entries_max = MAX(sampler->scan_max[database], (uint32_t)SCAN_ENTRIES_MIN);
-        range_scan(env, (struct scan_waiter){on_records, sampler, index}, range);
+        range_scan_keys(env, (struct scan_waiter){on_records, sampler, index}, range);
     }
     return true;
 }

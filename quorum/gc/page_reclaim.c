@@ -329,8 +329,11 @@ static void on_head_got(void *context, uint64_t token, const void *answer)
  * the GET until its deletion, so the head was in no other key. */
 static void get_head(struct page_reclaim *reclaim)
 {
-    const struct op op = {
-        .kind = OP_GET, .no_digest = true, .timeout_ms = TIMEOUT_MS, .key = reclaim->head_key};
+    const struct op op = {.kind = OP_GET,
+                          .no_digest = true,
+                          .omitted_size_min = 1,
+                          .timeout_ms = TIMEOUT_MS,
+                          .key = reclaim->head_key};
 
     coordinator_start(reclaim->all->coordinator, &op, (struct callback){on_head_got, reclaim, 0});
 }

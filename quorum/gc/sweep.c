@@ -291,7 +291,7 @@ bool sweep_cached_key(struct sweep *sweep, struct bytes key)
     struct object object;
     uint64_t sequence;
 
-    if (!store_peek(sweep->store, key, &object, &sequence)) {
+    if (!store_peek_for(sweep->store, key, LOAD_TO_CHANGE, &object, &sequence)) {
         return false;
     }
     clean_key(sweep, key, &object);
@@ -316,7 +316,7 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
     uint64_t sequence;
 
     due_reader_take(&sweep->reader, time, key);
-    if (!store_peek(sweep->store, key, &object, &sequence)) {
+    if (!store_peek_for(sweep->store, key, LOAD_TO_CHANGE, &object, &sequence)) {
         retry_load(sweep, key);
         return;
     }
@@ -363,8 +363,10 @@ static void on_entry_loaded(void *context, const struct load_waiter *waiter, str
 static void on_entry(void *context, const struct due_entry *entry)
 {
     struct sweep *sweep = context;
-    const struct load_waiter waiter = {
-        .on_load = on_entry_loaded, .context = sweep, .id = (uint64_t)entry->time};
+    const struct load_waiter waiter = {.on_load = on_entry_loaded,
+                                       .context = sweep,
+                                       .id = (uint64_t)entry->time,
+                                       .need = LOAD_TO_CHANGE};
     struct object object;
     uint64_t sequence;
 
@@ -547,7 +549,8 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
 
 void sweep_key(struct sweep *sweep, struct bytes key)
 {
-    const struct load_waiter waiter = {.on_load = on_load, .context = sweep};
+    const struct load_waiter waiter = {
+        .on_load = on_load, .context = sweep, .need = LOAD_TO_CHANGE};
 
     if (sweep_cached_key(sweep, key)) {
         return;

@@ -1,6 +1,7 @@
 /* quorum/record/attempt.c - the encoding of an attempt, and its quorums. */
 #include "quorum/record/attempt.h"
 
+#include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "ring/configuration.h"
 
@@ -20,7 +21,9 @@ enum {
     ITEM_WAS_LATEST = 16,
     ITEM_HAS_STAMP = 32, /* Otherwise the stamp has the rank that was read. */
     ITEM_HAS_VALUE = 64,
-    ITEM_FLAGS = 127,
+    ITEM_IS_SEPARATE = 128,
+    ITEM_KEEPS_VALUE = 256,
+    ITEM_FLAGS = 511,
 };
 
 /* Read a varint, and fail the reader if it exceeds `max`. */
@@ -200,25 +203,27 @@ static bool has_read_dot(const struct attempt_item *item)
     return !item->was_live && rank_is_forwarded(item->read_rank);
 }
 
-static uint8_t flags_of(const struct attempt_item *item)
+static uint16_t flags_of(const struct attempt_item *item)
 {
     bool has_stamp = item->reads && rank_compare(rank_in(&item->stamp), item->read_rank) != 0;
 
     return (
-        uint8_t)((item->reads ? ITEM_READS : 0) | (item->writes ? ITEM_WRITES : 0) |
-                 (item->is_exclusive ? ITEM_EXCLUSIVE : 0) | (item->was_live ? ITEM_WAS_LIVE : 0) |
-                 (item->latest_hlc != 0 ? ITEM_WAS_LATEST : 0) | (has_stamp ? ITEM_HAS_STAMP : 0) |
-                 (item->version.kind == VERSION_VALUE ? ITEM_HAS_VALUE : 0));
+        uint16_t)((item->reads ? ITEM_READS : 0) | (item->writes ? ITEM_WRITES : 0) |
+                  (item->is_exclusive ? ITEM_EXCLUSIVE : 0) | (item->was_live ? ITEM_WAS_LIVE : 0) |
+                  (item->latest_hlc != 0 ? ITEM_WAS_LATEST : 0) | (has_stamp ? ITEM_HAS_STAMP : 0) |
+                  (item->version.kind == VERSION_VALUE ? ITEM_HAS_VALUE : 0) |
+                  (version_is_separate(&item->version) ? ITEM_IS_SEPARATE : 0) |
+                  (item->version.payload_absent ? ITEM_KEEPS_VALUE : 0));
 }
 
 void attempt_item_encode(const struct attempt_item *item, struct buf *out)
 {
-    uint8_t flags = flags_of(item);
+    uint16_t flags = flags_of(item);
 
     ASSERT(item->reads || item->writes);
     buf_put_varint(out, item->index);
     buf_put_varint(out, item->group);
-    buf_put_u8(out, flags);
+    buf_put_varint(out, flags);
     put_sized(out, item->key);
     if (item->reads) {
         put_rank(out, item->read_rank);
@@ -289,6 +294,10 @@ static void read_what_is_written(struct reader *in, uint64_t flags, struct attem
         version->expiry_ms = (int64_t)read_up_to(in, INT64_MAX);
         version->payload = read_sized(in, OBJECT_SIZE_MAX);
         version->payload_size = version->payload.size;
+        version->flags |= (flags & ITEM_IS_SEPARATE) != 0 ? VERSION_SEPARATE : 0;
+        version->payload_absent = (flags & ITEM_KEEPS_VALUE) != 0;
+        in->failed |= version->payload_absent &&
+                      (!item->reads || !version_is_separate(version) || version->payload.size > 0);
     }
     in->failed |= !version_is_known(version);
 }
@@ -321,6 +330,18 @@ bool attempt_item_decode(struct reader *in, struct attempt_item *out)
         in->failed |= out->reads;
     }
     return !in->failed && (out->reads || out->writes);
+}
+
+const struct version *attempt_item_find_value(const struct attempt_item *item,
+                                              const struct object *object)
+{
+    const struct version *held = object_separate(object);
+
+    return held != NULL && (rank_compare(rank_of(held), rank_in(&item->stamp)) == 0 ||
+                            rank_compare(rank_of(held), rank_of(&item->version)) == 0 ||
+                            MUTANT(kept_value_is_any))
+               ? held
+               : NULL;
 }
 
 void attempt_dot_encode(struct attempt_dot dot, struct buf *out)

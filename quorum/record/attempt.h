@@ -8,7 +8,7 @@
  *     voter   member | admitted | store epoch | is asked u8
  *     group   partition | epoch | the new set | the old set
  *     set     count u8 | quorum u8 | the index of each voter
- *     item    index | group | flags u8 | key | what was read | what is written | the job
+ *     item    index | group | flags | key | what was read | what is written | the job
  *
  * Pure. Decoded arrays are allocated from the given arena, and bytes point into the input. */
 #pragma once
@@ -79,8 +79,10 @@ struct attempt_item {
     int64_t expiry_ms; /* Of a value that was live, in Unix ms; 0: never. */
     int64_t stale_ms;  /* Unix ms; 0: never. From this time on, what was read no longer holds. */
 
-    struct version version; /* A value or a tombstone, with its rank and without a dot. */
-    struct bytes replaced;  /* The dots of the causal versions that it replaces, 16 bytes each. */
+    /* A value or a tombstone, with its rank and without a dot. If its payload is absent, the item
+     * keeps the separate value that was read (txn/kept_value.h). */
+    struct version version;
+    struct bytes replaced; /* The dots of the causal versions that it replaces, 16 bytes each. */
     struct attempt_job job;
 };
 
@@ -105,6 +107,10 @@ struct attempt_header attempt_header_copy(const struct attempt_header *header, v
 /* Decode the next item or dot. Return false if it is malformed. */
 MUST_CHECK bool attempt_item_decode(struct reader *in, struct attempt_item *out);
 MUST_CHECK bool attempt_dot_decode(struct reader *in, struct attempt_dot *out);
+/* For an item that keeps its value, return the version of `object` that has this value: the one
+ * that was read, or a copy of the item's own. Return NULL if there is none. */
+const struct version *attempt_item_find_value(const struct attempt_item *item,
+                                              const struct object *object);
 /* Append and read an id, as a list of ids has it. */
 void attempt_id_encode(struct attempt_id id, struct buf *out);
 struct attempt_id attempt_id_decode(struct reader *in);

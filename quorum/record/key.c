@@ -115,6 +115,15 @@ bool key_is_token(struct bytes key)
             key.data[2] == KEY_DATABASE_FURTHER_TOKENS);
 }
 
+struct bytes key_of_payload(struct arena *arena, struct bytes key)
+{
+    _Static_assert(KEY_PAYLOAD_BIT << 8 == SLOTS_COUNT, "the first bit that no slot has");
+    uint8_t *copy = arena_copy(arena, key.data, key.size);
+
+    copy[0] |= KEY_PAYLOAD_BIT;
+    return (struct bytes){copy, key.size};
+}
+
 bool key_is_internal(struct bytes key)
 {
     return key.size > KEY_PREFIX_SIZE && key.data[2] > KEY_DATABASE_ALL;

@@ -30,6 +30,7 @@ enum {
     KEY_DATABASE_TOKEN_LABELS = 20,
     KEY_DATABASE_FURTHER_TOKENS = 21,
     KEY_DATABASE_CURSORS = 22, /* See cursor.h. */
+    KEY_PAYLOAD_BIT = 0x40,    /* In the first byte: see key_of_payload. */
     KEY_USER_MAX = 60 * 1024,
     KEY_PATTERN_MAX = 1024 /* The longest pattern that a scan sends to the replicas. */
 };
@@ -70,6 +71,9 @@ bool key_is_token(struct bytes key);
 struct bytes key_of_cursor(struct arena *arena, uint16_t slot, struct bytes name);
 /* Return true for the key of a cursor. */
 bool key_is_cursor(struct bytes key);
+/* Return the key under which a store keeps the separate payload of `key` (object.h), allocated from
+ * `arena`. It is `key` with KEY_PAYLOAD_BIT, so it follows all slots, and no scan passes it. */
+struct bytes key_of_payload(struct arena *arena, struct bytes key);
 /* Return true for a key of a database above KEY_DATABASE_ALL. Clients cannot see such keys: they
  * are not scanned, counted or flushed, and they cause no keyspace events. */
 bool key_is_internal(struct bytes key);

@@ -43,8 +43,8 @@ FIELDS_OF(version, accept_version(it),
     FIELD_NUMBER(3, int64_t, expiry_ms)                           /* Unix ms; 0: never. */
     FIELD_NUMBER(4, uint8_t, kind)                                /* An enum version_kind. */
     FIELD_NUMBER(5, uint8_t, type, .max = VALUE_TYPES_COUNT - 1)  /* An enum value_type. */
-    /* 1 causal, 2 has an origin, 8 compacted counter, 16 a transaction set the rank, 128 tombstone
-     * that a range tombstone implies. */
+    /* 1 causal, 2 has an origin, 8 compacted counter, 16 a transaction set the rank, 32 stored
+     * separately, 128 tombstone that a range tombstone implies. */
     FIELD_NUMBER(6, uint8_t, flags)
     FIELD_NUMBER(7, bool, payload_absent)
     FIELD_NUMBER(8, uint64_t, payload_size)                       /* Even if it is absent. */
@@ -180,6 +180,7 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(21, enum op_step, step, .max = OP_STEP_WRITE)
     FIELD_STRUCT(22, rank, rank) /* Step 2: that of the new version. */
     FIELD_NUMBER(23, bool, wants_access)
+    FIELD_NUMBER(24, uint32_t, omitted_size_min) /* A read omits a separate value of this size. */
     FIELD_NUMBER(30, bool, regional) /* Only the replicas in the sender's region count. */)
 
 /* What a request has waited for, in microseconds. */
@@ -225,7 +226,8 @@ FIELDS_OF(op_result, true,
     FIELD_NUMBER(25, uint64_t, wall_ms) /* With field TTLs: the sender's time, in Unix ms. */
     FIELD_NUMBER(26, bool, needs_write) /* The query phase has ended, and the write must follow. */
     FIELD_NUMBER(27, int64_t, access.used_ms) /* The last use of the key, in Unix ms. */
-    FIELD_NUMBER(28, uint8_t, access.frequency))
+    FIELD_NUMBER(28, uint8_t, access.frequency)
+    FIELD_NUMBER(29, uint32_t, omitted_size, .max = OBJECT_SIZE_MAX) /* Of an omitted value. */)
 
 /* The identity of the value that a transaction has read. */
 FIELDS_OF(txn_stamp, true,
@@ -249,7 +251,8 @@ FIELDS_OF(txn_record, true,
     FIELD_BYTES(11, siblings, .is_valid = is_dot_list) /* Each is actor u64 and counter u64. */
     /* An absent key: the dot of the version with that rank. */
     FIELD_NUMBER(12, uint64_t, dot.actor)
-    FIELD_NUMBER(13, uint64_t, dot.counter))
+    FIELD_NUMBER(13, uint64_t, dot.counter)
+    FIELD_NUMBER(14, uint32_t, omitted_size, .max = OBJECT_SIZE_MAX) /* Of a separate value. */)
 
 /* One forwarded transaction. */
 STRUCT(message_program, true,
@@ -592,7 +595,9 @@ MESSAGE(41, TXN_READ, txn_read, KEY, EPOCH_ANY,
         txn_read_on_message, &quorum->txn, true,
     FIELD_NUMBER(1, bool, wants_latest) /* The replica first reads the key through a quorum. */
     FIELD_NUMBER(2, uint32_t, left_ms, .max = 3600 * 1000) /* The time until the deadline. */
-    FIELD_NUMBER(3, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */)
+    FIELD_NUMBER(3, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */
+    FIELD_NUMBER(4, uint32_t, range_offset)
+    FIELD_NUMBER(5, uint32_t, range_size) /* If not 0: the value is this range of its bytes. */)
 
 /* The response to TXN_READ. */
 MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_ANY,

@@ -10,6 +10,7 @@
 #include <string.h>
 
 enum { OBJECT_FORMAT = 1, TYPE_SHIFT = 4, VERSION_SIZE_MIN = 8 + 1 + 8 + 8 + 1 + 1 + 1 };
+enum { HEADER_SIZE = 1 + 8 }; /* The format and the checksum. */
 
 struct dot version_origin(const struct version *version)
 {
@@ -32,11 +33,6 @@ int version_compare_rank(const struct version *a, const struct version *b)
     return dot_compare(a->dot, b->dot);
 }
 
-uint64_t version_payload_size(const struct version *version)
-{
-    return version->payload_absent ? version->payload_size : version->payload.size;
-}
-
 bool version_deletes(const struct version *version)
 {
     return version->kind == VERSION_TOMBSTONE || version->kind == VERSION_RANGE_TOMBSTONE;
@@ -47,13 +43,32 @@ bool version_is_head(const struct version *version)
     return version->type != VALUE_STRING;
 }
 
+static uint64_t hash_payload(struct bytes payload)
+{
+    return hash_xxh3(payload) | 1;
+}
+
+uint64_t version_payload_hash(const struct version *version)
+{
+    return version->payload_hash != 0 ? version->payload_hash : hash_payload(version->payload);
+}
+
+void version_share_payload(struct version *version, const struct version *held)
+{
+    version->payload = held->payload;
+    version->payload_size = version_payload_size(held);
+    version->payload_absent = held->payload_absent;
+    version->payload_hash = held->payload_hash;
+}
+
 void version_make_tombstone(struct version *version)
 {
     ASSERT(version->kind <= VERSION_VALUE);
     version->kind = VERSION_TOMBSTONE;
     version->type = VALUE_STRING;
     version->payload = (struct bytes){NULL, 0};
-    version->payload_size = 0;
+    version->payload_size = version->payload_hash = 0;
+    version->payload_absent = false;
     version->expiry_ms = 0;
 }
 
@@ -71,6 +86,10 @@ bool version_is_known(const struct version *version)
 {
     if ((version->flags & ~VERSION_FLAGS) != 0) {
         return false;
+    }
+    if ((version->flags & VERSION_SEPARATE) != 0) {
+        return version->kind <= VERSION_VALUE && !version_is_head(version) &&
+               (version->flags & VERSION_CAUSAL) == 0;
     }
     if (version_is_head(version)) {
         return version->type < VALUE_TYPES_COUNT && version->kind == VERSION_VALUE &&
@@ -392,10 +411,9 @@ bool object_fill_payload(const struct object *object, const struct dotset *vecto
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *held = &object->versions[i];
         if (held->kind == version->kind && (held->flags & VERSION_TRANSACTIONAL) == 0 &&
+            version_is_separate(held) == version_is_separate(version) &&
             dot_equal(version_origin(held), origin)) {
-            version->payload = held->payload;
-            version->payload_size = held->payload.size;
-            version->payload_absent = false;
+            version_share_payload(version, held);
             return true;
         }
     }
@@ -431,7 +449,7 @@ bool object_insert(struct object *object, const struct dotset *vector,
     if (at < object->versions_count && dot_equal(object->versions[at].dot, version->dot)) {
         return merge_copy(object, version);
     }
-    ASSERT(!version->payload_absent);
+    ASSERT(!version->payload_absent || version->payload_hash != 0);
     object->versions = reserve_one(arena, object->versions, object->versions_count,
                                    &object->versions_capacity, sizeof(struct version));
     ASSERT(object->versions_count < object->versions_capacity);
@@ -474,9 +492,9 @@ unsigned object_expire(struct object *object, int64_t before_ms, struct arena *a
     return expired;
 }
 
-void version_encode(const struct version *version, struct buf *out)
+/* Append all of a version but the bytes of its payload. */
+static inline void encode_start(const struct version *version, struct buf *out)
 {
-    ASSERT(!version->payload_absent);
     ASSERT(version->dot.counter > 0);
     buf_put_be64(out, version->dot.actor);
     buf_put_varint(out, version->dot.counter);
@@ -489,20 +507,33 @@ void version_encode(const struct version *version, struct buf *out)
         buf_put_varint(out, version->origin.counter);
         buf_put_varint(out, version->revision);
     }
-    buf_put_varint(out, version->payload.size);
+    buf_put_varint(out, version_payload_size(version));
+}
+
+void version_encode(const struct version *version, struct buf *out)
+{
+    ASSERT(!version->payload_absent);
+    encode_start(version, out);
     buf_put_bytes(out, version->payload);
 }
 
-void object_encode(const struct object *object, struct bytes key, struct buf *out)
+/* Append a record, or its metadata if `separate` is not NULL. */
+static void encode_record(const struct object *object, const struct version *separate,
+                          struct bytes key, struct buf *out)
 {
     ASSERT(!object_is_empty(object));
     size_t start = out->size;
 
-    buf_put_u8(out, OBJECT_FORMAT);
-    buf_put_be64(out, 0); /* The checksum is filled in below. */
+    buf_put_u8(out, separate != NULL ? OBJECT_FORMAT_METADATA : OBJECT_FORMAT);
+    buf_put_be64(out, 0); /* The checksum and the size are filled in below. */
+    if (separate != NULL) {
+        buf_put_be32(out, 0);
+        buf_put_be64(out, version_payload_hash(separate));
+    }
     buf_put_varint(out, object->versions_count);
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        version_encode(&object->versions[i], out);
+        (&object->versions[i] == separate ? encode_start : version_encode)(&object->versions[i],
+                                                                           out);
     }
     buf_put_varint(out, object->residual_count);
     for (uint32_t i = 0; i < object->residual_count; i++) {
@@ -510,7 +541,32 @@ void object_encode(const struct object *object, struct bytes key, struct buf *ou
         buf_put_varint(out, object->residual[i].counter);
     }
     struct bytes rest = {out->data + start + 9, out->size - start - 9};
+    if (separate != NULL) {
+        be32_set(out->data + start + HEADER_SIZE, (uint32_t)(out->size - start));
+    }
     be64_set(out->data + start + 1, hash_xxh3_2(key, rest));
+}
+
+void object_encode(const struct object *object, struct bytes key, struct buf *out)
+{
+    encode_record(object, NULL, key, out);
+}
+
+void object_encode_metadata(const struct object *object, struct bytes key, struct buf *out)
+{
+    ASSERT(object_separate(object) != NULL);
+    encode_record(object, object_separate(object), key, out);
+}
+
+struct bytes object_split(struct bytes *record)
+{
+    size_t size = record->size;
+
+    if (!object_is_metadata(*record) || size < HEADER_SIZE + sizeof(uint32_t)) {
+        return (struct bytes){NULL, 0};
+    }
+    record->size = MIN((size_t)be32_at(record->data + HEADER_SIZE), size);
+    return (struct bytes){record->data + record->size, size - record->size};
 }
 
 struct bytes object_header(struct bytes record)
@@ -527,7 +583,8 @@ static struct dot dot_decode(struct reader *in)
     return dot;
 }
 
-void version_decode(struct reader *in, struct version *version)
+/* Read a version. If `*hash` is not 0, a separate version has no payload, and takes that hash. */
+static inline void decode_version(struct reader *in, uint64_t *hash, struct version *version)
 {
     *version = (struct version){0};
     version->dot = dot_decode(in);
@@ -544,17 +601,34 @@ void version_decode(struct reader *in, struct version *version)
         version->revision = reader_varint(in);
     }
     version->payload_size = reader_varint(in);
+    if (*hash != 0 && version_is_separate(version)) {
+        in->failed = in->failed || version->payload_size > OBJECT_SIZE_MAX;
+        version->payload_absent = true;
+        version->payload_hash = *hash;
+        *hash = 0;
+        return;
+    }
     version->payload = reader_bytes(in, (size_t)version->payload_size);
     in->failed =
         in->failed || (version->kind == VERSION_CONVERGENT && !convergent_is_valid(version));
+}
+
+void version_decode(struct reader *in, struct version *version)
+{
+    decode_version(in, &(uint64_t){0}, version);
 }
 
 enum err object_decode_verified(struct bytes record, struct arena *arena, struct object *out)
 {
     struct reader in = reader_of(record);
     struct object object = {0};
+    uint64_t hash = 0;
 
-    (void)reader_bytes(&in, 1 + 8); /* The format and the checksum. */
+    (void)reader_bytes(&in, HEADER_SIZE);
+    if (object_is_metadata(record)) {
+        (void)reader_be32(&in);
+        hash = reader_be64(&in) | 1;
+    }
     uint64_t versions = reader_varint(&in);
     if (in.failed || versions > reader_left(&in) / VERSION_SIZE_MIN) {
         return ERR_MALFORMED;
@@ -562,7 +636,7 @@ enum err object_decode_verified(struct bytes record, struct arena *arena, struct
     object.versions_capacity = (uint32_t)versions + 2; /* Spare capacity for a write. */
     object.versions = ARENA_ARRAY(arena, struct version, object.versions_capacity);
     for (; object.versions_count < versions; object.versions_count++) {
-        version_decode(&in, &object.versions[object.versions_count]);
+        decode_version(&in, &hash, &object.versions[object.versions_count]);
     }
     uint64_t residual = reader_varint(&in);
     if (in.failed || residual > reader_left(&in) / 9) {
@@ -573,16 +647,17 @@ enum err object_decode_verified(struct bytes record, struct arena *arena, struct
     for (; object.residual_count < residual; object.residual_count++) {
         object.residual[object.residual_count] = dot_decode(&in);
     }
-    if (in.failed) { /* Any bytes that are left are the extension. */
+    if (in.failed || hash != 0) { /* Any bytes that are left are the extension. */
         return ERR_MALFORMED;
     }
     *out = object;
     return OK;
 }
 
-enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
-                       struct object *out)
+enum err object_decode_metadata(struct bytes record, struct bytes key, struct arena *arena,
+                                struct object *out)
 {
+    (void)object_split(&record);
     struct reader in = reader_of(record);
 
     uint8_t format = reader_u8(&in);
@@ -590,7 +665,7 @@ enum err object_decode(struct bytes record, struct bytes key, struct arena *aren
     if (in.failed) {
         return ERR_MALFORMED;
     }
-    if (format != OBJECT_FORMAT) {
+    if (format != OBJECT_FORMAT && format != OBJECT_FORMAT_METADATA) {
         return ERR_UNSUPPORTED;
     }
     if (checksum != hash_xxh3_2(key, (struct bytes){in.at, reader_left(&in)}) &&
@@ -598,6 +673,40 @@ enum err object_decode(struct bytes record, struct bytes key, struct arena *aren
         return ERR_CORRUPT;
     }
     return object_decode_verified(record, arena, out);
+}
+
+bool object_matches_payload(const struct object *object, struct bytes payload)
+{
+    const struct version *separate = object_separate(object);
+
+    return payload.size == separate->payload_size &&
+           (hash_payload(payload) == separate->payload_hash || MUTANT(payload_hash_ignored));
+}
+
+void object_attach_payload(struct object *object, struct bytes payload)
+{
+    struct version *separate = object_separate(object);
+
+    ASSERT(payload.size == separate->payload_size);
+    separate->payload = payload;
+    separate->payload_absent = false;
+}
+
+enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
+                       struct object *out)
+{
+    if (!object_is_metadata(record)) {
+        return object_decode_metadata(record, key, arena, out);
+    }
+    struct bytes payload = object_split(&record);
+    struct object object;
+    enum err err = object_decode_metadata(record, key, arena, &object);
+    if (err != OK || !object_matches_payload(&object, payload)) {
+        return err != OK ? err : ERR_CORRUPT;
+    }
+    object_attach_payload(&object, payload);
+    *out = object;
+    return OK;
 }
 
 bool object_has_siblings(const struct object *object, const struct version *value, int64_t wall_ms)

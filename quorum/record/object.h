@@ -21,6 +21,13 @@
  * The checksum is XXH3-64 over the encoded key and the rest of the record. The extension is for the
  * optional fields of later releases. This release writes none, and ignores any that it reads.
  *
+ * A store keeps the payload of a large string under a key of its own (key_of_payload), so that the
+ * rest of the record, its metadata, can be read and changed alone. A scan returns the metadata
+ * followed by the payload.
+ *
+ *     metadata format u8 = 2 | checksum u64 | size of the metadata u32 | hash of the payload u64
+ *              | the rest of a record, without the bytes of that payload
+ *
  * Pure. Arrays are allocated from the given arena; payloads are borrowed. */
 #pragma once
 
@@ -45,10 +52,13 @@ enum {
     VERSION_HAS_ORIGIN = 2,       /* `origin` and `revision` are valid. */
     VERSION_COMPACTED = 8,        /* The sum includes those of the node's earlier actors. */
     VERSION_TRANSACTIONAL = 0x10, /* A transaction set the rank, so the origin has another value. */
+    VERSION_SEPARATE = 0x20,      /* A plain string whose payload is stored separately. */
     VERSION_IMPLIED = 0x80,       /* A tombstone derived from a range tombstone. */
     VERSION_FLAGS = VERSION_CAUSAL | VERSION_HAS_ORIGIN | VERSION_COMPACTED |
-                    VERSION_TRANSACTIONAL | VERSION_IMPLIED,
+                    VERSION_TRANSACTIONAL | VERSION_SEPARATE | VERSION_IMPLIED,
 };
+
+enum { OBJECT_FORMAT_METADATA = 2 };
 
 /* The limits of a record, in bytes. A record travels in one message, which delays all others on its
  * connection. Larger values need pages, and so transactions. */
@@ -67,12 +77,15 @@ struct version {
     int64_t expiry_ms;  /* Unix ms; 0: never. */
     uint8_t kind, flags;
     uint8_t type; /* enum value_type. Only a VERSION_VALUE has another than VALUE_STRING. */
-    /* The payload was omitted, in a read response or in a write whose value replicas hold. */
+    /* The payload was omitted, in a read response, in a write whose value replicas hold, or because
+     * only the metadata was loaded. */
     bool payload_absent;
     uint64_t revision;     /* The number of TTL updates since the origin. */
     struct dot origin;     /* The write that set the value. */
     uint64_t payload_size; /* Valid even if the payload is absent. */
     struct bytes payload;
+    /* Not 0 if this node has stored the payload separately. It is not on the wire. */
+    uint64_t payload_hash;
 };
 
 struct object {
@@ -89,21 +102,33 @@ struct object {
 int version_compare_rank(const struct version *a, const struct version *b);
 /* Return the dot of the write that set the value: the version's own, unless it has an origin. */
 struct dot version_origin(const struct version *version);
-/* Return the size of the payload in bytes, even if it is absent. */
-uint64_t version_payload_size(const struct version *version);
 /* Return true for a tombstone or a range tombstone. */
 bool version_deletes(const struct version *version);
 /* Return true for a causal value, which stays until a write names it as replaced. */
 bool version_is_sibling(const struct version *version);
 /* Return true if the version is the head of a collection. */
 bool version_is_head(const struct version *version);
+/* Return true for a value with the flag VERSION_SEPARATE. */
+static inline bool version_is_separate(const struct version *version)
+{
+    return (version->flags & VERSION_SEPARATE) != 0 && version->kind == VERSION_VALUE;
+}
+/* Return the size of the payload, even if it is absent. */
+static inline uint64_t version_payload_size(const struct version *version)
+{
+    return version->payload_absent ? version->payload_size : version->payload.size;
+}
+/* Return the hash of a payload that is present or stored separately. It is never 0. */
+uint64_t version_payload_hash(const struct version *version);
+/* Give `version` the payload of `held`, which is borrowed, or stays absent if it is not loaded. */
+void version_share_payload(struct version *version, const struct version *held);
 /* Turn a value into a tombstone with the same dot and rank. */
 void version_make_tombstone(struct version *version);
 /* Return the byte that stands for the kind (bits 0 to 3) and the type (bits 4 to 7) of a version
  * on disk. */
 uint8_t version_kind_byte(const struct version *version);
-/* Return false for an unknown kind, type or flag, and for a head that is causal or of another kind
- * than a value. */
+/* Return false for an unknown kind, type or flag, for a head that is causal or of another kind
+ * than a value, and for VERSION_SEPARATE on anything but a plain string or its tombstone. */
 bool version_is_known(const struct version *version);
 /* Return true if the version is a delete or has expired at `wall_ms` (Unix ms). */
 bool version_is_gone(const struct version *version, int64_t wall_ms);
@@ -123,6 +148,24 @@ struct object object_clone(const struct object *object, struct arena *arena);
 const struct version *object_find(const struct object *object, struct dot dot);
 /* Return the value or tombstone of highest rank, or NULL. */
 const struct version *object_top(const struct object *object);
+/* Return the version whose payload a store keeps separately, or NULL. Such a version is a plain
+ * value, of which an object keeps only one. */
+static inline struct version *object_separate(const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (version_is_separate(&object->versions[i])) {
+            return &object->versions[i];
+        }
+    }
+    return NULL;
+}
+/* Return true if the object was decoded from metadata, and has not been given its payload. */
+static inline bool object_lacks_payload(const struct object *object)
+{
+    const struct version *separate = object_separate(object);
+
+    return separate != NULL && separate->payload_absent;
+}
 /* Return true if `dot` is a residual dot of the object. */
 bool object_residual_has(const struct object *object, struct dot dot);
 /* Return true if `dot` is in `vector`, the vnode's dot set, or is a residual dot. */
@@ -173,13 +216,31 @@ void version_encode(const struct version *version, struct buf *out);
 void version_decode(struct reader *in, struct version *version);
 /* Append the record of a non-empty object. `key` enters the checksum. */
 void object_encode(const struct object *object, struct bytes key, struct buf *out);
+/* Append the metadata of an object that has a separate version, whose payload may be absent. */
+void object_encode_metadata(const struct object *object, struct bytes key, struct buf *out);
+/* Return true if `record` is metadata, or begins with metadata. */
+static inline bool object_is_metadata(struct bytes record)
+{
+    return record.size > 0 && record.data[0] == OBJECT_FORMAT_METADATA;
+}
+/* Remove the payload that follows the metadata from `*record`, and return it. Any other record
+ * stays as it is, and the result is empty. */
+struct bytes object_split(struct bytes *record);
 /* Return the start of a record, borrowed from it: its format, and the checksum of all the rest. */
 struct bytes object_header(struct bytes record);
 /* Decode a record. Arrays are allocated from `arena`; payloads point into `record`. Return
  * ERR_CORRUPT for a wrong checksum, ERR_UNSUPPORTED for an unknown format, or ERR_MALFORMED. */
 MUST_CHECK enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
                                   struct object *out);
-/* Like object_decode, for a record in memory whose format and checksum are known to be right. */
+/* Like object_decode, but a separate payload need not follow its metadata, and is left absent. */
+MUST_CHECK enum err object_decode_metadata(struct bytes record, struct bytes key,
+                                           struct arena *arena, struct object *out);
+/* Return true if `payload` is the one that an object from metadata describes. */
+bool object_matches_payload(const struct object *object, struct bytes payload);
+/* Give such an object its payload, which is borrowed. */
+void object_attach_payload(struct object *object, struct bytes payload);
+/* Like object_decode_metadata, for a record in memory whose format and checksum are known to be
+ * right. */
 MUST_CHECK enum err object_decode_verified(struct bytes record, struct arena *arena,
                                            struct object *out);
 /* Return true if a key has live siblings at `wall_ms` besides the `value` that GET returns. */

@@ -77,6 +77,8 @@ struct op {
     struct bytes value;
     const struct seen_dot *context;
     uint32_t context_count;
+    /* OP_GET: a separate value of at least this size need not be loaded or returned; 0: none. */
+    uint32_t omitted_size_min;
     enum op_step step;
     struct rank rank;
 };
@@ -144,6 +146,7 @@ struct op_result {
     struct bytes value; /* The value found. INCREMENT: the new value. EDIT: the output. */
     const struct version *siblings; /* CAUSAL_GET: live versions, newest first. */
     uint32_t siblings_count;
+    uint32_t omitted_size;          /* GET: if not 0, `value` was omitted, and has this size. */
     const struct seen_dot *context; /* CAUSAL_GET: every version held, tombstones included. */
     uint32_t context_count;
     const struct replica_view *replicas; /* EXPLAIN: one entry per replica. */

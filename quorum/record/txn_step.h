@@ -54,6 +54,8 @@ struct txn_record {
     bool has_siblings; /* Causal writes have left several values; `value` is the newest. */
     /* An absent key: an unreachable replica may hold a value, which a delete must outrank. */
     bool needs_tombstone;
+    /* If not 0, the value is stored separately and has this size, and `value` is empty. */
+    uint32_t omitted_size;
     struct bytes value; /* Convergent counters are returned as their sum. */
     /* Unix ms; 0: never. If the key is not live: that of an expired value that is still stored. */
     int64_t expiry_ms;
@@ -66,10 +68,16 @@ struct txn_record {
     uint64_t latest_hlc;   /* The hybrid clock before the key was read through a quorum, or 0. */
 };
 
+/* Some bytes of a value. */
+struct txn_range {
+    uint32_t offset, size;
+};
+
 /* The new state of a key. */
 struct txn_write {
     bool live; /* False deletes the key. */
     uint8_t type;
+    bool keeps_value; /* Only the expiry time of the separate value that was read changes. */
     struct bytes value;
     int64_t expiry_ms;
 };

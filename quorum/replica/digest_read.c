@@ -49,7 +49,7 @@ bool digest_read_confirms(struct store *store, const struct message *read)
     ASSERT(read->type == MESSAGE_READ);
     return read->read.digest != 0 &&
            (read->read.digest == usable_digest(store, read->key) || MUTANT(digest_not_compared)) &&
-           !store_peek(store, read->key, &cached, &sequence);
+           !store_peek_for(store, read->key, LOAD_METADATA, &cached, &sequence);
 }
 
 /* -- Writes. */

@@ -83,6 +83,16 @@ static struct bytes statuses_of(struct replica *replica, const struct message *r
     return all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, read->read.dots_count};
 }
 
+static bool lists(const struct message *read, struct dot dot)
+{
+    for (uint32_t i = 0; i < read->read.dots_count; i++) {
+        if (dot_equal(read->read.dots[i], dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_read(struct replica *replica, uint16_t from, const struct message *read,
                     const struct object *object, uint64_t sequence)
 {
@@ -107,11 +117,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
     ASSERT(sequence <= replica->commit->sequence);
     dotset_release(&scratch);
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        bool listed = false;
-        for (uint32_t j = 0; j < read->read.dots_count && !listed; j++) {
-            listed = dot_equal(object->versions[i].dot, read->read.dots[j]);
-        }
-        if (!listed) {
+        if (!lists(read, object->versions[i].dot)) {
             struct version *version = &versions[response.read_response.versions_count++];
             *version = object->versions[i];
             /* The payload of a convergent collection tells which versions it supersedes. */
@@ -199,7 +205,6 @@ static bool apply_write(struct replica *replica, const struct message *write,
 {
     struct vnode *partition = &replica->vnodes->partitions[write->partition];
 
-    ASSERT(!version->payload_absent);
     if (write->write.joined_count > 0) {
         return apply_joined(replica, write, version, object);
     }
@@ -359,13 +364,34 @@ static bool meets_locks(struct replica *replica, uint16_t from, const struct mes
                                                     .message = &later});
 }
 
+/* Load what `message` needs of its record. A read needs a separate payload only to send it.
+ * Versions from other records may include an implied tombstone, for which the undo copies the
+ * record. */
+static enum load_result load(struct replica *replica, uint16_t from, const struct message *message,
+                             struct object *object, uint64_t *sequence)
+{
+    struct load_waiter waiter = {
+        .on_load = on_load, .context = replica, .from = from, .message = message};
+
+    if (message->type == MESSAGE_READ) {
+        waiter.need = LOAD_METADATA;
+        enum load_result result =
+            store_load(replica->store, message->key, waiter, object, sequence);
+        if (result == LOAD_WAITING || !message->read.want_payloads ||
+            !object_lacks_payload(object) || lists(message, object_separate(object)->dot)) {
+            return result;
+        }
+    }
+    bool is_one_write = message->type == MESSAGE_WRITE && message->write.versions_count == 1;
+    waiter.need = is_one_write ? LOAD_TO_CHANGE : LOAD_WHOLE;
+    return store_load(replica->store, message->key, waiter, object, sequence);
+}
+
 void replica_on_message(struct replica *replica, uint16_t from, const struct message *message)
 {
     struct env *env = replica->env;
     struct object object;
     uint64_t sequence = 0;
-    const struct load_waiter waiter = {
-        .on_load = on_load, .context = replica, .from = from, .message = message};
 
     ASSERT(message->partition < env->options.partitions_count);
     env_note_request(env);
@@ -405,8 +431,7 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         on_write(replica, from, message, &object);
         return;
     }
-    enum load_result result = store_load(replica->store, message->key, waiter, &object, &sequence);
-    if (result == LOAD_WAITING) {
+    if (load(replica, from, message, &object, &sequence) == LOAD_WAITING) {
         return;
     }
     if (message->type == MESSAGE_READ) {

@@ -700,6 +700,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
         uint64_t left_ms = time_left_ns(env, request) / NS_PER_MS;
         struct op op = {
             .kind = OP_GET,
+            .omitted_size_min = 1,
             .key = key_encode(&env->step, request->query.database, candidate->user),
             .regional = request->query.regional,
             .r = request->query.r,

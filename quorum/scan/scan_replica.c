@@ -236,7 +236,7 @@ static void list_record(struct key_scans *scans, struct local_scan *scan,
         listing_skip(&scan->listing);
         return;
     }
-    if (object_decode(entry->value, entry->key, &scans->env->step, &object) == OK) {
+    if (object_decode_metadata(entry->value, entry->key, &scans->env->step, &object) == OK) {
         describe(scans, entry->key, &object, &key);
         has_other_type = key.state == LISTED_LIVE && (scan->skipped_types >> key.type & 1) != 0;
     } else if (placement_has_other_copy(scans->env, partition_of_key(scans->env, entry->key))) {
@@ -298,7 +298,8 @@ static bool is_outdated(struct key_scans *scans, const struct local_scan *scan,
     for (size_t i = 0; i < count; i++) {
         if (key_has_slot(entries[i].key) &&
             range_tombstone_changed(scans->vnodes, entries[i].key, scan->sequence) &&
-            object_decode(entries[i].value, entries[i].key, &scans->env->step, &object) == OK) {
+            object_decode_metadata(entries[i].value, entries[i].key, &scans->env->step, &object) ==
+                OK) {
             range_tombstone_apply(scans->vnodes, entries[i].key, &object, false);
             if (object_shown(&object, scans->env->now.wall_ms, &scans->env->step) != NULL) {
                 return true;

@@ -88,12 +88,20 @@ static void end_load(struct txn_executor *executor, uint32_t disk_us)
 static void supply(struct txn_executor *executor, uint32_t index,
                    const struct txn_read_result *result, enum txn_certainty certainty)
 {
-    enum outcome outcome = result->outcome == OUTCOME_DONE
+    /* The memory of a range was claimed with its request. */
+    bool is_range = txn_view_entry(executor->view, index)->loaded;
+    enum outcome outcome = result->outcome == OUTCOME_DONE && !is_range
                                ? claim_memory(executor, result->record.value.size)
                                : result->outcome;
     if (outcome == OUTCOME_DONE) {
-        txn_view_supply(executor->view, &result->record);
-        txn_view_set_certainty(executor->view, index, certainty);
+        if (!is_range) {
+            txn_view_supply(executor->view, &result->record);
+            txn_view_set_certainty(executor->view, index, certainty);
+        } else if (!txn_view_supply_range(executor->view, index, &result->record)) {
+            /* No client sees this failure, because the attempt ends as a conflict. */
+            executor->changed = index + 1;
+            txn_view_supply_failure(executor->view, index, OUTCOME_BUSY);
+        }
         executor->loads_budget -=
             (uint32_t)MIN(result->record.value.size / LOAD_BYTES, (size_t)executor->loads_budget);
     } else {
@@ -154,15 +162,22 @@ static bool may_start_load(const struct txn_executor *executor)
 static void start_load(struct txn_executor *executor, uint32_t index)
 {
     const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
+    bool wants_latest = entry->wants_latest || executor->reads_latest;
 
     ASSERT(may_start_load(executor));
     executor->loads_budget--;
     begin_load(executor);
+    if (entry->loaded) {
+        txn_read_range(executor->protocol, entry->base.key, entry->range, wants_latest,
+                       deadline_ns(executor, 0),
+                       (struct txn_read_waiter){on_read, executor, index});
+        return;
+    }
     if (entry->is_lookup) {
         look_up(executor, index, entry->base.key);
         return;
     }
-    (entry->wants_latest || executor->reads_latest ? txn_read_latest : txn_read)(
+    (wants_latest ? txn_read_latest : txn_read)(
         executor->protocol, entry->base.key, deadline_ns(executor, 0),
         (struct txn_read_waiter){.on_read = on_read, .context = executor, .token = index});
 }
@@ -673,6 +688,7 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
         .stored_size = MAX((uint32_t)entry->base.value.size, entry->expected_size),
         .write = {.live = entry->live,
                   .type = entry->value.type,
+                  .keeps_value = entry->value.omitted_size > 0,
                   .value = entry->value.bytes,
                   .expiry_ms = entry->value.expiry_ms},
     };
@@ -693,6 +709,23 @@ static enum txn_role role_of(const struct txn_executor *executor, const struct t
         return TXN_ROLE_ORDINARY;
     }
     return number == PAGE_DESCRIPTOR ? TXN_ROLE_GUARD : TXN_ROLE_DIRECT;
+}
+
+/* End an attempt that has read two versions of one key, as if the voters had found it stale. */
+static void end_as_conflict(struct txn_executor *executor)
+{
+    uint32_t index = executor->changed - 1;
+    struct bytes key = txn_view_entry(executor->view, index)->base.key;
+
+    executor->accessed = arena_copy(txn_view_arena(executor->view), &index, sizeof(index));
+    executor->accessed_count = 1;
+    executor->phase = TXN_EXECUTOR_COMMITTING;
+    on_commit(executor, 0 /* token */,
+              &(struct txn_commit_result){.outcome = OUTCOME_CONFLICT,
+                                          .stale = &(uint32_t){0},
+                                          .stale_count = 1,
+                                          .blocker = QUORUM_MEMBER_NONE,
+                                          .partition = partition_of_key(executor->env, key)});
 }
 
 static void commit(struct txn_executor *executor)
@@ -868,7 +901,7 @@ static enum txn_executor_progress run(struct txn_executor *executor)
         if (env->now.ns < executor->commit_from_ns && !list_empty(executor->jobs)) {
             return TXN_EXECUTOR_EARLY;
         }
-        commit(executor);
+        (executor->changed != 0 ? end_as_conflict : commit)(executor);
     }
     return executor->phase == TXN_EXECUTOR_DECIDED ? TXN_EXECUTOR_ENDED : TXN_EXECUTOR_WAITING;
 }

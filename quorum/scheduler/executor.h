@@ -86,9 +86,11 @@ struct txn_executor {
     enum outcome load_failure; /* Of the last failed read; else OUTCOME_DONE. */
 
     /* The position of the execution. */
-    struct list *cursor;     /* The current job, or `jobs` at the end. */
-    uint32_t program;        /* The current program of that job. */
-    bool resuming;           /* The current program has yielded. */
+    struct list *cursor; /* The current job, or `jobs` at the end. */
+    uint32_t program;    /* The current program of that job. */
+    bool resuming;       /* The current program has yielded. */
+    /* 1 + the index of an entry whose key has changed between two of its reads; 0: none. */
+    uint32_t changed;
     bool checks_token;       /* The record of its token has yet to be looked up. */
     uint16_t full_partition; /* The last one for which txn_view_has_space was false. */
     struct txn_savepoint job_start, program_start;

@@ -3,6 +3,7 @@
 
 #include "base/arena.h"
 #include "base/hash.h"
+#include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
 #include "quorum/record/rank.h"
@@ -19,6 +20,7 @@ enum {
      * measured copies are those of its log entry and its version in the cache, the write batch, the
      * memtable and the messages. */
     RECORD_COPIES = 10,
+    RANGE_COST = 32 * 1024, /* A request for a range costs about as much as so many more bytes. */
     SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
 };
 
@@ -41,6 +43,8 @@ struct txn_view {
     struct change *changes;
     size_t changes_count, changes_capacity;
     uint64_t written_size; /* The keys and values of the buffered writes. */
+    uint64_t kept_size;    /* The values that those writes keep. */
+    uint64_t loading_size; /* The ranges that are being loaded. */
     size_t largest_size;   /* Of a value that has been written. */
 
     /* The running program. */
@@ -184,6 +188,7 @@ static void set_write(struct txn_view *view, const struct change *state)
     struct txn_view_entry *entry = &view->entries[state->index];
 
     view->written_size -= written_size_of(entry);
+    view->kept_size += (uint64_t)state->value.omitted_size - entry->value.omitted_size;
     entry->written = state->written;
     entry->live = state->live;
     entry->value = state->value;
@@ -312,8 +317,9 @@ static struct txn_value value_of(const struct txn_view_entry *entry)
     const struct txn_record *base = &entry->base;
 
     ASSERT(entry->written ? entry->live : base->live);
-    return entry->written ? entry->value
-                          : (struct txn_value){base->type, base->value, base->expiry_ms};
+    return entry->written
+               ? entry->value
+               : (struct txn_value){base->type, base->omitted_size, base->value, base->expiry_ms};
 }
 
 enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value)
@@ -338,6 +344,52 @@ enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_v
     return found;
 }
 
+static bool contains(struct txn_range outer, struct txn_range inner)
+{
+    return outer.offset <= inner.offset && inner.offset + inner.size <= outer.offset + outer.size;
+}
+
+/* Once the ranges have cost as much as the whole value, the next request is for all of it. */
+static void request_range(struct txn_view *view, uint32_t index, struct txn_range range)
+{
+    struct txn_view_entry *entry = &view->entries[index];
+
+    entry->ranges_cost += RANGE_COST + range.size;
+    if (entry->ranges_cost >= entry->base.omitted_size) {
+        range = (struct txn_range){0, entry->base.omitted_size};
+    }
+    view->loading_size += range.size;
+    if (!charge(view, range.size) || !claim(view)) {
+        view->loading_size -= range.size;
+        return;
+    }
+    entry->range = range;
+    entry->range_data = NULL;
+    view->options.load(view->options.context, index, entry->base.key);
+}
+
+enum txn_get txn_view_get_range(struct txn_view *view, struct bytes key, struct txn_range range,
+                                struct bytes *bytes)
+{
+    uint32_t index = index_of(view, key);
+    const struct txn_view_entry *entry = &view->entries[index];
+    bool is_loading = entry->range.size > 0 && entry->range_data == NULL;
+
+    ASSERT(range.size > 0);
+    ASSERT(contains((struct txn_range){0, entry->base.omitted_size}, range));
+    if (view->outcome == OUTCOME_DONE && !is_loading && !contains(entry->range, range)) {
+        request_range(view, index, range);
+    }
+    if (entry->failure != OUTCOME_DONE) {
+        fail(view, entry->failure);
+    }
+    if (view->outcome != OUTCOME_DONE || entry->range_data == NULL) {
+        return view->outcome != OUTCOME_DONE ? TXN_GET_FAILED : TXN_GET_NOT_LOADED;
+    }
+    *bytes = (struct bytes){entry->range_data + (range.offset - entry->range.offset), range.size};
+    return TXN_GET_FOUND;
+}
+
 enum txn_get txn_view_lookup(struct txn_view *view, struct bytes key, struct txn_lookup *lookup)
 {
     uint32_t index = index_of(view, key);
@@ -358,7 +410,7 @@ enum txn_get txn_view_lookup(struct txn_view *view, struct bytes key, struct txn
     const struct txn_record *base = &entry->base;
     *lookup = (struct txn_lookup){
         .certainty = entry->certainty,
-        .value = {base->type, base->value, base->expiry_ms},
+        .value = {base->type, base->omitted_size, base->value, base->expiry_ms},
         .stamp = base->stamp,
     };
     return base->live ? TXN_GET_FOUND : TXN_GET_ABSENT;
@@ -428,7 +480,8 @@ static bool write_entry(struct txn_view *view, uint32_t index, const struct txn_
 
 bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_value *value)
 {
-    struct txn_value copy = *value;
+    struct txn_value copy = {
+        .type = value->type, .bytes = value->bytes, .expiry_ms = value->expiry_ms};
     uint32_t index = 0;
 
     if (has_expired(view, value->expiry_ms)) {
@@ -444,7 +497,8 @@ bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_valu
 
 bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value)
 {
-    struct txn_value copy = *value;
+    struct txn_value copy = {
+        .type = value->type, .bytes = value->bytes, .expiry_ms = value->expiry_ms};
     size_t size = value->bytes.size;
     uint32_t index = 0;
 
@@ -471,6 +525,23 @@ bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_
     }
     copy.bytes.data = entry->buffer;
     return write_entry(view, index, &copy);
+}
+
+bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry_ms)
+{
+    uint32_t index = index_of(view, key);
+    const struct txn_view_entry *entry = &view->entries[index];
+    struct txn_value value = value_of(entry);
+
+    if (value.omitted_size == 0) {
+        return false;
+    }
+    ASSERT(entry->read);
+    value.expiry_ms = expiry_ms;
+    if (charge(view, sizeof(struct change) + (entry->written ? 0 : value.omitted_size))) {
+        (void)write_entry(view, index, &value);
+    }
+    return true;
 }
 
 bool txn_view_delete(struct txn_view *view, struct bytes key)
@@ -774,6 +845,20 @@ void txn_view_supply(struct txn_view *view, const struct txn_record *record)
         entry->base.live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
 }
 
+bool txn_view_supply_range(struct txn_view *view, uint32_t index, const struct txn_record *record)
+{
+    ASSERT(index < view->count);
+    struct txn_view_entry *entry = &view->entries[index];
+
+    view->loading_size -= entry->range.size;
+    if (record->value.size != entry->range.size ||
+        (!txn_record_same(record, &entry->base) && !MUTANT(range_of_any_version))) {
+        return false;
+    }
+    entry->range_data = arena_copy_bytes(&view->arena, record->value).data;
+    return true;
+}
+
 void txn_view_set_certainty(struct txn_view *view, uint32_t index, enum txn_certainty certainty)
 {
     ASSERT(index < view->count);
@@ -783,7 +868,7 @@ void txn_view_set_certainty(struct txn_view *view, uint32_t index, enum txn_cert
 void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum outcome outcome)
 {
     ASSERT(index < view->count);
-    ASSERT(!view->entries[index].loaded);
+    ASSERT(!view->entries[index].loaded || view->entries[index].range.size > 0);
     ASSERT(outcome != OUTCOME_DONE);
     view->entries[index].failure = outcome;
 }
@@ -815,14 +900,14 @@ const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count)
 
 size_t txn_view_size(const struct txn_view *view)
 {
-    return view->arena.used;
+    return view->arena.used + view->kept_size;
 }
 
 uint64_t txn_view_memory(const struct txn_view *view)
 {
     uint64_t record_size = view->largest_size;
 
-    return view->arena.used + view->held +
+    return view->arena.used + view->held + view->loading_size +
            RECORD_COPIES * (record_size - MIN(record_size, (uint64_t)TXN_BULK_SIZE)) +
            COMMIT_COPIES * MIN(view->written_size, (uint64_t)COMMIT_COPIED_MAX) +
            (uint64_t)view->count * (sizeof(struct txn_view_entry) + txn_commit_size_per_key()) +

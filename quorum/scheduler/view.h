@@ -20,7 +20,10 @@ struct txn_view;
 
 /* The value of a live key. */
 struct txn_value {
-    uint8_t type;       /* enum value_type. */
+    uint8_t type; /* enum value_type. */
+    /* If not 0, the value is a separate string of this size, and `bytes` is empty: see
+     * txn_view_get_range. A write ignores this field. */
+    uint32_t omitted_size;
     struct bytes bytes; /* The contents. */
     int64_t expiry_ms;  /* Unix ms; 0: never. */
 };
@@ -59,6 +62,15 @@ struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes 
 /* Read a key. `*value` is set only for TXN_GET_FOUND. An expired key is absent, and a key with
  * causal siblings shows its newest value. */
 enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value);
+/* Read a range of the value that txn_view_get has omitted, even if the key has been written since.
+ * The range must be within the value, and not empty. `*bytes` is set for TXN_GET_FOUND, and the
+ * result is never TXN_GET_ABSENT. */
+enum txn_get txn_view_get_range(struct txn_view *view, struct bytes key, struct txn_range range,
+                                struct bytes *bytes);
+/* If txn_view_get has found `key` and would omit its value, give it a new expiry time, which has
+ * not passed, and return true. The value is not loaded, but counts toward the limit, at which the
+ * transaction fails. Otherwise do nothing, and return false. */
+bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry_ms);
 /* Read a key like txn_view_get, but do not have the commit validate it. The value can be stale, so
  * the program must be able to tell from a validated record whether it is the right one. */
 enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_value *value);
@@ -166,7 +178,8 @@ struct txn_view_options {
     uint64_t bytes_max; /* Bytes that one program reads and writes; 0: no limit. */
     /* Called once for each record that is needed. The owner answers with txn_view_supply or
      * txn_view_supply_failure, during the call or later. If NULL, the view is a plain map: a key
-     * that was neither supplied nor written is absent. */
+     * that was neither supplied nor written is absent. A call for an entry that is loaded asks for
+     * its `range`, which txn_view_supply_range delivers. */
     void (*load)(void *context, uint32_t index, struct bytes key);
     /* Called when txn_view_memory or the output may have grown. An outcome other than OUTCOME_DONE
      * fails the running program. May be NULL. */
@@ -194,6 +207,9 @@ struct txn_view_entry {
     uint32_t expected_size;       /* See txn_view_expect_size. */
     int64_t stale_ms;             /* See txn_view_note_expiry; 0: never. */
     enum txn_certainty certainty; /* If `is_lookup`. */
+    struct txn_range range;       /* The bytes of an omitted value that were requested last. */
+    const uint8_t *range_data;    /* NULL while they are being loaded. */
+    uint32_t ranges_cost;         /* Of all requests for ranges, in bytes. */
     bool requested, loaded;
     bool is_lookup;    /* txn_view_lookup has requested the record. */
     bool wants_latest; /* The owner must load the record from a quorum. */
@@ -233,6 +249,10 @@ bool txn_view_has_script(const struct txn_view *view);
 void txn_view_prefetch_latest(struct txn_view *view, struct bytes key);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
 void txn_view_supply(struct txn_view *view, const struct txn_record *record);
+/* Store a copy of the value of `record`, the result of txn_read_range for entry `index`. Return
+ * false instead if the record is not the one that the entry has loaded. */
+MUST_CHECK bool txn_view_supply_range(struct txn_view *view, uint32_t index,
+                                      const struct txn_record *record);
 /* Set what txn_view_lookup reports for the supplied entry `index`. The default is TXN_CONFIRMED. */
 void txn_view_set_certainty(struct txn_view *view, uint32_t index, enum txn_certainty certainty);
 /* Record that entry `index` cannot be loaded. A program that reads it fails with `outcome`. */

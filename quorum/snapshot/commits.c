@@ -14,7 +14,8 @@ struct attempt {
     const struct attempt_header *header;
     const struct snapshot_entry **entries; /* By source; NULL if it has none. */
     bool has_committed;
-    struct map items; /* The writes that have been read, by index. */
+    struct map items;  /* The writes that have been read, by index. */
+    struct map values; /* The struct bytes that the logs have for items without a payload. */
 };
 
 /* The state of snapshot_commits_load. */
@@ -43,6 +44,7 @@ static void add_attempts(struct load *load, unsigned source)
             attempt->entries =
                 arena_alloc_zero(&load->arena, load->sources->count * sizeof(*attempt->entries));
             map_init(&attempt->items);
+            map_init(&attempt->values);
             (void)map_set(&load->attempts, attempt_id_key(entries[i].id), attempt);
         }
     }
@@ -180,17 +182,46 @@ static void add_write(struct load *load, unsigned source, struct attempt *attemp
     buf_put(&load->commits->writes, &write, sizeof(write));
 }
 
+static bool read_value(struct load *load, struct attempt *attempt, struct reader in)
+{
+    uint32_t index = (uint32_t)reader_varint(&in);
+    struct bytes payload =
+        arena_copy_bytes(&load->commits->arena, reader_bytes(&in, reader_left(&in)));
+
+    if (!in.failed) {
+        (void)map_set(&attempt->values, index, arena_copy(&load->arena, &payload, sizeof(payload)));
+    }
+    return !in.failed;
+}
+
+/* Give the items the values that any source has copied into its log (txn/kept_value.h). */
+static void complete_items(const struct attempt *attempt)
+{
+    MAP_FOR (i, &attempt->items) {
+        struct attempt_item *item = attempt->items.slots[i].value;
+        const struct bytes *payload = map_get(&attempt->values, item->index);
+        if (payload != NULL) {
+            version_share_payload(&item->version, &(struct version){.payload = *payload});
+        }
+    }
+}
+
 /* Read a slot of the log, as txn/entry.h describes it. Return false if it is malformed. A segment
  * is shared by many attempts, so it may have parts that the source has already applied. They are
  * skipped, because they would bring back the keys that were deleted since. */
 static bool read_slot(struct load *load, unsigned source, struct reader in)
 {
-    if (reader_u8(&in) != TXN_LOG_PART) {
+    uint8_t kind = reader_u8(&in);
+
+    if (kind != TXN_LOG_PART && kind != TXN_LOG_VALUE) {
         return !in.failed;
     }
     struct attempt *attempt = attempt_of(load, attempt_id_decode(&in));
     if (!must_apply(attempt, source)) {
         return !in.failed;
+    }
+    if (kind == TXN_LOG_VALUE) {
+        return read_value(load, attempt, in);
     }
     const struct attempt_header *header = attempt->header;
     (void)reader_varint(&in); /* The number of the part. */
@@ -288,7 +319,10 @@ void snapshot_commits_load(struct snapshot_commits *commits, struct snapshot_sou
               compare_writes);
     }
     MAP_FOR (i, &load.attempts) {
-        map_release(&((struct attempt *)load.attempts.slots[i].value)->items);
+        struct attempt *attempt = load.attempts.slots[i].value;
+        complete_items(attempt);
+        map_release(&attempt->items);
+        map_release(&attempt->values);
     }
     map_release(&load.attempts);
     arena_release(&load.arena);

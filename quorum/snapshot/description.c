@@ -82,7 +82,14 @@ static void encode_entry(const struct entry *entry, struct buf *out)
     LIST_FOR (link, &entry->parts) {
         count += CONTAINER_OF(link, const struct entry_part, link)->slot.segment != NULL;
     }
+    LIST_FOR (link, &entry->values) {
+        count++;
+    }
     buf_put_varint(out, count);
+    LIST_FOR (link, &entry->values) {
+        buf_put_be64(out,
+                     txn_log_segment_of(&CONTAINER_OF(link, const struct entry_value, link)->slot));
+    }
     LIST_FOR (link, &entry->parts) {
         const struct entry_part *part = CONTAINER_OF(link, const struct entry_part, link);
         if (part->slot.segment != NULL) {

@@ -187,6 +187,15 @@ struct decoded {
     const struct snapshot_partition *state;
 };
 
+/* Return true if the copy has lost the value that its locked write keeps (txn/kept_value.h). */
+static bool lacks_kept_value(const struct snapshot_copy *copy, const struct object *object)
+{
+    const struct attempt_item *it = copy->locked;
+
+    return it != NULL && it->version.payload_absent && apply_is_news(it, object) &&
+           attempt_item_find_value(it, object) == NULL;
+}
+
 /* Apply a committed write to the copy that still has it locked, and return true if that changes the
  * record. The key may have been deleted since, and the other copies may have collected that
  * tombstone. The merge then drops it, so applying the write after the merge would bring the key
@@ -201,6 +210,9 @@ static bool apply_locked(const struct snapshot_copy *copy, struct object *object
         return false;
     }
     struct version version = it->version;
+    if (version.payload_absent) {
+        version_share_payload(&version, attempt_item_find_value(it, object));
+    }
     /* The write has no dot yet, and the merge would take it for replaced if a vector covered the
      * one that it gets. No vector covers this one: no actor has the member number 0, and actor GC
      * never closes the last generation. */
@@ -301,8 +313,10 @@ enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *source
         struct snapshot_copy *copy = &readable.items[i];
         bool is_repeated = count > 0 && are_equal && bytes_equal(copy->record, first);
         struct object object = is_repeated ? decoded[0].object : (struct object){0};
-        if (copy->is_failed || (copy->record.size > 0 && !is_repeated &&
-                                object_decode(copy->record, key, arena, &object) != OK)) {
+        if (copy->is_failed ||
+            (copy->record.size > 0 && !is_repeated &&
+             object_decode(copy->record, key, arena, &object) != OK) ||
+            lacks_kept_value(copy, &object)) {
             are_readable = are_readable && copy->is_failed;
             copy->is_failed = true;
             continue;

@@ -63,7 +63,7 @@ static bool drop_key(struct vnode_layer *layer, const struct quorum_scanned *ent
         store_save_uncached(&layer->store, entry->key, &empty, &before);
         return true;
     }
-    bool held = store_peek(&layer->store, entry->key, &before, &sequence);
+    bool held = store_peek_for(&layer->store, entry->key, LOAD_TO_CHANGE, &before, &sequence);
     if (!held && object_decode(entry->value, entry->key, &env->step, &before) == OK) {
         store_cache_scanned(&layer->store, entry->key, entry->value);
         /* Get the record as the key counts see it. */
@@ -77,7 +77,7 @@ static bool drop_key(struct vnode_layer *layer, const struct quorum_scanned *ent
     kept_flushes_on_lost(layer->store.kept, entry->key);
     summary_on_lost(&layer->summary, entry->key);
     quarantine_on_saved(&layer->quarantine, entry->key);
-    group_commit_put(&layer->commit, QUORUM_FAMILY_DATA, entry->key, NULL);
+    store_erase(&layer->store, entry->key);
     return true;
 }
 

@@ -7,6 +7,8 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/replica/actor_fence.h"
+#include "quorum/replica/lost_record.h"
+#include "quorum/txn/kept_value.h"
 #include "quorum/txn/vote.h"
 #include "quorum/txn/waiting.h"
 #include "quorum/undo/kept_flushes.h"
@@ -101,22 +103,6 @@ void apply_stop_waiting(struct txn_voter *voter, struct entry *entry)
     apply_learn(voter, entry, entry->outcome, NULL, 0);
 }
 
-/* Return the item of a part that has this index, or NULL. */
-static struct entry_item *find_item(struct entry_part *part, uint32_t index)
-{
-    uint32_t low = 0, high = part->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (part->items[middle].it.index < index) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < part->count && part->items[low].it.index == index ? &part->items[low] : NULL;
-}
-
 /* Take the dot that `from` has issued, if it passes the fence of any other write: the issuer is a
  * replica, and its actor is not being retired. Actor GC would declare such a dot applied on
  * replicas that have never got its version. */
@@ -156,7 +142,7 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
             link = link->next;
         }
         struct entry_item *item =
-            link != &entry->parts ? find_item(part_at(link), dot.index) : NULL;
+            link != &entry->parts ? entry_part_find(part_at(link), dot.index) : NULL;
         if (item != NULL && item->state == ITEM_AWAITS_DOT) {
             take_dot(voter, part_at(link), item, from, dot.dot);
         }
@@ -220,28 +206,45 @@ bool apply_is_news(const struct attempt_item *it, const struct object *object)
 
 /* Return false if the item has to wait. A quarantined record serves nobody until it is rebuilt from
  * the other replicas, so it needs no version. */
-static bool apply_item(struct txn_voter *voter, struct entry *entry,
+static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
                        const struct attempt_group *group, struct entry_item *item)
 {
-    struct attempt_item *it = &item->it;
+    struct attempt_item *it = &item->it, completed;
+    struct store *store = &voter->layer->store;
     struct object object;
     uint64_t sequence;
 
     ASSERT(it->writes);
-    ASSERT(item->state == ITEM_HAS_DOT || entry->has_yes);
+    ASSERT(item->state == ITEM_HAS_DOT || part->entry->has_yes);
     if (key_is_job(it->key)) {
         txn_receipts_add(&voter->receipts, it);
         return true;
     }
-    bool applies =
-        still_replicates(voter, group) && !store_is_unreadable(&voter->layer->store, it->key);
-    if (applies && voter_load(voter, entry, it->key, &object, &sequence) != VOTER_LOADED) {
-        return false;
-    }
+    bool is_readable = !store_is_unreadable(store, it->key);
+    bool applies = is_readable && still_replicates(voter, group);
     /* A node that has left the partition still has its kept flushes, which count toward a quorum.
      */
-    if (applies || voter->env->replicas[group->partition].self < 0) {
-        kept_flushes_on_commit(voter->layer->store.kept, it->key, &it->version);
+    bool informs_undo = applies || voter->env->replicas[group->partition].self < 0;
+    bool takes_value = it->version.payload_absent && informs_undo && is_readable;
+    enum load_need need = takes_value ? kept_value_need(store, part, it) : LOAD_TO_CHANGE;
+    if ((applies || takes_value) &&
+        voter_load(voter, part->entry, it->key, need, &object, &sequence) != VOTER_LOADED) {
+        return false;
+    }
+    if (takes_value) {
+        /* The payload is borrowed from the cache, so the entry must not keep it. */
+        completed = *it;
+        it = &completed;
+        if (!kept_value_take(store, it, &object)) {
+            if (applies && part->vote == PART_YES && apply_is_news(it, &object)) {
+                lost_record_confirm(store->health, group->partition);
+            }
+            applies = false;
+            informs_undo = part->vote == PART_YES;
+        }
+    }
+    if (informs_undo) {
+        kept_flushes_on_commit(store->kept, it->key, &it->version);
     }
     if (item->state == ITEM_NEEDS_OWN_DOT) {
         applies = applies && apply_is_news(it, &object);
@@ -285,7 +288,7 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
                 voter_run_later(voter, entry);
                 return;
             }
-            if (!apply_item(voter, entry, &header.groups[item->it.group], item)) {
+            if (!apply_item(voter, part, &header.groups[item->it.group], item)) {
                 prefetch(voter, part, i + 1);
                 return;
             }

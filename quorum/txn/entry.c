@@ -10,12 +10,13 @@
 /* The flags of a state. Each verdict takes two bits. */
 enum { HAS_YES = 1, IS_APPLIED = 2, ACCEPTED_SHIFT = 2, OUTCOME_SHIFT = 4, VERDICT_MASK = 3 };
 
-/* A part that the log has before the state of its entry. */
+/* A part or value that the log has before the state of its entry. */
 struct early_part {
     struct list link;
     struct txn_log_slot slot;
     struct attempt_id id;
-    uint32_t number;
+    uint8_t kind;
+    uint32_t number;    /* Of a value: the index of its item. */
     struct bytes items; /* Follows the struct. */
 };
 
@@ -41,6 +42,16 @@ static struct bytes write_part(const struct txn_log_slot *slot, struct buf *out)
     attempt_id_encode(part->entry->id, out);
     buf_put_varint(out, part->number);
     return part->encoded;
+}
+
+static struct bytes write_value(const struct txn_log_slot *slot, struct buf *out)
+{
+    const struct entry_value *value = CONTAINER_OF(slot, const struct entry_value, slot);
+
+    buf_put_u8(out, TXN_LOG_VALUE);
+    attempt_id_encode(value->id, out);
+    buf_put_varint(out, value->index);
+    return value->payload;
 }
 
 /* -- Entries. */
@@ -73,6 +84,7 @@ struct entry *entry_new(struct entries *entries, const struct attempt_header *he
     entries->size += size;
     lock_holder_init(&entry->holder, header->id.coordinator, header->is_sole);
     list_init(&entry->parts);
+    list_init(&entry->values);
     list_init(&entry->runnable);
     list_push_back(&entries->all, &entry->link);
     list_push_back(&entries->open, &entry->checked);
@@ -207,6 +219,40 @@ void entry_add_part(struct entries *entries, struct entry *entry, struct entry_p
     }
 }
 
+struct entry_item *entry_part_find(struct entry_part *part, uint32_t index)
+{
+    uint32_t low = 0, high = part->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (part->items[middle].it.index < index) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < part->count && part->items[low].it.index == index ? &part->items[low] : NULL;
+}
+
+struct txn_log_slot *entry_add_value(struct entries *entries, struct entry *entry,
+                                     struct entry_item *item, struct bytes payload)
+{
+    size_t size = sizeof(struct entry_value) + payload.size;
+    struct entry_value *value = mem_alloc(size);
+
+    ASSERT(item->it.version.payload_absent);
+    *value = (struct entry_value){
+        .slot.write = write_value,
+        .id = entry->id,
+        .index = item->it.index,
+        .payload = {memcpy(value + 1, payload.data, payload.size), payload.size}};
+    list_push_back(&entry->values, &value->link);
+    entries->size += size;
+    budget_force(&entry->claim, entry->claim.size + size);
+    version_share_payload(&item->it.version, &(struct version){.payload = value->payload});
+    return &value->slot;
+}
+
 void entry_lock_item(struct entries *entries, struct entry *entry, struct entry_item *item)
 {
     enum lock_mode mode = entry->only_reads       ? LOCK_WATCH
@@ -228,6 +274,13 @@ void entry_drop_parts(struct entries *entries, struct entry *entry)
         mem_free(part);
     }
     list_init(&entry->parts);
+    LIST_FOR_SAFE (link, after, &entry->values) {
+        struct entry_value *value = CONTAINER_OF(link, struct entry_value, link);
+        txn_log_drop(&entries->log, &value->slot);
+        entries->size -= sizeof(*value) + value->payload.size;
+        mem_free(value);
+    }
+    list_init(&entry->values);
     entry->unfinished_count = 0;
     budget_shrink(&entry->claim, entry_size(&entry->decoded, entry->header));
 }
@@ -267,17 +320,18 @@ static bool recover_state(struct entries *entries, struct attempt_id id, struct 
 
 /* The log may have a part before the state of its entry, or without it. The part is therefore only
  * kept here, and entries_end_recovery adds it to the entry. */
-static bool recover_part(struct entries *entries, struct attempt_id id, struct reader *in,
-                         size_t size)
+static bool recover_part(struct entries *entries, uint8_t kind, struct attempt_id id,
+                         struct reader *in, size_t size)
 {
     uint64_t number = reader_varint(in);
     struct bytes items = reader_bytes(in, reader_left(in));
 
-    if (in->failed || number > UINT32_MAX || items.size == 0) {
+    if (in->failed || number > UINT32_MAX || (kind == TXN_LOG_PART && items.size == 0)) {
         return false;
     }
     struct early_part *early = mem_alloc(sizeof(*early) + items.size);
     *early = (struct early_part){.id = id,
+                                 .kind = kind,
                                  .number = (uint32_t)number,
                                  .items = {memcpy(early + 1, items.data, items.size), items.size}};
     list_push_back(&entries->early_parts, &early->link);
@@ -291,7 +345,8 @@ bool entries_recover_slot(struct entries *entries, uint8_t kind, struct reader *
 
     return !in->failed &&
            (kind == TXN_LOG_ENTRY ? recover_state(entries, id, in, size)
-                                  : kind == TXN_LOG_PART && recover_part(entries, id, in, size));
+                                  : (kind == TXN_LOG_PART || kind == TXN_LOG_VALUE) &&
+                                        recover_part(entries, kind, id, in, size));
 }
 
 /* Return the part with this number, or NULL. The search begins at the end, because the log has the
@@ -331,22 +386,48 @@ static bool restore_part(struct entries *entries, struct entry *entry, struct ea
     return true;
 }
 
+/* A value has no item if its part got no yes. Of several copies in the log, the first one counts.
+ */
+static void restore_value(struct entries *entries, struct entry *entry, struct early_part *early)
+{
+    LIST_FOR (link, &entry->parts) {
+        struct entry_item *item =
+            entry_part_find(CONTAINER_OF(link, struct entry_part, link), early->number);
+        if (item != NULL && item->it.version.payload_absent && !MUTANT(kept_value_not_recovered)) {
+            txn_log_move(entry_add_value(entries, entry, item, early->items), &early->slot);
+        }
+    }
+}
+
 /* A late message can create an entry for an attempt that is done, whose parts the log may still
  * hold. Such an entry has no yes, and must not lock and apply those parts again. */
-bool entries_end_recovery(struct entries *entries)
+static bool restore_slots(struct entries *entries, uint8_t kind)
 {
     bool is_valid = true;
 
     LIST_FOR_SAFE (link, after, &entries->early_parts) {
         struct early_part *early = CONTAINER_OF(link, struct early_part, link);
+        if (early->kind != kind) {
+            continue;
+        }
         struct entry *entry = entry_find(entries, early->id);
-        if (entry != NULL && entry->has_yes && !entry->is_applied) {
+        bool is_open = entry != NULL && entry->has_yes && !entry->is_applied;
+        if (is_open && kind == TXN_LOG_PART) {
             is_valid = restore_part(entries, entry, early) && is_valid;
+        } else if (is_open) {
+            restore_value(entries, entry, early);
         }
         txn_log_drop(&entries->log, &early->slot);
+        list_remove(link);
         mem_free(early);
     }
-    list_init(&entries->early_parts);
+    return is_valid;
+}
+
+bool entries_end_recovery(struct entries *entries)
+{
+    bool is_valid = restore_slots(entries, TXN_LOG_PART) && restore_slots(entries, TXN_LOG_VALUE);
+
     LIST_FOR (link, &entries->all) {
         entry_check(CONTAINER_OF(link, struct entry, link));
     }

@@ -1,12 +1,14 @@
 /* quorum/txn/entry.h - what a voter knows of each attempt, in memory and in its log.
  *
- * An entry has two kinds of slots in the log. Integers are varints.
+ * An entry has three kinds of slots in the log. Integers are varints.
  *
  *     state   TXN_LOG_ENTRY | id | flags u8 | promised | accepted ballot | header
  *     part    TXN_LOG_PART | id | number | items
+ *     value   TXN_LOG_VALUE | id | the index of an item | its payload (kept_value.h)
  *
- * The parts are dropped when the outcome has been applied. Only the files of the voter (vote.c,
- * apply.c and voter.c) change an entry. A snapshot reads entries and parts (snapshot/commits.h). */
+ * Parts and values are dropped when the outcome has been applied. Only the files of the voter
+ * (vote.c, apply.c and voter.c) change an entry. A snapshot reads entries and parts
+ * (snapshot/commits.h). */
 #pragma once
 
 #include "base/budget.h"
@@ -57,6 +59,15 @@ struct entry_part {
     struct entry_item items[];
 };
 
+/* The copy of a value that an item keeps. */
+struct entry_value {
+    struct list link;
+    struct txn_log_slot slot;
+    struct attempt_id id;
+    uint32_t index;       /* Of the item. */
+    struct bytes payload; /* Follows the struct. */
+};
+
 struct entry {
     struct list link;    /* Oldest first. */
     struct list checked; /* In `open` or `applied`. */
@@ -64,7 +75,7 @@ struct entry {
     struct txn_log_slot slot;
     struct budget_claim claim;
     struct lock_holder holder;
-    struct list parts;
+    struct list parts, values;
     uint32_t parts_count; /* All that have arrived. */
     bool only_reads;
 
@@ -133,9 +144,15 @@ struct entry_part *entry_part_decode(const struct entries *entries,
 size_t entry_part_size(const struct entry_part *part);
 /* Add a part to an entry, in the order of the numbers. The caller has claimed its memory. */
 void entry_add_part(struct entries *entries, struct entry *entry, struct entry_part *part);
+/* Return the item of a part that has this index, or NULL. */
+struct entry_item *entry_part_find(struct entry_part *part, uint32_t index);
+/* Give an item whose payload is absent a copy of `payload`. Return the slot of that copy, which the
+ * caller puts into the log. */
+struct txn_log_slot *entry_add_value(struct entries *entries, struct entry *entry,
+                                     struct entry_item *item, struct bytes payload);
 /* Lock the key of an item, or watch it if the attempt only reads. */
 void entry_lock_item(struct entries *entries, struct entry *entry, struct entry_item *item);
-/* Free all parts of an entry, release its locks, and drop the parts from the log. */
+/* Free all parts and values of an entry, release its locks, and drop them from the log. */
 void entry_drop_parts(struct entries *entries, struct entry *entry);
 
 /* Restore a slot of the log that has `size` bytes. `in` is positioned after `kind`. Return false if

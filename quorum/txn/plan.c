@@ -174,7 +174,13 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
             item.version = (struct version){.kind = VERSION_VALUE,
                                             .type = access->write.type,
                                             .expiry_ms = access->write.expiry_ms,
+                                            .payload_absent = access->write.keeps_value,
                                             .payload = access->write.value};
+            if (access->write.keeps_value) {
+                item.version.flags = VERSION_SEPARATE;
+            } else if (access->write.type == VALUE_STRING) {
+                item.version.flags = env_separate_flag(env, item.key, access->write.value.size);
+            }
         }
         rank_assign(&item.version, rank_of_write(env, access));
         item.replaced = read->siblings;

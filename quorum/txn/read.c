@@ -24,6 +24,7 @@ struct read {
     struct forward forward;
     struct bytes key;
     uint64_t latest_hlc; /* 0 unless the key is read through a quorum. */
+    struct txn_range range;
     struct txn_read_waiter waiter;
 };
 
@@ -33,11 +34,13 @@ struct service {
     struct txn_protocol *protocol;
     struct forward_origin caller;
     struct bytes key;
+    struct txn_range range;
     bool has_waited;
     uint64_t loading_since_ns;
     uint32_t disk_us;
 };
 
+static const struct txn_range NO_RANGE = {0, 0};
 static const struct forward_kind READ;
 static const struct pending_kind SERVICE;
 
@@ -109,7 +112,9 @@ static void send_read(struct forward *forward, uint16_t member)
         .key = read_of(forward)->key,
         .txn_read = {.wants_latest = read_of(forward)->latest_hlc != 0,
                      .left_ms = (uint32_t)MIN(left_ns / NS_PER_MS + 1, (uint64_t)UINT32_MAX),
-                     .wall_ms = wall_clock_reported_ms(env)}};
+                     .wall_ms = wall_clock_reported_ms(env),
+                     .range_offset = read_of(forward)->range.offset,
+                     .range_size = read_of(forward)->range.size}};
 
     if (member == env->options.self) {
         txn_read_on_message(protocol, member, &message);
@@ -141,7 +146,7 @@ static void reply(struct txn_protocol *protocol, struct forward_origin caller,
 
 /* Return what a cached record shows. The value is valid until the next change of the cache. */
 static struct txn_record record_of(struct txn_protocol *protocol, struct bytes key,
-                                   const struct object *object)
+                                   const struct object *object, struct txn_range range)
 {
     struct env *env = protocol->env;
     struct txn_record record = txn_record_at(env, key, object, env->now.wall_ms, &env->step);
@@ -150,6 +155,13 @@ static struct txn_record record_of(struct txn_protocol *protocol, struct bytes k
         txn_absences_describe(&protocol->absences, object, &record);
         record.needs_tombstone =
             settling_needs_tombstone(protocol->vnodes, partition_of_key(env, key));
+    } else if (range.size > 0) {
+        struct reader in = reader_of(record.value);
+        (void)reader_bytes(&in, range.offset);
+        record.value = reader_bytes(&in, MIN((size_t)range.size, reader_left(&in)));
+    } else if (object->versions_count == 1 && version_is_separate(object->versions)) {
+        record.omitted_size = (uint32_t)version_payload_size(object->versions);
+        record.value = (struct bytes){NULL, 0};
     }
     return record;
 }
@@ -224,11 +236,15 @@ static void serve(struct service *service)
                                                            .id = service->pending.id})) {
         return;
     } else if (store_load(&layer->store, service->key,
-                          (struct load_waiter){
-                              .on_load = on_load, .context = protocol, .id = service->pending.id},
+                          (struct load_waiter){.on_load = on_load,
+                                               .context = protocol,
+                                               .id = service->pending.id,
+                                               .need = service->range.size > 0 ? LOAD_WHOLE
+                                                                               : LOAD_METADATA},
                           &object, &sequence) == LOAD_READY) {
-        service_end(service, (struct message_txn_record){
-                                 .record = record_of(protocol, service->key, &object)});
+        service_end(service,
+                    (struct message_txn_record){
+                        .record = record_of(protocol, service->key, &object, service->range)});
     }
 }
 
@@ -275,6 +291,7 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
     *service = (struct service){
         .protocol = protocol,
         .caller = caller,
+        .range = {message->txn_read.range_offset, message->txn_read.range_size},
         .key = {memcpy(service + 1, message->key.data, message->key.size), message->key.size}};
     protocol->services_count++;
     pending_add(env, &service->pending, &SERVICE, service,
@@ -285,6 +302,7 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
     }
     const struct op op = {.kind = OP_GET,
                           .no_digest = true,
+                          .omitted_size_min = 1,
                           .timeout_ms = MAX(message->txn_read.left_ms, 1U),
                           .key = service->key};
     coordinator_start(protocol->coordinator, &op,
@@ -294,7 +312,7 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
 /* -- The interface. */
 
 static void start(struct txn_protocol *protocol, struct bytes key, bool wants_latest,
-                  uint64_t deadline_ns, struct txn_read_waiter waiter)
+                  struct txn_range range, uint64_t deadline_ns, struct txn_read_waiter waiter)
 {
     struct env *env = protocol->env;
     struct read *read = mem_alloc(sizeof(*read) + key.size);
@@ -316,6 +334,7 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                     .name = wants_latest ? "refresh key" : "read key"},
         .key = {memcpy(read + 1, key.data, key.size), key.size},
         .latest_hlc = wants_latest ? hlc_next(env, 0) : 0,
+        .range = range,
         .waiter = waiter};
     protocol->reads_count++;
     forward_start(&read->forward, QUORUM_MEMBER_NONE, deadline_ns);
@@ -332,18 +351,26 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
 
     if (!rounds_can_run(protocol->rounds, partition_of_key(protocol->env, key)) ||
         locks_find(&layer->locks, &filter) != NULL ||
-        !store_peek(&layer->store, key, &object, &sequence)) {
-        start(protocol, key, false /* wants_latest */, deadline_ns, waiter);
+        !store_peek_for(&layer->store, key, LOAD_METADATA, &object, &sequence)) {
+        start(protocol, key, false /* wants_latest */, NO_RANGE, deadline_ns, waiter);
         return;
     }
-    waiter.on_read(waiter.context, waiter.token,
-                   &(struct txn_read_result){.record = record_of(protocol, key, &object)});
+    waiter.on_read(
+        waiter.context, waiter.token,
+        &(struct txn_read_result){.record = record_of(protocol, key, &object, NO_RANGE)});
 }
 
 void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
                      struct txn_read_waiter waiter)
 {
-    start(protocol, key, true /* wants_latest */, deadline_ns, waiter);
+    start(protocol, key, true /* wants_latest */, NO_RANGE, deadline_ns, waiter);
+}
+
+void txn_read_range(struct txn_protocol *protocol, struct bytes key, struct txn_range range,
+                    bool wants_latest, uint64_t deadline_ns, struct txn_read_waiter waiter)
+{
+    ASSERT(range.size > 0);
+    start(protocol, key, wants_latest, range, deadline_ns, waiter);
 }
 
 void txn_reads_release(struct txn_protocol *protocol)

@@ -26,13 +26,17 @@ struct txn_read_waiter {
 
 /* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the
  * local one if this node is a ready replica. It includes the commits that this replica knows of.
- * `key` is borrowed for the duration of the call. */
+ * A separate value is omitted. `key` is borrowed for the duration of the call. */
 void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
               struct txn_read_waiter waiter);
 /* Read like txn_read, but after the replica has made a linearizable read of the key. That waits for
  * locks, and repairs the replicas that are behind (rule 2). */
 void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
                      struct txn_read_waiter waiter);
+/* Read like txn_read or txn_read_latest, but the record's value is that part of the whole value
+ * which is in `range`. The range must not be empty. */
+void txn_read_range(struct txn_protocol *protocol, struct bytes key, struct txn_range range,
+                    bool wants_latest, uint64_t deadline_ns, struct txn_read_waiter waiter);
 /* Serve a MESSAGE_TXN_READ. A message about the wrong kind of key is dropped. */
 void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
                          const struct message *message);

@@ -14,7 +14,7 @@
 struct vnodes;
 
 /* The first byte of each slot of the log. */
-enum txn_log_kind { TXN_LOG_ENTRY = 1, TXN_LOG_PART, TXN_LOG_RECEIPT };
+enum txn_log_kind { TXN_LOG_ENTRY = 1, TXN_LOG_PART, TXN_LOG_RECEIPT, TXN_LOG_VALUE };
 
 struct txn_receipts {
     struct env *env;

@@ -54,7 +54,6 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
         record.dot = rank_dot_in(record.rank, object);
         return record;
     }
-    ASSERT(!shown.payload_absent);
     record.live = true;
     record.type = shown.type;
     record.value = shown.payload;

@@ -273,7 +273,8 @@ static void check_record(struct check *check, const struct attempt_item *it,
         health_may_lack(&layer->health, check->header.groups[it->group].partition, object)) {
         note_objection(check, OUTCOME_NO_QUORUM);
     } else if ((it->reads && !shows_what_was_read(check, it, object)) ||
-               (it->writes && !supersedes(it, object))) {
+               (it->writes && !supersedes(it, object)) ||
+               (it->version.payload_absent && attempt_item_find_value(it, object) == NULL)) {
         note_stale(check, it);
     }
     check->part->sequence =
@@ -301,10 +302,11 @@ static bool check_item(struct check *check, struct entry_item *item)
         note_rival(check, it, rival);
     } else if (key_is_job(it->key)) {
         check_job(check, it);
-    } else if (store_peek(&voter->layer->store, it->key, &object, &sequence)) {
+    } else if (store_peek_for(&voter->layer->store, it->key, LOAD_METADATA, &object, &sequence)) {
         check_record(check, it, &object, sequence);
     } else if (may_wait) {
-        if (voter_load(voter, check->entry, it->key, &object, &sequence) == VOTER_LOAD_WAITING) {
+        if (voter_load(voter, check->entry, it->key, LOAD_METADATA, &object, &sequence) ==
+            VOTER_LOAD_WAITING) {
             return false;
         }
         note_objection(check, OUTCOME_UNREADABLE);

@@ -9,6 +9,7 @@
 #include "quorum/record/message.h"
 #include "quorum/record/meta.h"
 #include "quorum/txn/apply.h"
+#include "quorum/txn/kept_value.h"
 #include "quorum/txn/vote.h"
 #include "quorum/txn/waiting.h"
 #include "quorum/vnode/layer.h"
@@ -635,6 +636,7 @@ void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_abs
         .work = {.fire = on_work, .context = voter},
         .check = {.fire = on_check, .context = voter, .rank = TIMER_RANK_RECOVERY}};
     entries_init(&voter->entries, layer);
+    kept_values_observe(&voter->entries);
     txn_receipts_init(&voter->receipts, &layer->vnodes, &voter->entries.log);
     recent_map_init(&voter->publications, PUBLICATIONS_RECENT);
     list_init(&voter->runnable);

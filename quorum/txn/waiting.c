@@ -34,22 +34,22 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
 }
 
 enum voter_load voter_load(struct txn_voter *voter, struct entry *entry, struct bytes key,
-                           struct object *object, uint64_t *sequence)
+                           enum load_need need, struct object *object, uint64_t *sequence)
 {
     struct store *store = &voter->layer->store;
     bool has_failed = entry->has_failed_read;
 
     entry->has_failed_read = false;
-    if (store_peek(store, key, object, sequence)) {
+    if (store_peek_for(store, key, need, object, sequence)) {
         return VOTER_LOADED;
     }
     if (has_failed || store_is_unreadable(store, key)) {
         return VOTER_LOAD_UNREADABLE;
     }
-    entry->is_waiting = store_start_load(store, key,
-                                         &(struct load_waiter){.on_load = on_load,
-                                                               .context = voter,
-                                                               .id = attempt_id_key(entry->id)});
+    entry->is_waiting = store_start_load(
+        store, key,
+        &(struct load_waiter){
+            .on_load = on_load, .need = need, .context = voter, .id = attempt_id_key(entry->id)});
     ASSERT(entry->is_waiting);
     return VOTER_LOAD_WAITING;
 }
@@ -68,7 +68,8 @@ void voter_prefetch(struct txn_voter *voter, struct bytes key)
     struct store *store = &voter->layer->store;
 
     if (!key_is_job(key) && !store_is_loading(store, key) && !store_is_unreadable(store, key)) {
-        (void)store_start_load(store, key, &(struct load_waiter){.on_load = on_prefetched});
+        (void)store_start_load(
+            store, key, &(struct load_waiter){.on_load = on_prefetched, .need = LOAD_METADATA});
     }
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "quorum/txn/voter.h"
+#include "quorum/vnode/store.h"
 
 /* Have the voter continue with an entry on its next turn. */
 void voter_run_later(struct txn_voter *voter, struct entry *entry);
@@ -14,7 +15,7 @@ enum voter_load {
 
 /* Load the record of `key` for an entry, like store_load. */
 enum voter_load voter_load(struct txn_voter *voter, struct entry *entry, struct bytes key,
-                           struct object *object, uint64_t *sequence);
+                           enum load_need need, struct object *object, uint64_t *sequence);
 /* Start to read the record of `key` if it is not cached, without waiting for it. */
 void voter_prefetch(struct txn_voter *voter, struct bytes key);
 /* Return true if `key` is locked for an attempt whose outcome is being applied. The voter then

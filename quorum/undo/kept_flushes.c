@@ -104,6 +104,7 @@ void kept_flushes_init(struct kept_flushes *kept, struct store *store)
     store->have_foreign_pages = kept_flushes_have_foreign_pages;
     store->on_lost = kept_flushes_on_lost;
     store->on_swept = kept_flushes_on_swept;
+    store->are_copying = kept_flushes_are_copying;
 }
 
 static void entry_free(struct kept_entry *entry)
@@ -653,6 +654,16 @@ void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
     }
 }
 
+bool kept_flushes_are_copying(const struct kept_flushes *kept, uint16_t partition)
+{
+    LIST_FOR (link, &kept->partitions[partition].flushes) {
+        if (entry_at(link)->flush.state != KEPT_COMPLETE) {
+            return !MUTANT(undo_lacks_payload);
+        }
+    }
+    return false;
+}
+
 void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition)
 {
     LIST_FOR (link, &kept->partitions[partition].flushes) {
@@ -664,19 +675,20 @@ void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition)
 
 /* -- Entries. */
 
-/* If `object` is NULL, the entry gets an empty record, which a reader takes for a corrupt one. */
+/* If `object` is NULL or lacks its payload, the entry gets an empty record, which a reader takes
+ * for a corrupt one. */
 static void set_aside(struct kept_flushes *kept, struct kept_entry *entry, struct bytes key,
                       const struct object *object)
 {
     struct buf name = arena_buf(&kept->env->step, key.size + KEPT_SUFFIX_SIZE);
 
     buf_clear(&kept->scratch);
-    if (object != NULL) {
+    if (object != NULL && !object_lacks_payload(object)) {
         object_encode(object, key, &kept->scratch);
     }
     const struct bytes record = buf_bytes(&kept->scratch);
     buf_put_bytes(&name, key);
-    buf_put_be64(&name, object != NULL ? hash_xxh3(object_header(record)) : 0);
+    buf_put_be64(&name, record.size > 0 ? hash_xxh3(object_header(record)) : 0);
     const struct bytes full =
         kept_entry_key(&kept->env->step, entry->flush.number, buf_bytes(&name));
     group_commit_put(kept->health->commit, QUORUM_FAMILY_HINT, full, &record);

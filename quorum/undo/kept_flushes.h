@@ -91,6 +91,8 @@ void kept_flushes_on_lost(struct kept_flushes *kept, struct bytes key);
  * because a later write may have replaced the implied tombstone. */
 void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
                             const struct version *version);
+/* Return true if a change of a key in `partition` may have to set its stored record aside. */
+bool kept_flushes_are_copying(const struct kept_flushes *kept, uint16_t partition);
 /* No stored record of the partition is left to which one of its range tombstones applies. */
 void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition);
 /* Rule 5. Return true if the partition may have pages of a key in another partition, in `database`

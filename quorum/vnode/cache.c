@@ -12,6 +12,7 @@ enum { CACHE_SLOTS_MIN = 1024, CACHE_EVICT_STEPS = 64, CACHE_ROUND = 32, CACHE_S
  * table at most 8/3 slots per entry, so B bytes occupy at most B/30 slots. Two rounds over them
  * free all that can be freed, which is 15 bytes per step. */
 enum { CACHE_BYTES_PER_STEP = 8 };
+enum { METADATA_GROWTH = 64 }; /* The room for metadata to grow in front of its payload. */
 enum {
     PREFETCH_SLOTS_SIZE = 128, /* A probe may cross into the next cache line. */
     PREFETCH_ENTRY_SIZE = 256, /* The header, a short key and the start of the record. */
@@ -41,6 +42,13 @@ struct bytes cache_record(const struct cache_entry *entry)
 {
     ASSERT(entry->key_size + entry->record_size <= entry->capacity);
     return (struct bytes){entry->data + entry->key_size, entry->record_size};
+}
+
+struct bytes cache_payload(const struct cache_entry *entry, size_t size)
+{
+    ASSERT(entry->has_payload);
+    ASSERT(entry->key_size + entry->record_size + size <= entry->capacity);
+    return (struct bytes){entry->data + entry->capacity - size, size};
 }
 
 /* Return the slot of `key`, or the free slot where it belongs. The table is never full. */
@@ -210,22 +218,23 @@ static struct cache_entry *cache_entry_new(struct bytes key, size_t record_size)
     return entry;
 }
 
-struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct bytes record,
-                              uint64_t sequence, uint64_t durable)
+static struct cache_entry *put(struct cache *cache, struct bytes key, struct bytes record,
+                               struct bytes payload, uint64_t sequence, uint64_t durable)
 {
     uint64_t hash = hash_seeded(key, cache->seed);
 
     cache_resize(cache);
     struct cache_slot *slot = cache_slot(cache, hash, key);
-    struct cache_entry *entry = slot->entry;
-    size_t needed = key.size + record.size;
+    struct cache_entry *entry = slot->entry, *outgrown = NULL;
+    size_t needed = key.size + record.size + payload.size;
     bool fits = entry != NULL && needed <= entry->capacity && entry->capacity <= needed * 4 + 64;
     if (!fits) {
-        struct cache_entry *fresh = cache_entry_new(key, record.size);
+        struct cache_entry *fresh = cache_entry_new(
+            key, record.size + (payload.size > 0 ? METADATA_GROWTH + payload.size : 0));
         fresh->sequence = entry != NULL ? entry->sequence : 0;
         if (entry != NULL) {
             cache->bytes -= cache_entry_size(entry);
-            mem_free(entry);
+            outgrown = entry;
         } else {
             cache->count++;
         }
@@ -237,10 +246,34 @@ struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct byte
     if (record.size > 0) {
         memmove(entry->data + key.size, record.data, record.size);
     }
+    uint8_t *end = entry->data + entry->capacity - payload.size;
+    if (payload.size > 0 && payload.data != end) {
+        memmove(end, payload.data, payload.size);
+    }
+    if (outgrown != NULL) {
+        mem_free(outgrown);
+    }
+    entry->has_payload = false;
     entry->record_size = (uint32_t)record.size;
     entry->sequence = MAX(entry->sequence, sequence);
     entry->is_decided = false;
     entry->referenced = true;
     cache_evict(cache, entry, durable);
+    return entry;
+}
+
+struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct bytes record,
+                              uint64_t sequence, uint64_t durable)
+{
+    return put(cache, key, record, (struct bytes){NULL, 0}, sequence, durable);
+}
+
+struct cache_entry *cache_put_with_payload(struct cache *cache, struct bytes key,
+                                           struct bytes record, struct bytes payload,
+                                           uint64_t sequence, uint64_t durable)
+{
+    struct cache_entry *entry = put(cache, key, record, payload, sequence, durable);
+
+    entry->has_payload = true;
     return entry;
 }

@@ -16,6 +16,7 @@ struct cache_entry {
     uint32_t verified; /* Set by store.c: when the record was last known to match its checksum. */
     bool referenced;   /* Used since the hand last passed. */
     bool is_decided;   /* See store_read_sequence. cache_put clears it. */
+    bool has_payload;  /* The record is metadata, and its payload is at the end of `data`. */
     uint8_t data[];    /* Key, then record. */
 };
 
@@ -47,6 +48,11 @@ struct cache_entry *cache_find(struct cache *cache, struct bytes key);
  * table, and on average 64 slots plus work proportional to the record's size. */
 struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct bytes record,
                               uint64_t sequence, uint64_t durable);
+/* Like cache_put, for metadata and its payload. The payload may be the one in the key's entry, and
+ * is then copied only if the metadata has outgrown the entry. */
+struct cache_entry *cache_put_with_payload(struct cache *cache, struct bytes key,
+                                           struct bytes record, struct bytes payload,
+                                           uint64_t sequence, uint64_t durable);
 /* Return the hash of `key`, for the two prefetch functions. */
 uint64_t cache_hash(const struct cache *cache, struct bytes key);
 /* Prefetch the slot for `hash` into the CPU cache. */
@@ -55,3 +61,5 @@ void cache_prefetch_slot(const struct cache *cache, uint64_t hash);
 void cache_prefetch_entry(const struct cache *cache, uint64_t hash);
 /* Return the record in an entry, borrowed from it. Empty means that the key is absent. */
 struct bytes cache_record(const struct cache_entry *entry);
+/* Return the payload of `size` bytes in an entry that has one, borrowed from it. */
+struct bytes cache_payload(const struct cache_entry *entry, size_t size);

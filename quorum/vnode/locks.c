@@ -102,6 +102,16 @@ void locks_drop(struct locks *locks, struct lock_holder *holder, const struct lo
 
 /* -- Searching. */
 
+struct lock *locks_find_write(const struct locks *locks, struct bytes key)
+{
+    struct lock *lock = chain_of(locks, key);
+
+    while (lock != NULL && (lock->mode != LOCK_WRITE || !bytes_equal(lock->key, key))) {
+        lock = lock->next;
+    }
+    return lock;
+}
+
 static bool passes(const struct lock *lock, const struct lock_filter *filter, uint64_t serial_max)
 {
     return (lock->mode & filter->modes) != 0 && lock->serial <= serial_max &&

@@ -111,6 +111,8 @@ void locks_drop(struct locks *locks, struct lock_holder *holder, const struct lo
  * has read `read`, or NULL. */
 const struct lock_holder *locks_find_rival(const struct locks *locks, const struct lock_holder *own,
                                            struct bytes key, enum lock_mode mode, struct rank read);
+/* Return the lock of mode LOCK_WRITE on `key`, or NULL. */
+struct lock *locks_find_write(const struct locks *locks, struct bytes key);
 /* Return a holder of a lock that passes `filter`, or NULL. */
 const struct lock_holder *locks_find(const struct locks *locks, const struct lock_filter *filter);
 /* Return true if `key`, or a key that this range tombstone covers, has a lock of one of `modes`. */

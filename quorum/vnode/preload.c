@@ -51,7 +51,10 @@ static void count_record(struct preload *preload, struct bytes key)
 {
     const struct cache_entry *entry = cache_find(&preload->store->cache, key);
 
-    preload->bytes += RECORD_OVERHEAD + key.size + (entry != NULL ? entry->record_size : 0);
+    preload->bytes += RECORD_OVERHEAD + key.size +
+                      (entry == NULL        ? 0
+                       : entry->has_payload ? entry->capacity
+                                            : entry->record_size);
 }
 
 static bool wants_more(const struct preload *preload)

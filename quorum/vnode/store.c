@@ -23,6 +23,8 @@ struct load {
     uint64_t key_hash;
     struct load *hash_next; /* The next load with the same hash. */
     struct load_waiter *first, **last;
+    struct buf metadata; /* If not empty, the payload of this metadata is being read. */
+    uint32_t generation; /* Of the metadata. */
     size_t key_size;
     uint8_t key[];
 };
@@ -39,6 +41,7 @@ void store_release(struct store *store)
             mem_free(waiter);
             waiter = next;
         }
+        buf_release(&load->metadata);
         mem_free(load);
     }
     map_release(&store->loads_by_id);
@@ -88,6 +91,34 @@ static struct cache_entry *find_entry(struct store *store, struct bytes key)
     bool is_valid = entry->sequence > store->commit->durable || entry->record_size == 0 ||
                     key_is_range_tombstone(key);
     return is_valid ? entry : NULL;
+}
+
+static bool lacks_payload(const struct cache_entry *entry)
+{
+    return object_is_metadata(cache_record(entry)) && !entry->has_payload;
+}
+
+/* Like find_entry, but return NULL for metadata without its payload. */
+static struct cache_entry *find_whole_entry(struct store *store, struct bytes key)
+{
+    struct cache_entry *entry = find_entry(store, key);
+
+    return entry != NULL && !lacks_payload(entry) ? entry : NULL;
+}
+
+/* Return true if a caller with this need must get the payload of `metadata`. A save ends a
+ * quarantine, so it must not leave a corrupt payload in place. */
+static bool needs_payload(struct store *store, struct bytes key, const struct object *metadata,
+                          enum load_need need)
+{
+    if (need == LOAD_WHOLE || metadata->versions_count > 1 ||
+        quarantine_has(store->quarantine, key)) {
+        return true;
+    }
+    return need == LOAD_TO_CHANGE &&
+           ((store->kept != NULL &&
+             store->are_copying(store->kept, partition_of_key(store->env, key))) ||
+            (store->entries != NULL && store->is_value_kept(store->entries, key)));
 }
 
 void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t databases)
@@ -153,8 +184,19 @@ static uint64_t uncached_sequence(const struct store *store, struct bytes key)
 static void load_read(struct store *store, const struct load *load)
 {
     const struct quorum_io *io = &store->env->options.io;
+    struct bytes key = {load->key, load->key_size};
 
-    io->read(io->context, load->id, QUORUM_FAMILY_DATA, (struct bytes){load->key, load->key_size});
+    io->read(io->context, load->id, QUORUM_FAMILY_DATA,
+             load->metadata.size > 0 ? key_of_payload(&store->env->step, key) : key);
+}
+
+/* The load keeps a copy of the metadata, which the cache may evict during the read. */
+static void load_read_payload(struct store *store, struct load *load, struct bytes metadata,
+                              uint32_t generation)
+{
+    buf_put_bytes(&load->metadata, metadata);
+    load->generation = generation;
+    load_read(store, load);
 }
 
 static void load_on_durable(void *context, const struct durable_waiter *waiter)
@@ -166,7 +208,9 @@ static void load_on_durable(void *context, const struct durable_waiter *waiter)
     load_read(store, load);
 }
 
-static void load_start(struct store *store, struct bytes key, const struct load_waiter *waiter)
+/* Read the record of `key`, or only its payload if the cache has the metadata in `entry`. */
+static void load_start(struct store *store, struct bytes key, const struct cache_entry *entry,
+                       const struct load_waiter *waiter)
 {
     struct env *env = store->env;
     uint64_t hash = hash_seeded(key, env->options.hash_seed);
@@ -181,6 +225,7 @@ static void load_start(struct store *store, struct bytes key, const struct load_
     load->key_hash = hash;
     load->first = NULL;
     load->last = &load->first;
+    buf_init(&load->metadata, SIZE_MAX);
     load->key_size = key.size;
     memcpy(load->key, key.data, key.size);
     load->hash_next = map_set(&store->loads_by_key, hash, load);
@@ -188,6 +233,10 @@ static void load_start(struct store *store, struct bytes key, const struct load_
     store->loads_count++;
     env->stats.records_read++;
     load_add_waiter(env, load, waiter);
+    if (entry != NULL) { /* A payload leaves the cache only when it is durable. */
+        load_read_payload(store, load, cache_record(entry), entry->generation);
+        return;
+    }
     uint64_t sequence = uncached_sequence(store, key);
     if (sequence <= store->commit->durable) {
         load_read(store, load);
@@ -228,20 +277,30 @@ static uint32_t coarse_time(const struct store *store)
     return (uint32_t)(store->env->now.ns >> 30);
 }
 
+/* A record as it is cached: whole, or as metadata with or without its payload. */
+struct record {
+    struct bytes bytes, payload;
+    bool has_payload;
+};
+
 /* Cache a record that has just been encoded or verified. */
-static struct cache_entry *put_entry(struct store *store, struct bytes key, struct bytes record,
-                                     uint64_t sequence)
+static struct cache_entry *put_entry(struct store *store, struct bytes key,
+                                     const struct record *record, uint64_t sequence)
 {
+    uint64_t durable = store->commit->durable;
     struct cache_entry *entry =
-        cache_put(&store->cache, key, record, sequence, store->commit->durable);
+        record->has_payload ? cache_put_with_payload(&store->cache, key, record->bytes,
+                                                     record->payload, sequence, durable)
+                            : cache_put(&store->cache, key, record->bytes, sequence, durable);
 
     entry->verified = coarse_time(store);
     entry->generation = generation_of(store, key);
     return entry;
 }
 
-/* Decode a cached record. It may have been in memory for months, and a write would give a flipped
- * bit a valid checksum on all replicas. So the first use in each second verifies the record. */
+/* Decode a cached record, without a separate payload. It may have been in memory for months, and a
+ * write would give a flipped bit a valid checksum on all replicas. So the first use in each second
+ * verifies the record. */
 static void decode_entry(struct store *store, struct cache_entry *entry, struct bytes key,
                          struct object *object)
 {
@@ -252,24 +311,62 @@ static void decode_entry(struct store *store, struct cache_entry *entry, struct 
     if (record.size > 0) {
         enum err err = entry->verified == coarse_time(store)
                            ? object_decode_verified(record, &store->env->step, object)
-                           : object_decode(record, key, &store->env->step, object);
+                           : object_decode_metadata(record, key, &store->env->step, object);
         ASSERT(err == OK); /* Otherwise the memory is faulty. */
-        entry->verified = coarse_time(store);
+        entry->verified = entry->has_payload ? entry->verified : coarse_time(store);
     }
 }
 
-bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence)
+static struct bytes payload_of(const struct cache_entry *entry, const struct object *metadata)
 {
-    struct cache_entry *entry = find_entry(store, key);
+    return cache_payload(entry, object_separate(metadata)->payload_size);
+}
 
+/* Give the object of `entry` its payload, which is verified as in decode_entry. */
+static void attach_payload(struct store *store, struct cache_entry *entry, struct object *object)
+{
+    if (entry->verified != coarse_time(store)) {
+        ASSERT(object_matches_payload(object, payload_of(entry, object)));
+        entry->verified = coarse_time(store);
+    }
+    object_attach_payload(object, payload_of(entry, object));
+}
+
+/* Decode `entry`, which may be NULL, like store_peek_for. */
+static inline bool use_entry(struct store *store, struct cache_entry *entry, struct bytes key,
+                             enum load_need need, struct object *object, uint64_t *sequence)
+{
     if (entry == NULL) {
         return false;
     }
     decode_entry(store, entry, key, object);
+    if (object_lacks_payload(object)) {
+        bool is_needed = needs_payload(store, key, object, need);
+        /* A read of the payload ends by caching its copy of the metadata, which must therefore not
+         * change meanwhile. */
+        if (!entry->has_payload &&
+            (is_needed || (store_is_loading(store, key) && !MUTANT(change_overtakes_payload)))) {
+            return false;
+        }
+        if (is_needed) {
+            attach_payload(store, entry, object);
+        }
+    }
     range_tombstone_apply(store->vnodes, key, object, true);
     *sequence = MAX(entry->sequence, range_tombstone_sequence(store->vnodes, key));
     ASSERT(*sequence <= store->commit->sequence);
     return true;
+}
+
+bool store_peek_for(struct store *store, struct bytes key, enum load_need need,
+                    struct object *object, uint64_t *sequence)
+{
+    return use_entry(store, find_entry(store, key), key, need, object, sequence);
+}
+
+bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence)
+{
+    return store_peek_for(store, key, LOAD_WHOLE, object, sequence);
 }
 
 uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t sequence)
@@ -298,52 +395,60 @@ bool store_is_stale(struct store *store, struct bytes key)
 enum load_result store_load(struct store *store, struct bytes key, struct load_waiter waiter,
                             struct object *object, uint64_t *sequence)
 {
+    struct cache_entry *entry = find_entry(store, key);
+
     ASSERT(waiter.on_load != NULL);
-    if (store_peek(store, key, object, sequence)) {
+    if (use_entry(store, entry, key, waiter.need, object, sequence)) {
         return LOAD_READY;
     }
-    load_start(store, key, &waiter);
+    load_start(store, key, entry, &waiter);
     return LOAD_WAITING;
 }
 
 bool store_start_load(struct store *store, struct bytes key, const struct load_waiter *waiter)
 {
-    if (find_entry(store, key) != NULL) {
+    struct cache_entry *entry = find_entry(store, key);
+    struct object object;
+    uint64_t sequence;
+
+    if (entry != NULL &&
+        (!lacks_payload(entry) || use_entry(store, entry, key, waiter->need, &object, &sequence))) {
         return false;
     }
-    load_start(store, key, waiter);
+    load_start(store, key, entry, waiter);
     return true;
 }
 
-/* Return the approximate size of a key and its record on disk. */
+/* Return the approximate size of a key and its record on disk, without a separate payload. */
 static uint64_t stored_size(struct bytes key, const struct object *object)
 {
     enum { VERSION_SIZE = 40 };
     uint64_t size = 0;
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        size += key.size + VERSION_SIZE + version_payload_size(&object->versions[i]);
+        const struct version *version = &object->versions[i];
+        size += key.size + VERSION_SIZE +
+                (version_is_separate(version) ? 0 : version_payload_size(version));
     }
     return size;
 }
 
-/* Update the shrinkage of the key's range. Growth cancels it, because a range that is written as
- * much as it is deleted from is compacted anyway. */
-static void count_shrinkage(struct store *store, struct bytes key, const struct object *before,
-                            const struct object *after)
+/* Update the shrinkage of the range of a key on disk. Growth cancels it, because a range that is
+ * written as much as it is deleted from is compacted anyway. */
+static void count_shrinkage(struct store *store, struct bytes key, uint64_t size_before,
+                            uint64_t size_after)
 {
-    uint64_t *bytes = &store->shrinkage[key_slot(key) / (SLOTS_COUNT / QUORUM_RANGES_COUNT)];
+    uint64_t *bytes =
+        &store->shrinkage[be16_at(key.data) / (2 * SLOTS_COUNT / QUORUM_RANGES_COUNT)];
 
-    *bytes += stored_size(key, before);
-    if (*bytes > 0) {
-        *bytes -= MIN(stored_size(key, after), *bytes);
-    }
+    *bytes += size_before;
+    *bytes -= MIN(size_after, *bytes);
 }
 
-/* Update the summary while range tombstones exist. The summary describes the stored form of a
- * record, which has no implied tombstones. */
-static void count_change_under_range_tombstone(struct store *store, struct bytes key,
-                                               struct object *object, const struct object *before)
+/* Prepare a save while range tombstones exist, and return the stored object. The summary describes
+ * the stored form of a record, which has no implied tombstones. */
+static struct object unhide(struct store *store, struct bytes key, struct object *object,
+                            const struct object *before)
 {
     struct object stored = store_stored_object(store, key, before);
     struct object visible = object_clone(&stored, &store->env->step);
@@ -351,11 +456,53 @@ static void count_change_under_range_tombstone(struct store *store, struct bytes
     range_tombstone_apply(store->vnodes, key, &visible, false);
     summary_unhide(store->summary, key, &stored, &visible);
     range_tombstone_apply(store->vnodes, key, object, false);
-    if (store->kept != NULL) {
-        store->on_change(store->kept, key, &stored, object);
+    return stored;
+}
+
+/* Return true if `is` has taken the payload of `was`, which can stay on the disk. A payload from a
+ * client or a peer has no hash yet. A version that is saved again with its payload is rewritten,
+ * because that is how a rebuild repairs the disk from the cache. */
+static bool keeps_payload(struct store *store, struct bytes key, const struct version *was,
+                          const struct version *is)
+{
+    bool is_shared = was != NULL && is->payload_hash != 0 && is->payload_hash == was->payload_hash;
+
+    ASSERT(is_shared || !is->payload_absent);
+    return is->payload_absent ||
+           (is_shared && !dot_equal(is->dot, was->dot) && !quarantine_has(store->quarantine, key));
+}
+
+/* Write, keep or delete the separate payload of a record that changes from `stored` to `object`.
+ * Set the payload that `record` has in the cache. */
+static void write_payload(struct store *store, struct bytes key, const struct object *stored,
+                          struct object *object, struct record *record)
+{
+    const struct version *was = object_separate(stored);
+    struct version *is = object_separate(object);
+
+    if (was == NULL && is == NULL) {
+        return;
     }
-    summary_on_change(store->summary, key, &stored, object);
-    count_shrinkage(store, key, &stored, object);
+    if (was != NULL && store->entries != NULL) {
+        store->on_value_change(store->entries, key, stored, object);
+    }
+    if (is != NULL && keeps_payload(store, key, was, is)) {
+        const struct cache_entry *entry = find_entry(store, key);
+        record->has_payload = entry != NULL && entry->has_payload;
+        record->payload = record->has_payload ? payload_of(entry, stored) : record->payload;
+        return;
+    }
+    struct bytes payload_key = key_of_payload(&store->env->step, key);
+    if (is != NULL) {
+        is->payload_hash = version_payload_hash(is);
+        *record = (struct record){.payload = is->payload, .has_payload = true};
+    }
+    if (is != NULL || !MUTANT(payload_not_deleted)) {
+        group_commit_put(store->commit, QUORUM_FAMILY_DATA, payload_key,
+                         is != NULL ? &is->payload : NULL);
+    }
+    count_shrinkage(store, payload_key, was != NULL ? version_payload_size(was) : 0,
+                    record->payload.size);
 }
 
 /* Update the vnode and the meta family after the key of a range tombstone has changed to `object`.
@@ -378,44 +525,47 @@ static void save_range_tombstone(struct store *store, struct bytes key, const st
 
 /* Do all of store_save except for the cache. Return the record, which is valid until the next
  * call. */
-static struct bytes write_record(struct store *store, struct bytes key, struct object *object,
-                                 const struct object *before)
+static struct record write_record(struct store *store, struct bytes key, struct object *object,
+                                  const struct object *before)
 {
-    struct bytes record = {NULL, 0};
+    struct record record = {0};
 
     ASSERT(key_has_slot(key));
     ASSERT(object != before || object_is_empty(object));
-    if (store->vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key)) {
-        count_change_under_range_tombstone(store, key, object, before);
-    } else {
-        if (store->kept != NULL) {
-            store->on_change(store->kept, key, before, object);
-        }
-        summary_on_change(store->summary, key, before, object);
-        count_shrinkage(store, key, before, object);
+    const struct object stored =
+        store->vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key)
+            ? unhide(store, key, object, before)
+            : *before;
+    write_payload(store, key, &stored, object, &record);
+    if (store->kept != NULL) {
+        store->on_change(store->kept, key, &stored, object);
     }
+    summary_on_change(store->summary, key, &stored, object);
+    count_shrinkage(store, key, stored_size(key, &stored), stored_size(key, object));
     vnodes_notify_change(store->vnodes, key, before, object);
     summary_note_written(store->summary, key);
     quarantine_on_saved(store->quarantine, key);
     orphan_set_note(store->orphans, key, object, NULL);
     buf_clear_shrink(&store->scratch, 1024 * 1024);
     if (!object_is_empty(object)) {
-        object_encode(object, key, &store->scratch);
-        record = buf_bytes(&store->scratch);
+        (object_separate(object) != NULL ? object_encode_metadata : object_encode)(object, key,
+                                                                                   &store->scratch);
+        record.bytes = buf_bytes(&store->scratch);
     }
     if (key_is_range_tombstone(key)) { /* Before cache_put, which may free the payloads. */
-        save_range_tombstone(store, key, object, record);
+        save_range_tombstone(store, key, object, record.bytes);
     }
-    group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
+    group_commit_put(store->commit, QUORUM_FAMILY_DATA, key,
+                     record.bytes.size > 0 ? &record.bytes : NULL);
     return record;
 }
 
 void store_save(struct store *store, struct bytes key, struct object *object,
                 const struct object *before)
 {
-    struct bytes record = write_record(store, key, object, before);
+    const struct record record = write_record(store, key, object, before);
 
-    (void)put_entry(store, key, record, store->commit->sequence);
+    (void)put_entry(store, key, &record, store->commit->sequence);
 }
 
 void store_save_committed(struct store *store, struct bytes key, struct object *object,
@@ -424,9 +574,9 @@ void store_save_committed(struct store *store, struct bytes key, struct object *
     const struct cache_entry *entry = find_entry(store, key);
     bool is_decided = entry != NULL && (entry->sequence <= store->commit->durable ||
                                         entry->is_decided || MUTANT(unsynced_copy_read));
-    struct bytes record = write_record(store, key, object, before);
+    const struct record record = write_record(store, key, object, before);
 
-    put_entry(store, key, record, store->commit->sequence)->is_decided = is_decided;
+    put_entry(store, key, &record, store->commit->sequence)->is_decided = is_decided;
 }
 
 bool store_may_bypass_cache(struct store *store, struct bytes key)
@@ -446,26 +596,70 @@ void store_save_uncached(struct store *store, struct bytes key, struct object *o
     (void)write_record(store, key, object, before);
 }
 
+/* Cache the record that a load has read, or go on to read its payload. */
+static enum err load_on_record(struct store *store, struct load *load, struct bytes record)
+{
+    struct bytes key = {load->key, load->key_size};
+    struct object object;
+    enum err err = object_decode_metadata(record, key, &store->env->step, &object);
+
+    if (err != OK) {
+        return err;
+    }
+    for (const struct load_waiter *waiter = load->first;
+         waiter != NULL && object_is_metadata(record); waiter = waiter->next) {
+        if (needs_payload(store, key, &object, waiter->need)) {
+            load_read_payload(store, load, record, generation_of(store, key));
+            return OK;
+        }
+    }
+    (void)put_entry(store, key, &(struct record){.bytes = record}, 0);
+    return OK;
+}
+
+/* Cache the payload that a load has read, with its metadata. */
+static enum err load_on_payload(struct store *store, const struct load *load, struct bytes payload)
+{
+    const struct record record = {buf_bytes(&load->metadata), payload, true /* has_payload */};
+    struct bytes key = {load->key, load->key_size};
+    struct object object;
+
+    if (object_decode_metadata(record.bytes, key, &store->env->step, &object) != OK ||
+        !object_matches_payload(&object, payload)) {
+        return ERR_CORRUPT;
+    }
+    const struct cache_entry *before = find_entry(store, key);
+    bool is_decided = before != NULL && before->is_decided;
+    struct cache_entry *entry = put_entry(store, key, &record, 0);
+    entry->is_decided = is_decided;
+    entry->generation = load->generation;
+    return OK;
+}
+
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record)
 {
     struct env *env = store->env;
     struct load *load = map_get(&store->loads_by_id, id);
-    struct object object;
 
     if (load == NULL) {
         return;
     }
     struct bytes key = {load->key, load->key_size};
-    load_unlink(store, load);
-    if (err == ERR_NOT_FOUND || (err != OK && MUTANT(not_found_on_error))) {
-        record = (struct bytes){NULL, 0};
+    if (load->metadata.size > 0) {
+        err = err == OK              ? load_on_payload(store, load, record)
+              : err == ERR_NOT_FOUND ? ERR_CORRUPT
+                                     : err;
+    } else if (err == ERR_NOT_FOUND || (err != OK && MUTANT(not_found_on_error))) {
+        (void)put_entry(store, key, &(struct record){0}, 0);
         err = OK;
     } else if (err == OK) {
-        err = object_decode(record, key, &env->step, &object);
+        err = load_on_record(store, load, record);
+        if (load->metadata.size > 0) {
+            return;
+        }
     }
-    if (err == OK) {
-        (void)put_entry(store, key, record, 0);
-    } else {
+    load_unlink(store, load);
+    if (err != OK) {
         env->stats.corrupt_records++;
         env_log(env, LOG_ERROR, "a record of slot %u cannot be read: %s", key_slot(key),
                 err_text(err));
@@ -482,6 +676,7 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
         mem_free(waiter);
         waiter = next;
     }
+    buf_release(&load->metadata);
     mem_free(load);
 }
 
@@ -494,12 +689,18 @@ struct object store_stored_object(struct store *store, struct bytes key,
     if (entry != NULL) {
         decode_entry(store, entry, key, &stored);
     }
+    if (entry != NULL && entry->has_payload) { /* A caller that uses it has loaded it before. */
+        object_attach_payload(&stored, payload_of(entry, &stored));
+    }
     return stored;
 }
 
 void store_cache_scanned(struct store *store, struct bytes key, struct bytes record)
 {
-    (void)put_entry(store, key, record, uncached_sequence(store, key));
+    struct record parts = {.bytes = record, .has_payload = object_is_metadata(record)};
+
+    parts.payload = object_split(&parts.bytes);
+    (void)put_entry(store, key, &parts, uncached_sequence(store, key));
 }
 
 /* Discarding quarantined records, so that their keys can be written again. */
@@ -507,7 +708,7 @@ void store_cache_scanned(struct store *store, struct bytes key, struct bytes rec
 bool store_is_unreadable(struct store *store, struct bytes key)
 {
     return store->quarantine->records.count > 0 && quarantine_has(store->quarantine, key) &&
-           find_entry(store, key) == NULL;
+           find_whole_entry(store, key) == NULL;
 }
 
 bool store_is_unrecoverable(struct store *store, struct bytes key)
@@ -516,21 +717,31 @@ bool store_is_unrecoverable(struct store *store, struct bytes key)
            !placement_has_other_copy(store->env, partition_of_key(store->env, key));
 }
 
+void store_erase(struct store *store, struct bytes key)
+{
+    group_commit_put(store->commit, QUORUM_FAMILY_DATA, key_of_payload(&store->env->step, key),
+                     NULL);
+    group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, NULL);
+}
+
 /* Rewrite the record from the cache, whose copy is still valid, or else delete it. */
 static void rewrite_or_delete(struct store *store, struct bytes key)
 {
     struct env *env = store->env;
-    struct cache_entry *entry = find_entry(store, key);
-    struct bytes record = {NULL, 0};
+    struct cache_entry *entry = find_whole_entry(store, key);
+    struct record record = {0};
 
     ASSERT(key_has_slot(key));
     if (entry != NULL) {
-        record = arena_copy_bytes(&env->step, cache_record(entry));
+        record.bytes = arena_copy_bytes(&env->step, cache_record(entry));
         struct object cached;
-        object_init(&cached);
-        if (record.size > 0) {
-            enum err err = object_decode(record, key, &env->step, &cached);
-            ASSERT(err == OK);
+        decode_entry(store, entry, key, &cached);
+        if (entry->has_payload) {
+            attach_payload(store, entry, &cached);
+            record.payload = payload_of(entry, &cached);
+            record.has_payload = true;
+            group_commit_put(store->commit, QUORUM_FAMILY_DATA, key_of_payload(&env->step, key),
+                             &record.payload);
         }
         vnodes_notify_discard(store->vnodes, key, &cached);
     } else {
@@ -542,8 +753,12 @@ static void rewrite_or_delete(struct store *store, struct bytes key)
         /* The scrub recomputes the checksum. */
         vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
     }
-    (void)put_entry(store, key, record, store->commit->sequence);
-    group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
+    (void)put_entry(store, key, &record, store->commit->sequence);
+    if (record.bytes.size > 0) {
+        group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, &record.bytes);
+    } else {
+        store_erase(store, key);
+    }
     summary_note_written(store->summary, key);
 }
 
@@ -639,7 +854,7 @@ enum err store_recover_range_tombstone(struct store *store, uint16_t partition, 
     }
     uint32_t slot = slot_partition_first(partition, env->options.partitions_count);
     struct bytes key = key_encode_range_tombstone(&env->step, database, (uint16_t)slot);
-    enum err err = object_decode(record, key, &env->step, &object);
+    enum err err = object_decode_metadata(record, key, &env->step, &object);
     if (err == OK && range_tombstones_replace(store->vnodes, key, &object, 0)) {
         summary_on_range_tombstone(store->summary, partition, database);
         vnode_note_tombstone(&store->vnodes->partitions[partition], key, &object, true);

@@ -5,6 +5,9 @@
  * key share one disk read. Loaded objects live in the step's arena, and their payloads point into
  * the cache, so they are valid until the next save or disk read.
  *
+ * A separate payload (record/object.h) takes a second disk read, which a caller avoids with a
+ * weaker enum load_need. An object that was loaded without its payload can be saved without it.
+ *
  * Partition transfers write past the cache (store_save_uncached). A disk read of such a record
  * starts only when the write is durable. */
 #pragma once
@@ -20,6 +23,7 @@
 #include "quorum/vnode/preload.h"
 
 struct group_commit;
+struct entries;
 struct env;
 struct health;
 struct kept_flushes;
@@ -35,6 +39,16 @@ enum load_result {
     LOAD_WAITING, /* The waiter will be called. */
 };
 
+/* What a caller needs of a record with a separate payload. A record with several versions, or one
+ * that is quarantined, is always loaded whole. */
+enum load_need {
+    LOAD_WHOLE,
+    /* The caller may replace the value. The payload is loaded if an undo or a transaction would
+     * then have to copy it. */
+    LOAD_TO_CHANGE,
+    LOAD_METADATA,
+};
+
 /* `on_load` is called once, in a later step, with `context` and the waiter itself, which is
  * borrowed. If `err` is OK the record was put into the cache, but an earlier waiter may have caused
  * its eviction: the callback must load it again. */
@@ -44,6 +58,7 @@ struct load_waiter {
     void *context;
     uint64_t id;
     uint16_t from;
+    enum load_need need;
     const struct message *message; /* May be NULL. The store copies it if the waiter must wait. */
     /* Used by the store. */
     struct load_waiter *next;
@@ -67,6 +82,12 @@ struct store {
     bool (*have_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
     void (*on_lost)(struct kept_flushes *, struct bytes);
     void (*on_swept)(struct kept_flushes *, uint16_t);
+    bool (*are_copying)(const struct kept_flushes *, uint16_t);
+    /* The voter sets these hooks to the functions of txn/kept_value.h. */
+    struct entries *entries; /* NULL: the hooks are not set. */
+    bool (*is_value_kept)(const struct entries *, struct bytes);
+    void (*on_value_change)(struct entries *, struct bytes, const struct object *,
+                            const struct object *);
 
     struct cache cache;
     /* By partition and database; the internal databases share the last column. A cache entry of an
@@ -96,6 +117,9 @@ enum load_result store_load(struct store *store, struct bytes key, struct load_w
 /* Start a disk read of `key` and register `waiter`. Return false instead if the key is cached. */
 bool store_start_load(struct store *store, struct bytes key, const struct load_waiter *waiter);
 /* Load a cached record like store_load. Return false on a miss, without reading the disk. */
+bool store_peek_for(struct store *store, struct bytes key, enum load_need need,
+                    struct object *object, uint64_t *sequence);
+/* Call store_peek_for with LOAD_WHOLE. */
 bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence);
 /* Return the batch that a read of `key` must wait for, given the `sequence` of its load. That is an
  * earlier one if the only change that is not durable comes from store_save_committed: a recovery
@@ -127,7 +151,8 @@ bool store_may_bypass_cache(struct store *store, struct bytes key);
 void store_save_uncached(struct store *store, struct bytes key, struct object *object,
                          const struct object *before);
 /* Return the object of `key` as it is stored, without range tombstones applied, or `fallback` if
- * the record is not in the cache. The arrays are in the step's arena. */
+ * the record is not in the cache. A separate payload is absent unless it is cached. The arrays are
+ * in the step's arena. */
 struct object store_stored_object(struct store *store, struct bytes key,
                                   const struct object *fallback);
 /* Put a valid record that a range scan returned into the cache. Empty means that the key is absent.
@@ -147,6 +172,9 @@ void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t da
 bool store_is_unreadable(struct store *store, struct bytes key);
 /* Return true if `key` is unreadable and no other replica exists. A write may then replace it. */
 bool store_is_unrecoverable(struct store *store, struct bytes key);
+/* Delete the record of `key` and any separate payload in the open batch, and change nothing else.
+ */
+void store_erase(struct store *store, struct bytes key);
 /* Discard the quarantined records of a partition, except those being read, and return their number.
  * The caller has just reset the dot set, or an operator has accepted the loss of the only copy. */
 size_t store_discard_partition(struct store *store, uint16_t partition);

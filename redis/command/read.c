@@ -20,8 +20,10 @@ static struct applied apply(const struct call *call, const struct op_result *res
                             struct reply *reply)
 {
     struct clients *clients = call->clients;
-    const struct txn_value value = {
-        .type = result->type, .bytes = result->value, .expiry_ms = result->expiry_ms};
+    const struct txn_value value = {.type = result->type,
+                                    .omitted_size = result->omitted_size,
+                                    .bytes = result->value,
+                                    .expiry_ms = result->expiry_ms};
     struct data_context context = {.host = {.options = clients->options, .type_of = data_type_of},
                                    .fetched = result->found ? &value : NULL,
                                    .arena = &clients->arena,
@@ -102,21 +104,44 @@ static bool rejects_arguments(struct invocation *in)
            apply(in->call, &missing, &in->reply).is_done;
 }
 
-static enum run start_read(struct invocation *in, bool checks_arguments)
+struct op read_operation(const struct invocation *in)
+{
+    const struct options *options = in->clients->options;
+    struct op op = operation_for_request(in, OP_GET);
+
+    if (!in->has_options && consistency_is_default(in->session) &&
+        options_has_transactions(options, in->session->database)) {
+        operation_omit_value(in->call, &op, (uint32_t)options->large_value_bytes);
+    }
+    return op;
+}
+
+static enum run start_read(struct invocation *in, const struct op *op, bool checks_arguments)
 {
     invocation_keep_args(in);
-    return checks_arguments && rejects_arguments(in) ? RUN_REPLIED
-                                                     : operation_read_key(in, on_read);
+    return checks_arguments && rejects_arguments(in) ? RUN_REPLIED : operation_run(in, op, on_read);
 }
 
 enum run run_read(struct invocation *in)
 {
-    return start_read(in, in->argc > 2);
+    const struct op op = read_operation(in);
+
+    return start_read(in, &op, in->argc > 2);
+}
+
+enum run run_read_metadata(struct invocation *in)
+{
+    struct op op = operation_for_request(in, OP_GET);
+
+    operation_omit_value(in->call, &op, 1);
+    return start_read(in, &op, in->argc > 2);
 }
 
 enum run run_read_head(struct invocation *in)
 {
-    return start_read(in, in->argc > 2 && in->command->arity != 3);
+    const struct op op = read_operation(in);
+
+    return start_read(in, &op, in->argc > 2 && in->command->arity != 3);
 }
 
 static void on_access(struct call *call, uint32_t part, const struct op_result *result)
@@ -145,6 +170,7 @@ enum run run_object_access(struct invocation *in)
     struct op op = operation_for_request(in, OP_GET);
 
     op.wants_access = true;
+    operation_omit_value(in->call, &op, 1);
     invocation_keep_args(in);
     return operation_run(in, &op, on_access);
 }

@@ -23,7 +23,7 @@ static void on_end_exists(struct call *call)
 enum run run_exists(struct invocation *in)
 {
     if (in->argc == 2) {
-        return run_read(in);
+        return run_read_metadata(in);
     }
     fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
     fanout_pump(in->call);

@@ -29,6 +29,10 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
         read_pages(call, string_value_peek_size(result->value));
         return;
     }
+    if (result->outcome == OUTCOME_DONE && result->omitted_size > 0) {
+        read_pages(call, result->omitted_size);
+        return;
+    }
     struct reply reply = call_reply(call);
     if (!call_reply_if_refused(call, &reply) && outcome_check_string(&reply, result, false)) {
         reply_value(&reply, result);
@@ -38,8 +42,10 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
 
 enum run run_get(struct invocation *in)
 {
+    const struct op op = read_operation(in);
+
     invocation_keep_args(in);
-    return operation_read_key(in, on_get);
+    return operation_run(in, &op, on_get);
 }
 
 /* ---- SET ---- */
@@ -82,6 +88,8 @@ static bool needs_pages(const struct invocation *in, uint64_t size)
     const struct options *options = in->clients->options;
 
     return size >= options->large_value_bytes &&
+           string_value_needs_pages(options, clients_view(in->clients)->agreed->feature_level,
+                                    size) &&
            options_has_transactions(options, in->session->database) &&
            (size > VALUE_RECORD_MAX || (!in->has_options && consistency_is_default(in->session)));
 }

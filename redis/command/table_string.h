@@ -120,7 +120,7 @@
     {"strlen", 2, {ACCESS}, "readonly fast", "read string fast", 1, 1, 1, "RO", "",
      "2.2.0", "string",
      "Returns a value's size in bytes.",
-     "key:key", PATH_READ, run_read, 0, apply_strlen},
+     "key:key", PATH_READ, run_read_metadata, 0, apply_strlen},
     {"substr", 4, {ACCESS}, "readonly", "read string slow", 1, 1, 1, "RO access", "", "1.0.0",
      "string",
      "An older name for GETRANGE.",

@@ -526,12 +526,11 @@ enum run operation_run(struct invocation *in, const struct op *op,
     return RUN_STARTED;
 }
 
-enum run operation_read_key(struct invocation *in,
-                            void (*on_op)(struct call *, uint32_t, const struct op_result *))
+void operation_omit_value(const struct call *call, struct op *op, uint32_t size_min)
 {
-    struct op op = operation_for_request(in, OP_GET);
-
-    return operation_run(in, &op, on_op);
+    if (call->session != NULL && call->session->guarantees == NULL) {
+        op->omitted_size_min = size_min;
+    }
 }
 
 /* Return true if Redis would count the operation in keyspace_hits or keyspace_misses. */

@@ -223,7 +223,7 @@ struct collection *collection_open(struct data_call *call, struct bytes name, en
                                    unsigned access)
 {
     struct collection *last = call->opened;
-    const struct data_key key = data_get(call, name, access);
+    const struct data_key key = data_get(call, name, access | DATA_METADATA);
 
     if (key.found && key.value.type != type) {
         reply_error(call->reply, ERROR_WRONG_TYPE);
@@ -249,7 +249,7 @@ struct collection *collection_create_for(struct data_call *call, const struct da
 struct collection *collection_create(struct data_call *call, struct bytes name,
                                      enum value_type type)
 {
-    const struct data_key key = data_get(call, name, 0);
+    const struct data_key key = data_get(call, name, DATA_METADATA);
 
     return collection_create_for(call, &key, type);
 }

@@ -22,14 +22,19 @@ enum {
     FETCHED_MEMORY_MAX = 512 * 1024, /* A collection read that needs more becomes a transaction. */
 };
 
+uint8_t data_feature_level(const struct data_call *call)
+{
+    const struct data_host *host = &call->context->host;
+
+    return host->feature_level != NULL ? host->feature_level(host->context) : 0;
+}
+
 /* ---- Checks: each returns false after writing an error reply ---- */
 
 bool data_check_feature_level(struct data_call *call, uint8_t needed, const char *noun,
                               const char *name)
 {
-    const struct data_host *host = &call->context->host;
-    uint8_t level =
-        needed > 0 && host->feature_level != NULL ? host->feature_level(host->context) : 0;
+    uint8_t level = needed > 0 ? data_feature_level(call) : 0;
 
     if (needed > level) {
         reply_error_printf(call->reply, ERROR_FEATURE_LEVEL, noun, name, needed, level);
@@ -480,6 +485,27 @@ bool data_has_expired(struct data_call *call, const struct data_key *key, int64_
     return false;
 }
 
+struct bytes data_get_range(struct data_call *call, const struct data_key *key,
+                            struct txn_range range)
+{
+    struct txn_view *view = data_view(call->context);
+    struct bytes encoded = encoded_key(call, key->database, key->name), bytes;
+
+    while (txn_view_get_range(view, encoded, range, &bytes) != TXN_GET_FOUND) {
+        data_suspend(call->context);
+    }
+    return bytes;
+}
+
+static void load_value(struct data_call *call, struct data_key *key, unsigned access)
+{
+    if (key->value.omitted_size > 0 && (access & DATA_METADATA) == 0) {
+        key->value.bytes =
+            data_get_range(call, key, (struct txn_range){0, key->value.omitted_size});
+        key->value.omitted_size = 0;
+    }
+}
+
 struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,
                             unsigned access)
 {
@@ -491,6 +517,7 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
     if (context->view == NULL && bytes_equal(name, call->argv[call->command->first])) {
         key.found = context->fetched != NULL;
         key.value = key.found ? *context->fetched : key.value;
+        load_value(call, &key, access);
         context->misses += !key.found;
         return key;
     }
@@ -503,6 +530,7 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
         }
     }
     key.found = got == TXN_GET_FOUND;
+    load_value(call, &key, access);
     if (key.value.type == VALUE_HASH && (access & DATA_ENDED) == 0 &&
         data_has_expired(call, &key, page_head_ttls(key.value.type, key.value.bytes).end_ms)) {
         key = (struct data_key){.name = name, .database = database, .has_ended = true};
@@ -529,10 +557,15 @@ struct data_key data_get(struct data_call *call, struct bytes name, unsigned acc
 void data_prefetch(struct data_call *call, struct bytes name)
 {
     struct txn_view *view = data_view(call->context);
-    struct txn_value ignored;
+    struct txn_value value;
+    struct bytes ignored;
 
     if (name.size <= KEY_USER_MAX) { /* Unlike txn_view_prefetch, this counts toward the limits. */
-        (void)txn_view_peek(view, encoded_key(call, call->context->database, name), &ignored);
+        struct bytes key = encoded_key(call, call->context->database, name);
+        if (txn_view_peek(view, key, &value) == TXN_GET_FOUND && value.omitted_size > 0) {
+            (void)txn_view_get_range(view, key, (struct txn_range){0, value.omitted_size},
+                                     &ignored);
+        }
     }
     data_charge(call, 4);
 }
@@ -540,7 +573,7 @@ void data_prefetch(struct data_call *call, struct bytes name)
 struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name)
 {
     if ((call->context->notify_events & NOTIFY_NEW) != 0) {
-        return data_get(call, name, 0);
+        return data_get(call, name, DATA_METADATA);
     }
     return (struct data_key){.name = name, .database = call->context->database};
 }
@@ -574,6 +607,14 @@ void data_put(struct data_call *call, const struct data_key *key)
     if (!key->found) {
         key_uses_add(call->context, key_uses_make(encoded, KEY_USE_REPLACE));
         data_notify(call, NOTIFY_NEW, "new", key);
+    }
+}
+
+void data_put_expiry(struct data_call *call, const struct data_key *key)
+{
+    if (!txn_view_keep_value(data_view(call->context), encoded_key(call, key->database, key->name),
+                             key->value.expiry_ms)) {
+        data_put(call, key);
     }
 }
 

@@ -191,13 +191,23 @@ struct data_key {
 };
 
 enum data_access {
-    DATA_LOOKUP = 1, /* Count a keyspace hit or miss, and publish "keymiss". */
-    DATA_ENDED = 2,  /* Find a hash even if all its fields have expired. */
+    DATA_LOOKUP = 1,   /* Count a keyspace hit or miss, and publish "keymiss". */
+    DATA_ENDED = 2,    /* Find a hash even if all its fields have expired. */
+    DATA_METADATA = 4, /* Do not load a separate string: see txn_value.omitted_size. */
 };
 
 /* Read key `name` of the current database, whatever its type. `access` has bits of enum
  * data_access. */
 struct data_key data_get(struct data_call *call, struct bytes name, unsigned access);
+/* Return a range of the value that DATA_METADATA has omitted from `key`, as for txn_view_get_range.
+ * The bytes stay valid until the command ends. */
+struct bytes data_get_range(struct data_call *call, const struct data_key *key,
+                            struct txn_range range);
+/* Write a key that was found, and of which only the expiry time has changed, to one that has not
+ * passed. Its value may be omitted. */
+void data_put_expiry(struct data_call *call, const struct data_key *key);
+/* Return the feature level that the cluster has adopted. */
+uint8_t data_feature_level(const struct data_call *call);
 /* Read a key of another database like data_get. */
 struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,
                             unsigned access);

@@ -153,7 +153,7 @@ static void set_expiry(struct data_call *call, struct data_key *key, int64_t exp
         return;
     }
     key->value.expiry_ms = expiry_ms;
-    data_put(call, key);
+    data_put_expiry(call, key);
     data_notify(call, NOTIFY_GENERIC, "expire", key);
 }
 
@@ -164,7 +164,7 @@ static bool remove_expiry(struct data_call *call, struct data_key *key)
         return false;
     }
     key->value.expiry_ms = 0;
-    data_put(call, key);
+    data_put_expiry(call, key);
     data_notify(call, NOTIFY_GENERIC, "persist", key);
     return true;
 }
@@ -187,7 +187,7 @@ void apply_expire(struct data_call *call)
     if (!expire_parse(call, call->context->now_ms, &ttl_flags, &expiry_ms)) {
         return;
     }
-    key = data_get(call, call->argv[1], 0);
+    key = data_get(call, call->argv[1], DATA_METADATA);
     bool changes = key.found && expire_conditions_hold(ttl_flags, key.value.expiry_ms, expiry_ms);
     if (changes) {
         set_expiry(call, &key, expiry_ms);
@@ -197,7 +197,7 @@ void apply_expire(struct data_call *call)
 
 void apply_persist(struct data_call *call)
 {
-    struct data_key key = data_get(call, call->argv[1], 0);
+    struct data_key key = data_get(call, call->argv[1], DATA_METADATA);
 
     reply_integer(call->reply, remove_expiry(call, &key));
 }
@@ -242,7 +242,7 @@ void expire_reply_ttl(struct data_call *call, bool exists, int64_t ms)
 
 void apply_ttl(struct data_call *call)
 {
-    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
+    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP | DATA_METADATA);
 
     expire_reply_ttl(call, key.found, key.value.expiry_ms);
 }

@@ -163,7 +163,7 @@ static void toggle_expired_fields(struct data_call *call, uint8_t database, stru
                                   struct txn_stamp *stamp)
 {
     arena_reset(data_arena(call));
-    const struct data_key key = data_get_in(call, database, name, DATA_ENDED);
+    const struct data_key key = data_get_in(call, database, name, DATA_ENDED | DATA_METADATA);
     stamp->others ^= MUTANT(watch_ignores_field_expiry) ? 0 : member_count_expired(call, &key);
 }
 
@@ -245,10 +245,13 @@ static uint64_t freed_bytes_of(const struct txn_view *view)
             continue;
         }
         uint64_t after =
-            entry->live ? value_logical_size(base->key, entry->value.type, entry->value.bytes) : 0;
+            entry->live ? value_logical_size(base->key, entry->value.type, entry->value.bytes) +
+                              entry->value.omitted_size
+                        : 0;
         uint64_t before = !entry->loaded ? (entry->live ? 0 : UINT32_MAX)
-                          : base->live   ? value_logical_size(base->key, base->type, base->value)
-                                         : 0;
+                          : base->live   ? value_logical_size(base->key, base->type, base->value) +
+                                             base->omitted_size
+                                       : 0;
         freed_bytes += before - MIN(after, before);
     }
     return freed_bytes;

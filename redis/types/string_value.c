@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "quorum/record/page.h"
+#include "ring/feature_level.h"
 
 enum {
     /* An aligned block of zeros is a hole, so a lone bit costs one block. */
@@ -14,6 +15,7 @@ enum {
     EXTENT_SIZE_MAX = 32 * 1024,
     /* Up to this size, rewriting one record is cheaper than writing a head and a page. */
     REWRITTEN_SIZE_MAX = 16 * 1024,
+    RECORD_MEMORY_FACTOR = 16, /* A transaction needs about so many times the size of a record. */
     ZEROS_STEP = 1024 * 1024,
 };
 
@@ -77,7 +79,10 @@ static void put_extent(const struct string_value *string, struct extent extent)
 
 struct string_value string_value_of(struct data_call *call, const struct data_key *key)
 {
-    struct string_value string = {.call = call, .key = *key, .size = key->value.bytes.size};
+    struct string_value string = {.call = call,
+                                  .key = *key,
+                                  .size = key->value.omitted_size > 0 ? key->value.omitted_size
+                                                                      : key->value.bytes.size};
 
     ASSERT(value_type_is_string(key->value.type));
     if (key->value.type == VALUE_PAGED_STRING) {
@@ -94,7 +99,7 @@ struct string_value string_value_of(struct data_call *call, const struct data_ke
 bool string_value_open(struct data_call *call, struct bytes name, unsigned access,
                        struct string_value *string)
 {
-    const struct data_key key = data_get(call, name, access);
+    const struct data_key key = data_get(call, name, access | DATA_METADATA);
 
     if (!value_type_is_string(key.value.type)) {
         reply_error(call->reply, ERROR_WRONG_TYPE);
@@ -135,10 +140,22 @@ struct extent_iterator string_value_iterate(const struct string_value *string, u
     return iterator;
 }
 
+/* Return the bytes `first` to `end` - 1 of a string without pages. */
+static struct extent read_record(const struct string_value *string, uint64_t first, uint64_t end)
+{
+    const struct txn_range range = {(uint32_t)first, (uint32_t)(end - first)};
+
+    if (range.size == 0) {
+        return (struct extent){first, {string->key.value.bytes.data, 0}};
+    }
+    return string->key.value.omitted_size > 0
+               ? (struct extent){first, data_get_range(string->call, &string->key, range)}
+               : extent_slice((struct extent){.bytes = string->key.value.bytes}, first, end);
+}
+
 bool string_value_next(struct extent_iterator *iterator, struct extent *extent)
 {
     const struct string_value *string = iterator->string;
-    struct extent stored = {.bytes = string->key.value.bytes};
     struct element element;
 
     do {
@@ -146,9 +163,14 @@ bool string_value_next(struct extent_iterator *iterator, struct extent *extent)
             (string->extents != NULL && !collection_next(&iterator->elements, &element))) {
             return false;
         }
-        stored = string->extents != NULL ? decode_extent(string, element) : stored;
-        *extent = extent_slice(stored, iterator->first, iterator->end);
+        *extent = string->extents != NULL
+                      ? extent_slice(decode_extent(string, element), iterator->first, iterator->end)
+                      : read_record(string, iterator->first, iterator->end);
     } while (extent->bytes.size == 0);
+    if (string->key.value.omitted_size >
+        0) { /* The caller's memory and time are charged in steps. */
+        *extent = extent_slice(*extent, 0, next_boundary(extent->offset, EXTENT_SIZE_MAX));
+    }
     iterator->first = extent_end(*extent);
     if (string->call->context->view != NULL) { /* A quorum database could not go on in a view. */
         data_charge_bytes(string->call, extent->bytes.size);
@@ -185,7 +207,7 @@ struct bytes string_value_bytes(const struct string_value *string, uint64_t size
     uint64_t size = MIN(string->size, size_max);
 
     if (string->extents == NULL) {
-        return (struct bytes){string->key.value.bytes.data, size};
+        return read_record(string, 0, size).bytes;
     }
     data_reserve(string->call, size);
     struct buf out = arena_buf(data_arena(string->call), size + 1);
@@ -236,7 +258,8 @@ void string_value_reply_range(const struct string_value *string, uint64_t offset
 {
     struct data_call *call = string->call;
 
-    if (string->extents != NULL || call->context->view != NULL) {
+    if (string->extents != NULL || string->key.value.omitted_size > 0 ||
+        call->context->view != NULL) {
         data_expect_output(call, size);
     }
     reply_bulk_begin(call->reply, size);
@@ -381,6 +404,10 @@ void string_value_write(struct string_value *string, uint64_t offset, struct byt
     uint64_t size = MAX(string->size, extent_end(data));
 
     ASSERT(size <= STRING_END_MAX);
+    if (string->extents == NULL && string->key.value.omitted_size > 0) {
+        string->key.value.bytes = read_record(string, 0, string->size).bytes;
+        string->key.value.omitted_size = 0;
+    }
     if (string->extents == NULL &&
         (size > REWRITTEN_SIZE_MAX || size >= large_size(string->call))) {
         move_to_extents(string, (struct bytes){0});
@@ -390,7 +417,9 @@ void string_value_write(struct string_value *string, uint64_t offset, struct byt
 
 void string_value_save(struct string_value *string, const char *event)
 {
-    if (string->extents == NULL) {
+    if (string->extents == NULL && string->key.value.omitted_size > 0) { /* Nothing was written. */
+        data_put_expiry(string->call, &string->key);
+    } else if (string->extents == NULL) {
         data_put(string->call, &string->key);
     } else {
         struct buf header = arena_buf(data_arena(string->call), 2 * sizeof(uint64_t));
@@ -403,10 +432,31 @@ void string_value_save(struct string_value *string, const char *event)
     }
 }
 
+bool string_value_needs_pages(const struct options *options, uint8_t feature_level, uint64_t size)
+{
+    bool is_separate = feature_level >= FEATURE_LEVEL_2_1 &&
+                       size >= options->separate_value_min_bytes &&
+                       size <= options->separate_value_max_bytes;
+
+    return size >= options->large_value_bytes && !is_separate;
+}
+
+/* Pages travel in parts, so they fit into a memory budget that is too small for one large record.
+ */
+static bool is_put_as_pages(const struct data_call *call, uint64_t size)
+{
+    const struct options *options = call->context->host.options;
+    uint64_t budget = options->clients_max_bytes;
+
+    return size >= large_size(call) &&
+           (string_value_needs_pages(options, data_feature_level(call), size) ||
+            (budget != 0 && size > budget / RECORD_MEMORY_FACTOR));
+}
+
 void string_value_put(struct data_call *call, const struct data_key *key)
 {
     ASSERT(key->value.type == VALUE_STRING);
-    if (key->value.bytes.size < large_size(call)) {
+    if (!is_put_as_pages(call, key->value.bytes.size)) {
         data_put(call, key);
         return;
     }

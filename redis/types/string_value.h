@@ -25,7 +25,7 @@ struct string_value {
     struct data_call *call;
     struct data_key key;
     uint64_t size;              /* In bytes, with the holes. */
-    struct collection *extents; /* NULL if the string is key.value.bytes. */
+    struct collection *extents; /* NULL if the string is key.value, which may be omitted. */
     uint8_t *copy;              /* key.value.bytes, once string_value_write has copied them. */
     struct buf window;          /* Memory that the writes to extents share. */
 };
@@ -54,7 +54,7 @@ struct extent extent_slice(struct extent extent, uint64_t first, uint64_t end);
 /* ---- Reading ---- */
 
 /* Open key `name` of the current database. `access` is 0 or DATA_LOOKUP. If the key has another
- * type, reply with WRONGTYPE and return false. No page is read. */
+ * type, reply with WRONGTYPE and return false. No page or separate value is read. */
 MUST_CHECK bool string_value_open(struct data_call *call, struct bytes name, unsigned access,
                                   struct string_value *string);
 /* Open a key from data_get that is missing or a string (value_type_is_string). */
@@ -84,8 +84,11 @@ void string_value_reply(const struct string_value *string);
 
 /* ---- Writing ---- */
 
+/* Return true if a new string of `size` bytes is stored as pages at this feature level. */
+bool string_value_needs_pages(const struct options *options, uint8_t feature_level, uint64_t size);
 /* Write a key like data_put. Its value is a VALUE_STRING of at most STRING_SIZE_MAX bytes, and is
- * stored as pages if it has at least large-value-bytes. */
+ * stored as pages if string_value_needs_pages says so, or if the memory budget is too small for one
+ * record. */
 void string_value_put(struct data_call *call, const struct data_key *key);
 /* Overwrite the bytes from `offset` on, and pad the string with zeros up to `offset`. The end must
  * be at most STRING_END_MAX. Only the pages of the range are read. */

@@ -305,7 +305,7 @@ static void check_restart(struct fuzz_node *node)
     arena_init(&arena, 4096);
     buf_init(&before, SIZE_MAX);
     buf_init(&after, SIZE_MAX);
-    memory_for_each(storage, STORAGE_DATA, probe_visit, &probed);
+    memory_for_each_record(storage, &arena, probe_visit, &probed);
     probe(node, &probed, &before);
     (void)memory_crash(storage, MEMORY_CRASH_POWER, 0);
     fuzz_mark(MARK_RESTART);

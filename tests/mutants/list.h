@@ -327,6 +327,14 @@
     X(undo_forgets_unreadable, 0, "a kept flush has an entry for an unreadable record")            \
     X(undo_ignores_implied, 0, "a replica keeps a flush from its first implied tombstone on")      \
     X(undo_ignores_late_commit, 0, "an undo has the transactions that commit below the flush")     \
+    X(undo_lacks_payload, 0, "a flush sets a separate payload aside")                              \
+    X(payload_hash_ignored, 6, "a separate payload must have the hash in its metadata")            \
+    X(payload_not_deleted, 0, "a separate payload is deleted with its version")                    \
+    X(change_overtakes_payload, 1, "metadata does not change while its payload is read")           \
+    X(range_of_any_version, 3, "a range belongs to the version that is validated")                 \
+    X(kept_value_is_any, 3, "a change of the TTL keeps the value that was read")                   \
+    X(kept_value_not_copied, 3, "a kept value is logged when it leaves its record")                \
+    X(kept_value_not_recovered, 3, "a restart restores the kept values from the log")              \
     X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \
     X(digest_for_any_record, 6, "a slot digest confirms only a single plain value")                \
     X(digest_repeated, 6, "a read of a cached record has the replicas compare records")            \

@@ -248,9 +248,11 @@ static void inject_expired(struct sim *sim, struct sim_key *key, const struct ex
         struct storage *storage = sim->nodes[node].storage;
         if (changed.size == 0 &&
             storage_get(storage, STORAGE_DATA, stored, STORAGE_TIER_ALL, &record) == OK &&
-            object_decode(buf_bytes(&record), stored, &sim->invariants.arena, &object) == OK) {
+            object_decode_metadata(buf_bytes(&record), stored, &sim->invariants.arena, &object) ==
+                OK) {
             object.versions[0].expiry_ms = node_wall_ms(sim, node) + example->expires_in_ms;
-            object_encode(&object, stored, &changed);
+            (object_lacks_payload(&object) ? object_encode_metadata
+                                           : object_encode)(&object, stored, &changed);
             storage_put(storage, STORAGE_DATA, stored, buf_bytes(&changed));
         } else {
             storage_delete(storage, STORAGE_DATA, stored);

@@ -70,8 +70,9 @@ static bool convert(struct builder *builder, struct bulk_entry *entry)
         return false;
     }
     entry->type = (uint8_t)type;
-    if (type == VALUE_STRING) {
+    if (type == VALUE_STRING) { /* A batch has neither separate values nor pages. */
         return entry->value.size <= options->max_value_bytes &&
+               entry->value.size < options->separate_value_min_bytes &&
                entry->value.size < options->large_value_bytes;
     }
     arena_reset(&builder->scratch);

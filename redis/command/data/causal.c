@@ -190,8 +190,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
     reply_bulk_text(reply, "causal");
     reply_bool(reply, (version->flags & VERSION_CAUSAL) != 0);
     reply_bulk_text(reply, "bytes");
-    reply_integer(
-        reply, (int64_t)(version->payload_absent ? version->payload_size : version->payload.size));
+    reply_integer(reply, (int64_t)version_payload_size(version));
     reply_bulk_text(reply, "ttl_ms");
     reply_integer(reply, ttl_ms(version, wall_ms));
     reply_if_approximate(reply, version);

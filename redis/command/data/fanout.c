@@ -73,6 +73,8 @@ static void start_part(struct call *call, uint32_t index)
 
     if (fanout->kind == OP_SET) {
         op.value = part->value;
+    } else if (fanout->kind == OP_GET && fanout->on_found == NULL) {
+        operation_omit_value(call, &op, 1);
     }
     fanout->in_flight++;
     operation_start(call, index, &op);

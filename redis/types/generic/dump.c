@@ -214,7 +214,7 @@ static bool write_expired_value(struct data_call *call, struct restore *restore,
 
 void apply_restore(struct data_call *call)
 {
-    const struct data_key key = data_get(call, call->argv[1], 0);
+    const struct data_key key = data_get(call, call->argv[1], DATA_METADATA);
     struct restore restore;
 
     if (call->context->host.run_merged != NULL && !has_replace(call->argv, call->argc)) {

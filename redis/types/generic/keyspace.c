@@ -12,7 +12,7 @@ void apply_del(struct data_call *call)
     int64_t count = 0;
 
     for (uint32_t i = 1; i < call->argc; i++) {
-        struct data_key key = data_get(call, call->argv[i], 0);
+        struct data_key key = data_get(call, call->argv[i], DATA_METADATA);
         data_delete(call, &key);
         if (key.found) {
             data_notify(call, NOTIFY_GENERIC, "del", &key);
@@ -25,7 +25,7 @@ void apply_del(struct data_call *call)
 void apply_rf_evict(struct data_call *call)
 {
     const struct options *options = call->context->host.options;
-    const struct data_key key = data_get(call, call->argv[1], 0);
+    const struct data_key key = data_get(call, call->argv[1], DATA_METADATA);
 
     if (!key.found || options_policy(options, key.database) == POLICY_NO_EVICTION) {
         reply_null(call->reply);
@@ -41,14 +41,14 @@ void apply_exists(struct data_call *call)
     int64_t count = 0;
 
     for (uint32_t i = 1; i < call->argc; i++) {
-        count += data_get(call, call->argv[i], DATA_LOOKUP).found;
+        count += data_get(call, call->argv[i], DATA_LOOKUP | DATA_METADATA).found;
     }
     reply_integer(call->reply, count);
 }
 
 void apply_type(struct data_call *call)
 {
-    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
+    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP | DATA_METADATA);
 
     reply_simple(call->reply, key.found ? data_type_of(key.value.type)->name : "none");
 }
@@ -66,7 +66,7 @@ static bool get_both(struct data_call *call, unsigned access, struct data_key *s
         (void)member_count_expired(call, source);
     }
     target->value = source->value;
-    return data_get_in(call, target->database, target->name, 0).found;
+    return data_get_in(call, target->database, target->name, DATA_METADATA).found;
 }
 
 void apply_rename(struct data_call *call)

@@ -91,12 +91,13 @@ void apply_memory_usage(struct data_call *call)
     if (!parse_samples(call)) {
         return;
     }
-    const struct data_key key = data_get(call, call->argv[2], 0);
+    const struct data_key key = data_get(call, call->argv[2], DATA_METADATA);
     if (!key.found) {
         reply_null(call->reply);
         return;
     }
     struct bytes encoded = key_encode(data_arena(call), key.database, key.name);
     reply_integer(call->reply,
-                  (int64_t)value_logical_size(encoded, key.value.type, key.value.bytes));
+                  (int64_t)value_logical_size(encoded, key.value.type, key.value.bytes) +
+                      key.value.omitted_size);
 }

@@ -131,7 +131,7 @@ void apply_set(struct data_call *call)
     }
     if (!request.get && !compares(request.condition)) {
         old.key = request.condition != SET_ALWAYS || request.keep_expiry
-                      ? data_get(call, call->argv[1], 0)
+                      ? data_get(call, call->argv[1], DATA_METADATA)
                       : data_get_for_overwrite(call, call->argv[1]);
     } else if (!string_value_open(call, call->argv[1], request.get ? DATA_LOOKUP : 0, &old)) {
         return;
@@ -172,7 +172,7 @@ static void store_pairs(struct data_call *call, const struct set_request *reques
         }
     }
     for (uint32_t i = first; request->condition != SET_ALWAYS && i < end; i += 2) {
-        if (data_get(call, call->argv[i], 0).found != (request->condition == SET_XX)) {
+        if (data_get(call, call->argv[i], DATA_METADATA).found != (request->condition == SET_XX)) {
             reply_integer(call->reply, 0);
             return;
         }
@@ -180,7 +180,7 @@ static void store_pairs(struct data_call *call, const struct set_request *reques
     for (uint32_t i = first; i < end; i += 2) {
         value.bytes = call->argv[i + 1];
         store(call, request,
-              request->keep_expiry ? data_get(call, call->argv[i], 0)
+              request->keep_expiry ? data_get(call, call->argv[i], DATA_METADATA)
                                    : data_get_for_overwrite(call, call->argv[i]),
               value);
     }
@@ -236,8 +236,12 @@ void apply_get(struct data_call *call)
 void apply_mget(struct data_call *call)
 {
     reply_array(call->reply, call->argc - 1);
-    for (uint32_t i = 1; i < call->argc; i++) {
-        const struct data_key key = data_get(call, call->argv[i], DATA_LOOKUP);
+    for (uint32_t i = 1, ahead = 0; i < call->argc; i++) {
+        const struct data_key key = data_get(call, call->argv[i], DATA_LOOKUP | DATA_METADATA);
+        /* The separate values are loaded together, instead of one after another. */
+        for (ahead = MAX(ahead, i); key.value.omitted_size > 0 && ahead < call->argc; ahead++) {
+            data_prefetch(call, call->argv[ahead]);
+        }
         if (value_type_is_string(key.value.type)) {
             const struct string_value string = string_value_of(call, &key);
             string_value_reply(&string);

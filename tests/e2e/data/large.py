@@ -15,6 +15,7 @@ from cluster import (Cluster, Connection, Error, arguments, check, check_equal, 
                      read_text, run, run_claims, served, wait_until)
 
 LARGE = 256 * 1024       # large-value-bytes
+SEPARATE_MIN, SEPARATE_MAX = 64 * 1024, 4 * 1024 * 1024
 MAX = 8 * 1024 * 1024    # max-value-bytes, half of client-output-max-bytes
 PAGE = 32 * 1024
 MARK = b"gone-without-trace"
@@ -27,7 +28,7 @@ def value_of(size):
 
 def sizes_around_the_limits_round_trip(cluster):
     with cluster[0].connect(60) as one, cluster[1].connect(60) as two:
-        sizes = [edge + more for edge in (LARGE, 5 * 64 * 1024, MAX) for more in (-1, 0, 1)][:-1]
+        sizes = [edge + more for edge in (SEPARATE_MIN, LARGE, SEPARATE_MAX, MAX) for more in (-1, 0, 1)][:-1]
         for size in sizes:
             value = value_of(size)
             check_equal(one.call("SET", "sized", value), "OK", f"SET of {size} bytes")
@@ -167,8 +168,9 @@ def a_stalled_reader_does_not_delay_shutdown(cluster):
 
 def a_deleted_value_leaves_no_record(given):
     value = (MARK * LARGE)[:4 * LARGE]
-    with Cluster(given.ringfort, 1) as cluster:
+    with Cluster(given.ringfort, 1, {"separate-value-max-bytes": LARGE}) as cluster:
         with cluster[0].connect(60) as client:
+            check_equal(client.call("SET", "gone", value[:LARGE]), "OK", "SET of a separate value")
             check_equal(client.call("SET", "gone", value), "OK", "SET")
             check_equal(client.call("SET", "ends", value, "PX", 500), "OK", "SET PX")
             check_equal(client.call("DEL", "gone"), 1, "DEL")

@@ -122,6 +122,7 @@ def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster:
         with cluster[0].connect(60) as client:
             client.pipeline([("SADD", f"set{i}", VALUE) for i in range(CLIENTS)])
+            check_equal(client.call("SET", "large", large, "NX"), "OK", "SET as a transaction")
             check_equal(client.call("SET", "large", large), "OK", "SET")
         for name, (commands_of, expected) in {**reads, **uploads}.items():
             served = run_load(cluster, cluster[0], name, commands_of, expected)

@@ -284,6 +284,21 @@ static const struct memory_record *find_selected(const struct memory_table *tabl
     return NULL;
 }
 
+/* Append the separate payload of `entry`, as a scan of `range` does. Return its record, or NULL. */
+static const struct memory_record *append_payload(const struct memory *memory,
+                                                  const struct storage_range *range,
+                                                  struct storage_entry *entry, struct arena *arena)
+{
+    struct bytes key = storage_payload_key(range, entry, arena);
+    const struct memory_record *payload =
+        key.size > 0 ? memory_table_get(&memory->tables[STORAGE_DATA], key) : NULL;
+
+    if (payload != NULL && !payload->is_lost) {
+        storage_append_payload(entry, memory_record_value(payload), arena);
+    }
+    return payload;
+}
+
 static enum err scan(struct storage *storage, const struct storage_range *range,
                      struct arena *arena, struct storage_entry **entries, size_t *entries_count,
                      bool *more)
@@ -318,7 +333,12 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
             .key = arena_copy_bytes(arena, memory_record_key(record)),
             .value = arena_copy_bytes(arena, memory_record_value(record)),
         };
-        bytes += (size_t)record->key_size + record->value_size;
+        const struct memory_record *payload =
+            append_payload(memory, range, &found[count - 1], arena);
+        if (payload != NULL && payload->is_unreadable) {
+            return ERR_CORRUPT;
+        }
+        bytes += record->key_size + found[count - 1].value.size;
         uint8_t next[STORAGE_SKIP_SIZE];
         if (storage_skips_after(range, memory_record_key(record), next)) {
             place = memory_table_seek(table, (struct bytes){next, sizeof(next)});
@@ -579,4 +599,32 @@ void memory_for_each(const struct storage *storage, enum storage_family family,
             visit(context, memory_record_key(record), memory_record_value(record));
         }
     }
+}
+
+void memory_for_each_record(const struct storage *storage, struct arena *arena,
+                            void (*visit)(void *context, struct bytes key, struct bytes value),
+                            void *context)
+{
+    const struct memory *memory = memory_of_const(storage);
+    const struct memory_table *table = &memory->tables[STORAGE_DATA];
+
+    for (size_t i = 0; i < table->chunks_count; i++) {
+        for (size_t j = 0; j < table->chunks[i]->count; j++) {
+            const struct memory_record *record = table->chunks[i]->entries[j].record;
+            struct storage_entry entry = {memory_record_key(record), memory_record_value(record)};
+            if (entry.key.data[0] < STORAGE_PAYLOAD_BIT) {
+                (void)append_payload(memory, &(struct storage_range){.family = STORAGE_DATA},
+                                     &entry, arena);
+                visit(context, entry.key, entry.value);
+            }
+        }
+    }
+}
+
+struct bytes memory_record_key_of(struct bytes key, struct arena *arena)
+{
+    uint8_t *copy = arena_copy(arena, key.data, key.size);
+
+    copy[0] &= (uint8_t)~STORAGE_PAYLOAD_BIT;
+    return (struct bytes){copy, key.size};
 }

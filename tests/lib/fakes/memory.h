@@ -83,3 +83,10 @@ uint64_t memory_bytes(const struct storage *storage, enum storage_family family)
 void memory_for_each(const struct storage *storage, enum storage_family family,
                      void (*visit)(void *context, struct bytes key, struct bytes value),
                      void *context);
+/* Like memory_for_each for STORAGE_DATA, but append each separate payload to its metadata, in a
+ * copy from `arena`, instead of visiting it. */
+void memory_for_each_record(const struct storage *storage, struct arena *arena,
+                            void (*visit)(void *context, struct bytes key, struct bytes value),
+                            void *context);
+/* Return the key of the record to which a key of STORAGE_DATA belongs, allocated from `arena`. */
+struct bytes memory_record_key_of(struct bytes key, struct arena *arena);

@@ -19,6 +19,7 @@
     X(keys_of_any_bytes_are_in_memcmp_order)                                                       \
     X(scan_keeps_its_bounds)                                                                       \
     X(scan_returns_one_key_per_slot_of_a_skipped_database)                                         \
+    X(scan_appends_separate_payloads)                                                              \
     X(scan_stops_at_entries_max)                                                                   \
     X(scan_stops_once_bytes_max_is_passed)                                                         \
     X(pages_of_a_scan_make_the_whole)                                                              \
@@ -270,6 +271,30 @@ static inline void scan_returns_one_key_per_slot_of_a_skipped_database(struct st
     contract_scan(storage, range, "aao1 aao2 aap1", true);
     range.to = bytes_of("aap3");
     contract_scan(storage, range, "aao1 aao2 aap1", false);
+}
+
+static inline void scan_appends_separate_payloads(struct storage *storage)
+{
+    struct storage_range range = contract_range("", "@");
+    struct storage_entry *entries;
+    struct arena arena;
+    size_t count;
+    bool more;
+
+    contract_put(storage, "1", "\2metadata ");
+    contract_put(storage, "q", "and payload"); /* "1" with STORAGE_PAYLOAD_BIT. */
+    contract_put(storage, "2", "\2lost");
+    contract_commit(storage);
+    arena_init(&arena, 1024);
+    enum err err = storage_scan(storage, &range, &arena, &entries, &count, &more);
+    ASSERT(err == OK && count == 2);
+    ASSERT(bytes_equal(entries[0].value, bytes_of("\2metadata and payload")));
+    ASSERT(bytes_equal(entries[1].value, bytes_of("\2lost")));
+    arena_release(&arena);
+    range.bytes_max = 20;
+    contract_scan(storage, range, "1", true);
+    range.omits_payloads = true;
+    contract_scan(storage, range, "1 2", false);
 }
 
 static inline void scan_stops_at_entries_max(struct storage *storage)

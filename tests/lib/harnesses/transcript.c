@@ -458,10 +458,13 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
                    {"vanish", "gone", MEMORY_CORRUPT_LOST},
                    {"tear", "in a block that cannot be read", MEMORY_CORRUPT_UNREADABLE}};
     for (unsigned i = 0; i < ARRAY_COUNT(DAMAGES); i++) {
-        if (line_is(line, DAMAGES[i].command, 3)) {
+        bool is_payload = line_is(line, DAMAGES[i].command, 4) &&
+                          bytes_equal(line->words[3], BYTES_LITERAL("payload"));
+        if (is_payload || line_is(line, DAMAGES[i].command, 3)) {
             bool flush = bytes_equal(line->words[2], BYTES_LITERAL("*"));
             struct bytes key = flush ? key_encode_range_tombstone(&world->step, KEY_DATABASE_ALL, 0)
                                      : key_encode(&world->step, 0, line->words[2]);
+            key = is_payload ? key_of_payload(&world->step, key) : key;
             print_line(world, "the record of %s on the disk of %s is %s", format_key(world, key),
                        it->name, DAMAGES[i].words);
             return memory_corrupt(host->directory.storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);

@@ -55,6 +55,7 @@
  *     lose n2 sums              mark the slot checksums as unreliable, so that they hide a loss
  *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
  *     vanish n2 k               silently lose the record of k
+ *     spoil n2 k payload        damage only the separate payload; also with vanish and tear
  *     revert n2 k               silently replace the record of k by that of the last `copy n2`
  *     tear n2 k                 make the storage block that holds k unreadable
  *     sync n2 50                set the duration of a sync (default 2)

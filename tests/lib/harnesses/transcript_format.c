@@ -6,6 +6,7 @@
 #include "quorum/record/page.h"
 #include "quorum/record/rank.h"
 #include "tests/lib/checkers/schema_text.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 #include <string.h>
@@ -23,6 +24,10 @@ const char *format_key(struct world *world, struct bytes key)
 {
     struct key_parts parts;
 
+    if (key.size > 0 && (key.data[0] & KEY_PAYLOAD_BIT) != 0) {
+        return arena_printf(&world->step, "<payload of %s>",
+                            format_key(world, memory_record_key_of(key, &world->step)));
+    }
     if (key_decode(key, &parts) != OK) {
         return "?";
     }

@@ -226,7 +226,7 @@ void print_disks(struct world *world)
     for (unsigned i = 0; i < world->nodes_count; i++) {
         struct disk_printer printer = {world, world->nodes[i].name};
         const struct storage *storage = world->cluster.hosts[i].directory.storage;
-        memory_for_each(storage, STORAGE_DATA, print_record, &printer);
+        memory_for_each_record(storage, &world->step, print_record, &printer);
         if (memory_keys(storage, STORAGE_DATA) == 0) {
             print_line(world, "%s has nothing on disk", printer.name);
         }

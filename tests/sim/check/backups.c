@@ -448,7 +448,8 @@ static void add_source(struct sim_backups *backups, struct snapshot_sources *sou
     buf_init(&description, SIZE_MAX);
     state_describe(backups->sim, index, &description);
     if (snapshot_sources_add(sources, index, buf_bytes(&description)) == NULL) {
-        memory_for_each(node->storage, STORAGE_DATA, add_record, &backups->sources[index]);
+        memory_for_each_record(node->storage, &backups->arena, add_record,
+                               &backups->sources[index]);
     }
     buf_release(&description);
 }

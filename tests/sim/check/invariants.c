@@ -10,6 +10,7 @@
 #include "quorum/stats.h"
 #include "quorum/undo/kept_flush.h"
 #include "quorum/vnode/dotlog.h"
+#include "tests/lib/fakes/memory.h"
 #include "tests/sim/check/backups.h"
 #include "tests/sim/check/due.h"
 #include "tests/sim/check/pages.h"
@@ -161,7 +162,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         .key_hash = hash_xxh3(key),
         .timestamp = version->timestamp,
         .rank = rank_of(version),
-        .payload_hash = hash_xxh3(version->payload),
+        .payload_hash = version_payload_hash(version),
         .node = node,
         .boots = sim->nodes[node].boots,
         .committed = sim->nodes[node].committed,
@@ -253,11 +254,12 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
     if (effect->family == STORAGE_META && effect->key.size == 3 && effect->key.data[0] == 'c') {
         sim->invariants.checkpointed |= 1U << node;
     }
-    if (effect->family != STORAGE_DATA) {
+    if (effect->family != STORAGE_DATA || !key_has_slot(effect->key)) {
         return;
     }
     arena_reset(&sim->invariants.scratch);
-    enum err err = object_decode(effect->value, effect->key, &sim->invariants.scratch, &object);
+    enum err err =
+        object_decode_metadata(effect->value, effect->key, &sim->invariants.scratch, &object);
     if (err != OK) {
         sim_fail(sim, CHECK_DOT, "n%u stores a record that cannot be decoded: %s", node + 1,
                  err_text(err));
@@ -289,7 +291,7 @@ void invariants_on_commit(struct sim *sim, unsigned node)
 void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect)
 {
     struct object object;
-    if (effect->family == STORAGE_DATA) {
+    if (effect->family == STORAGE_DATA && key_has_slot(effect->key)) {
         object_init(&object);
         trace_record(sim, node, effect->key, &object);
         tombstones_on_change(sim, node, effect->key, &object);
@@ -497,17 +499,32 @@ static bool expiry_is_disputed(struct sim *sim, struct bytes key)
     buf_init(&record, SIZE_MAX);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         buf_clear(&record);
-        bool holds =
-            node_is_up(sim, i) &&
-            storage_get(sim->nodes[i].storage, STORAGE_DATA, key, STORAGE_TIER_ALL, &record) ==
-                OK &&
-            object_decode(buf_bytes(&record), key, &sim->invariants.scratch, &object) == OK;
+        bool holds = node_is_up(sim, i) &&
+                     storage_get(sim->nodes[i].storage, STORAGE_DATA, key, STORAGE_TIER_ALL,
+                                 &record) == OK &&
+                     object_decode_metadata(buf_bytes(&record), key, &sim->invariants.scratch,
+                                            &object) == OK;
         for (uint32_t j = 0; holds && j < object.versions_count; j++) {
             expires = expires || may_be_deleted(sim, key, &object.versions[j]);
         }
     }
     buf_release(&record);
     return expires;
+}
+
+/* Return whether no metadata refers to the separate payload under `key`, although the disk has lost
+ * no record of its slot. */
+static bool is_leaked(struct sim *sim, unsigned node, struct bytes key)
+{
+    struct bytes owner = memory_record_key_of(key, &sim->invariants.scratch);
+    struct buf record;
+
+    buf_init(&record, SIZE_MAX);
+    bool is_used = storage_get(sim->nodes[node].storage, STORAGE_DATA, owner, STORAGE_TIER_ALL,
+                               &record) == OK &&
+                   object_is_metadata(buf_bytes(&record));
+    buf_release(&record);
+    return !is_used && (sim->damage.lost_slots[key_slot(owner)] >> node & 1) == 0;
 }
 
 /* Hash the records of `node`. Return false, with a message in `detail`, if the node stores
@@ -529,6 +546,12 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
     if (state_has_attempts(sim, node)) {
         (void)snprintf(detail, size, "n%u still knows of a transaction", node + 1);
         return false;
+    }
+    for (; count > 0 && !key_has_slot(entries[count - 1].key); count--) {
+        if (is_leaked(sim, node, entries[count - 1].key)) {
+            (void)snprintf(detail, size, "n%u holds a payload without its metadata", node + 1);
+            return false;
+        }
     }
     for (size_t i = 0; i < count; i++) {
         struct object object;

@@ -93,7 +93,7 @@ void restart_check(struct sim *sim, unsigned index)
         expected.is_damaged[slot] = (sim->damage.lost_slots[slot] >> index & 1) != 0;
     }
     arena_init(&expected.arena, 4096);
-    memory_for_each(node->storage, STORAGE_DATA, add_record, &expected);
+    memory_for_each_record(node->storage, &expected.arena, add_record, &expected);
     const char *wrong = find_difference(&expected);
     if (wrong != NULL) {
         sim_fail(sim, CHECK_CONVERGENCE, "the %s that %s has recovered differ from its records",

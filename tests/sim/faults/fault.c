@@ -138,12 +138,13 @@ static void fail_reads(struct sim *sim)
 static void damage_record(struct sim *sim, bool silent)
 {
     struct sim_node *node = &sim->nodes[sim->swarm.seed % sim->swarm.shape.nodes];
-    struct bytes key;
+    struct bytes picked; /* The key of a record or of its separate payload. */
     uint64_t random = prng_next(&sim->prng);
-    if (!memory_pick(node->storage, STORAGE_DATA, random, &key) ||
-        (silent && key_is_range_tombstone(key))) {
+    if (!memory_pick(node->storage, STORAGE_DATA, random, &picked) ||
+        (silent && key_is_range_tombstone(picked))) {
         return;
     }
+    struct bytes key = memory_record_key_of(picked, &sim->invariants.arena);
     if (!silent && members_have_one_copy(sim, invariants_partition(sim, key))) {
         return; /* During a membership change a partition can have a single replica. */
     }
@@ -151,7 +152,7 @@ static void damage_record(struct sim *sim, bool silent)
         node = &sim->nodes[hash_seeded(key, sim->swarm.seed) % sim->swarm.shape.nodes];
     }
     if (!regions_can_lose(sim, node->index) ||
-        !memory_corrupt(node->storage, STORAGE_DATA, key,
+        !memory_corrupt(node->storage, STORAGE_DATA, silent ? key : picked,
                         silent ? MEMORY_CORRUPT_LOST : MEMORY_CORRUPT_BIT, random >> 20)) {
         return;
     }

@@ -48,6 +48,20 @@ static bool others_have_all(const struct sim *sim, unsigned victim, struct bytes
     return have;
 }
 
+static void put_record(struct sim *sim, struct storage *storage, struct bytes key,
+                       struct bytes record)
+{
+    struct bytes payload = object_split(&record);
+    struct bytes payload_key = key_of_payload(&sim->invariants.scratch, key);
+
+    storage_put(storage, STORAGE_DATA, key, record);
+    if (object_is_metadata(record)) {
+        storage_put(storage, STORAGE_DATA, payload_key, payload);
+    } else {
+        storage_delete(storage, STORAGE_DATA, payload_key);
+    }
+}
+
 void outdated_inject(struct sim *sim)
 {
     const struct sim_outdated *outdated = &sim->outdated;
@@ -60,15 +74,14 @@ void outdated_inject(struct sim *sim)
         chosen |= (uint32_t)(is_safe && prng_chance(&sim->prng, 2)) << i;
     }
     if (chosen == 0 || prng_chance(&sim->prng, 2)) {
-        memory_for_each(node->storage, STORAGE_DATA, remember, sim);
+        memory_for_each_record(node->storage, &sim->invariants.scratch, remember, sim);
         return;
     }
     node_crash(sim, victim, false /* power */); /* The cache would hide the records. */
     memory_reopen(node->storage);
     for (unsigned i = 0; i < outdated->count; i++) {
         if ((chosen >> i & 1) != 0) {
-            storage_put(node->storage, STORAGE_DATA, outdated->earlier[i].key,
-                        outdated->earlier[i].record);
+            put_record(sim, node->storage, outdated->earlier[i].key, outdated->earlier[i].record);
             damage_on_loss(sim, victim, outdated->earlier[i].key);
             excuses_note_lasting(sim, EXCUSE_RECORD_OUTDATED,
                                  subject_of_record(sim, outdated->earlier[i].key));

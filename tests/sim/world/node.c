@@ -171,6 +171,9 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     if (swarm->collection_percent > 0) { /* Short strings then have many pages. */
         options->large_value_bytes = swarm->seed % 2 == 0 ? 4 * 1024 : 24 * 1024;
     }
+    if (swarm->seed % 5 >= 3) { /* All strings are then stored separately. */
+        options->separate_value_min_bytes = 1;
+    }
     if (swarm->secret) {
         options->secret_size = 32;
         memset(options->secret, 0x5a, options->secret_size);

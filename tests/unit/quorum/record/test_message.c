@@ -103,7 +103,7 @@ TEST(a_version_is_consistent)
         ck_assert(!accepts_version(VERSION(.kind = kind))); /* Release 1.0 used these. */
     }
     ck_assert(!accepts_version(VERSION(.kind = VERSION_RANGE_TOMBSTONE + 1)));
-    ck_assert(!accepts_version(VERSION(.flags = 0x20)));
+    ck_assert(!accepts_version(VERSION(.flags = 0x40)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .flags = 4)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .type = VALUE_TYPES_COUNT)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_TOMBSTONE, .type = VALUE_HASH)));

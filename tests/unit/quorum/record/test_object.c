@@ -559,6 +559,9 @@ TEST(kinds_and_flags_must_be_known_and_only_a_plain_value_has_a_type)
         {VERSION_COUNTER, 0, VALUE_HASH, ERR_MALFORMED},
         {VERSION_TOMBSTONE, 0, VALUE_HASH, ERR_MALFORMED},
         {VERSION_RANGE_TOMBSTONE + 1, 0, VALUE_STRING, ERR_MALFORMED},
+        {VERSION_VALUE, VERSION_SEPARATE, VALUE_STRING, OK},
+        {VERSION_VALUE, VERSION_SEPARATE, VALUE_LIST, ERR_MALFORMED},
+        {VERSION_VALUE, VERSION_SEPARATE | VERSION_CAUSAL, VALUE_STRING, ERR_MALFORMED},
         {VERSION_VALUE, 0x40, VALUE_STRING, ERR_MALFORMED},
     };
     struct arena arena;
@@ -592,7 +595,36 @@ TEST(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom)
     ck_assert_int_eq(rank_written_ms((struct rank){1, RANK_BOTTOM.origin, 1}), 0);
 }
 
-UNIT_MAIN(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom,
+TEST(metadata_decodes_alone_and_detects_any_damage_of_its_payload)
+{
+    struct version versions[] = {version_of(PLAIN, 1, 1, 9), version_of(CAUSAL, 2, 1, 5)};
+    struct object object = {.versions = versions, .versions_count = 2}, decoded;
+    struct arena arena;
+    struct buf record;
+
+    versions[0].flags |= VERSION_SEPARATE;
+    arena_init(&arena, 1024);
+    buf_init(&record, SIZE_MAX);
+    object_encode_metadata(&object, key, &record);
+    ck_assert_int_eq(object_decode_metadata(buf_bytes(&record), key, &arena, &decoded), OK);
+    ck_assert(object_lacks_payload(&decoded));
+    ck_assert_uint_eq(object_logical_size(key, &decoded), object_logical_size(key, &object));
+    buf_put_bytes(&record, versions[0].payload);
+    ck_assert_int_eq(object_decode(buf_bytes(&record), key, &arena, &decoded), OK);
+    ck_assert(object_equal(&decoded, &object));
+    for (size_t bit = 0; bit < 8 * record.size; bit++) {
+        ck_assert_int_ne(object_decode((struct bytes){record.data, bit / 8}, key, &arena, &decoded),
+                         OK);
+        record.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
+        ck_assert_int_ne(object_decode(buf_bytes(&record), key, &arena, &decoded), OK);
+        record.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
+    }
+    buf_release(&record);
+    arena_release(&arena);
+}
+
+UNIT_MAIN(metadata_decodes_alone_and_detects_any_damage_of_its_payload,
+          the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom,
           kinds_and_flags_must_be_known_and_only_a_plain_value_has_a_type,
           the_extension_of_a_record_is_ignored_but_enters_the_checksum,
           a_record_with_a_timestamp_beyond_the_maximum_is_malformed,

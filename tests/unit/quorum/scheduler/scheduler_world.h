@@ -179,6 +179,13 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
     txn_read(protocol, key, deadline_ns, waiter);
 }
 
+void txn_read_range(struct txn_protocol *protocol, struct bytes key, struct txn_range range,
+                    bool wants_latest, uint64_t deadline_ns, struct txn_read_waiter waiter)
+{
+    (void)protocol, (void)key, (void)range, (void)wants_latest, (void)deadline_ns, (void)waiter;
+    ck_abort_msg("no record of this world has an omitted value");
+}
+
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter)
 {

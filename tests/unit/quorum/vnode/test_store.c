@@ -262,13 +262,13 @@ TEST(discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
     ck_assert(store_is_unreadable(store, fixture.key));
     ck_assert(!store_is_unrecoverable(store, fixture.key)); /* The peer has a copy. */
     ck_assert_uint_eq(store_discard_partition(store, fixture.partition), 1);
-    ck_assert(fixture.puts_count == 1 && fixture.record.size == 0);
+    ck_assert(fixture.puts_count == 2 && fixture.record.size == 0); /* With any payload. */
 
     save(fixture.key, peer_write(1, "value"));
     quarantine_add(store->quarantine, fixture.key);
     ck_assert(!store_is_unreadable(store, fixture.key));
     store_discard(store, fixture.key);
-    ck_assert_uint_eq(fixture.puts_count, 3);
+    ck_assert_uint_eq(fixture.puts_count, 4);
     ck_assert(bytes_equal(fixture.record, record_of(peer_write(1, "value"))));
     ck_assert(!quarantine_has(store->quarantine, fixture.key));
     fixture_release(&fixture);
