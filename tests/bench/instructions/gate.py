@@ -6,7 +6,7 @@ the C library, but not RocksDB, the event loop or the kernel. A second program c
 records, fsyncs, commits and copies (work.c), and strace counts the system calls of a real node
 (system_calls.py). Instructions, copies and system calls depend on the architecture, the compiler and
 its libraries, so recorded.json has one entry per toolchain for them, and the entry "any" for the rest.
-The reads and writes of a real node's files have fixed limits (disk_reads.py, disk_writes.py).
+The reads and writes of a real node's files have fixed limits (disk_reads.py, disk_writes.py, large_values.py).
 """
 
 import argparse
@@ -19,6 +19,7 @@ import sys
 
 import disk_reads
 import disk_writes
+import large_values
 import system_calls
 
 RECORDED = pathlib.Path(__file__).resolve().with_name("recorded.json")
@@ -111,6 +112,7 @@ def main():
               "./dev bench --instructions --record and commit recorded.json with the change.")
     disk_reads.check_limits(given.ringfort)
     disk_writes.check_limits(given.ringfort)
+    large_values.check_limits(given.ringfort)
     return 1 if grown else 0
 
 
