@@ -270,7 +270,8 @@ static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
     ASSERT(view->used_count < view->capacity);
     view->entries[*index].used_by = view->program;
     view->used[view->used_count++] = *index;
-    return charge(view, key.size) &&
+    /* The number of a collection's pages depends on its history, so only their contents count. */
+    return charge(view, key_is_page(key) ? 0 : key.size) &&
            (view->flushed == 0 || delete_if_flushed(view, *index, view->flushed));
 }
 

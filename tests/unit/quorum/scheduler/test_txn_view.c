@@ -2,6 +2,7 @@
 #include "quorum/scheduler/view.h"
 
 #include "quorum/record/key.h"
+#include "quorum/record/page.h"
 #include "quorum/scheduler/job.h"
 
 #include "tests/lib/unit.h"
@@ -119,6 +120,19 @@ TEST(each_program_has_its_own_limits)
     ck_assert_int_eq(txn_view_outcome(view), OUTCOME_SIZE_LIMIT);
     txn_view_free(view);
 }
+
+TEST(the_key_of_a_page_does_not_count_as_data)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){.bytes_max = 1});
+    const struct collection_id id = collection_id_make(0, 1, 2);
+    struct txn_value value;
+
+    ck_assert_int_eq(txn_view_peek(view, page_key(txn_view_arena(view), &id, 1), &value),
+                     TXN_GET_ABSENT);
+    ck_assert_int_eq(get(view, "a"), TXN_GET_FAILED);
+    txn_view_free(view);
+}
+END_TEST
 
 TEST(siblings_can_be_read_and_replaced_but_not_updated)
 {
@@ -265,6 +279,7 @@ UNIT_MAIN(the_copies_of_long_keys_are_claimed_before_they_are_read,
           an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them,
           a_record_is_requested_once_and_a_blind_write_requests_none,
           a_value_is_absent_from_its_expiry_on, each_program_has_its_own_limits,
+          the_key_of_a_page_does_not_count_as_data,
           siblings_can_be_read_and_replaced_but_not_updated,
           a_write_of_an_earlier_program_changes_the_stamp,
           repeated_reads_of_a_key_use_bounded_memory)
