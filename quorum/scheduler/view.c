@@ -899,6 +899,11 @@ const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count)
     return view->used;
 }
 
+uint64_t txn_view_used_bytes(const struct txn_view *view)
+{
+    return view->bytes;
+}
+
 size_t txn_view_size(const struct txn_view *view)
 {
     return view->arena.used + view->kept_size;

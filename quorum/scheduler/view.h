@@ -265,6 +265,8 @@ const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_
 const struct txn_view_entry *txn_view_find(const struct txn_view *view, struct bytes key);
 /* Return the indexes of the entries that the running program has used, and set `*count`. */
 const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count);
+/* Return the bytes that the running program has read and written, which `bytes_max` limits. */
+uint64_t txn_view_used_bytes(const struct txn_view *view);
 /* Return the bytes of memory that the view holds for keys and values. */
 size_t txn_view_size(const struct txn_view *view);
 /* Return an estimate in bytes of all memory that the view needs: its own, that of txn_view_hold,

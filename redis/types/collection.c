@@ -108,11 +108,10 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
         }
     }
     /* The view keeps a loaded record even if a save replaces it, but not a written one. */
-    bool is_large = contents.size > TREE_PAGE_SIZE;
-    if (!is_large || context->pages != NULL || txn_view_is_written(context->view, key)) {
+    if (context->pages != NULL || txn_view_is_written(context->view, key)) {
         contents = arena_copy_bytes(data_arena(collection->call), contents);
     }
-    if (is_large) {
+    if (contents.size > TREE_PAGE_SIZE) {
         charge_copy(collection, contents.size);
     }
     return contents;

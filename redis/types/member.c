@@ -765,10 +765,11 @@ bool member_list_inserted(struct data_call *call, struct collection *collection,
 
 static bool may_purge_more(struct data_call *call, uint64_t size_max)
 {
+    const struct txn_view *view = data_view(call->context);
     uint32_t records_count;
 
-    (void)txn_view_used(data_view(call->context), &records_count);
-    return data_arena(call)->used < size_max &&
+    (void)txn_view_used(view, &records_count);
+    return data_arena(call)->used + txn_view_used_bytes(view) < size_max &&
            records_count < call->context->host.options->txn_keys_max / 4;
 }
 

@@ -128,7 +128,7 @@ uint64_t member_count_expired(struct data_call *call, const struct data_key *key
 /* Decode a stored value. A malformed one ends the transaction. */
 struct member member_decode(struct collection *collection, struct bytes stored);
 /* Remove members that expire by `until_ms`, earliest first, until the command has used about
- * `size_max` bytes of data_arena or a quarter of txn-max-keys. Remove at least one, if any is due.
- * Return true if more are due. */
+ * `size_max` bytes of records and data_arena, or a quarter of txn-max-keys. Remove at least one,
+ * if any is due. Return true if more are due. */
 bool member_purge(struct data_call *call, struct collection *collection, int64_t until_ms,
                   uint64_t size_max);
