@@ -438,10 +438,20 @@ static uint32_t half_count_min(const struct tree_node *node)
     return node->level == 0 ? 1 : 2;
 }
 
-static bool is_overfull(const struct tree_node *node)
+static uint32_t count_max(unsigned level)
 {
-    return node->count > TREE_ENTRIES_MAX ||
-           (node->size > TREE_PAGE_SIZE && node->count >= 2 * half_count_min(node));
+    return level == 0 ? TREE_ENTRIES_MAX : TREE_CHILDREN_MAX;
+}
+
+static size_t edited_size_max(unsigned level)
+{
+    return level == 0 ? TREE_EDITED_LEAF_SIZE : TREE_PAGE_SIZE;
+}
+
+static bool is_overfull(const struct tree_node *node, size_t size_max)
+{
+    return node->count > count_max(node->level) ||
+           (node->size > size_max && node->count >= 2 * half_count_min(node));
 }
 
 /* Return the number of entries that stay in the left half of an overfull node. */
@@ -449,8 +459,9 @@ static uint32_t split_index(const struct tree_node *node, enum growth growth)
 {
     uint32_t index = 0;
 
-    if (node->level == 0 && growth != GROWTH_INSIDE) {
-        return growth == GROWTH_AT_START ? 1 : node->count - 1;
+    if (growth != GROWTH_INSIDE) {
+        return growth == GROWTH_AT_START ? half_count_min(node)
+                                         : node->count - half_count_min(node);
     }
     for (size_t size = 0; size + tree_entry_size(node, index) / 2 < node->size / 2;) {
         size += tree_entry_size(node, index++);
@@ -478,16 +489,21 @@ static struct tree_entry entry_for(struct tree *tree, struct bytes key, struct t
     return (struct tree_entry){.key = key, .child = child};
 }
 
+struct split_rule {
+    enum growth growth;
+    size_t size_max;
+};
+
 /* Split child `index` until no part of it is overfull. */
 static void split_child(struct tree *tree, struct tree_node *parent, uint32_t index,
-                        enum growth growth)
+                        struct split_rule rule)
 {
     struct tree_node *left = parent->entries[index].child->node;
 
-    if (!is_overfull(left)) {
+    if (!is_overfull(left, rule.size_max)) {
         return;
     }
-    uint32_t kept = split_index(left, growth);
+    uint32_t kept = split_index(left, rule.growth);
     struct tree_node *right = tree_node_new(tree->arena, left->level);
     struct bytes separator = left->entries[kept].key;
     if (left->level == 0) {
@@ -501,8 +517,9 @@ static void split_child(struct tree *tree, struct tree_node *parent, uint32_t in
     tree_node_update(right);
     struct tree_entry entry = entry_for(tree, separator, right);
     tree_node_splice(parent, tree->arena, index + 1, 0, &entry, 1);
-    split_child(tree, parent, index + 1, GROWTH_INSIDE);
-    split_child(tree, parent, index, GROWTH_INSIDE);
+    rule.growth = GROWTH_INSIDE;
+    split_child(tree, parent, index + 1, rule);
+    split_child(tree, parent, index, rule);
 }
 
 /* Update the nodes of a path whose leaf has changed, and split those that are overfull. */
@@ -511,17 +528,21 @@ static void update_path(struct tree *tree, const struct path *path, enum growth 
     tree->recent = NULL;
     tree_node_update(path->nodes[0]);
     for (unsigned level = 1; level <= tree->root->level; level++) {
-        split_child(tree, path->nodes[level], path->indexes[level], growth);
-        tree_node_update(path->nodes[level]);
+        struct tree_node *parent = path->nodes[level];
+        uint32_t index = path->indexes[level];
+        bool is_edited = growth == GROWTH_INSIDE && parent->entries[index].child->page != 0;
+        size_t size_max = is_edited ? edited_size_max(level - 1) : TREE_PAGE_SIZE;
+        split_child(tree, parent, index, (struct split_rule){growth, size_max});
+        tree_node_update(parent);
     }
-    while (is_overfull(tree->root) || !may_be_root(tree->root)) {
+    while (is_overfull(tree->root, TREE_PAGE_SIZE) || !may_be_root(tree->root)) {
         if (tree->root->level + 1 == TREE_LEVELS_MAX) {
             fail(tree);
         }
         struct tree_entry entry = entry_for(tree, (struct bytes){0}, tree->root);
         tree->root = tree_node_new(tree->arena, (uint8_t)(tree->root->level + 1));
         tree_node_splice(tree->root, tree->arena, 0, 0, &entry, 1);
-        split_child(tree, tree->root, 0, growth);
+        split_child(tree, tree->root, 0, (struct split_rule){growth, TREE_PAGE_SIZE});
         tree_node_update(tree->root);
     }
 }
@@ -575,9 +596,10 @@ void tree_set_at(struct tree *tree, uint64_t rank, struct bytes value)
 
 /* ---- Shrinking ---- */
 
-static bool is_within(uint64_t size, uint64_t count, unsigned quarters)
+static bool is_within(unsigned level, uint64_t size, uint64_t count, unsigned quarters)
 {
-    return size <= TREE_PAGE_SIZE / 4 * quarters && count <= TREE_ENTRIES_MAX / 4 * quarters;
+    return size <= edited_size_max(level) / 4 * quarters &&
+           count <= count_max(level) / 4 * quarters;
 }
 
 static void remove_page(struct tree *tree, const struct tree_child *child, size_t size)
@@ -620,7 +642,7 @@ static bool fit_together(struct tree *tree, const struct tree_node *parent, uint
             count += child->node->count;
         }
     }
-    return is_within(size, count, 3);
+    return is_within(parent->level - 1U, size, count, 3);
 }
 
 static void merge_if_underfull(struct tree *tree, struct tree_node *parent, uint32_t index);
@@ -647,7 +669,7 @@ static void merge_if_underfull(struct tree *tree, struct tree_node *parent, uint
 {
     const struct tree_node *node = parent->entries[index].child->node;
 
-    if (node == NULL || !is_within(node->size, node->count, 1)) {
+    if (node == NULL || !is_within(node->level, node->size, node->count, 1)) {
         return;
     }
     if (index > 0 && fit_together(tree, parent, index - 1, index)) {
@@ -692,6 +714,19 @@ static bool remove_from(struct tree *tree, struct tree_node *node, uint64_t firs
     return node->count < old_count;
 }
 
+/* Return true if the children of an inner root fit into three quarters of a root. A fuller one
+ * would soon be split again. */
+static bool can_lower_root(struct tree *tree)
+{
+    const struct tree_node *root = tree->root;
+
+    if (root->level > 1) {
+        return root->count == 1 && fit_together(tree, root, 0, 0);
+    }
+    return tree_leaf_size(root->totals) <= TREE_PAGE_SIZE / 4 * 3 &&
+           root->totals.count <= TREE_ENTRIES_MAX / 4 * 3;
+}
+
 void tree_remove_range(struct tree *tree, uint64_t first, uint64_t count)
 {
     ASSERT(count <= tree_count(tree) && first <= tree_count(tree) - count);
@@ -703,9 +738,10 @@ void tree_remove_range(struct tree *tree, uint64_t first, uint64_t count)
     if (tree->root->count == 0) {
         tree->root = tree_node_new(tree->arena, 0);
     }
-    /* An only child that is nearly full stays a page, or the next insertion would split it again.
-     */
-    while (tree_has_pages(tree) && tree->root->count == 1 && fit_together(tree, tree->root, 0, 0)) {
+    while (tree_has_pages(tree) && can_lower_root(tree)) {
+        while (tree->root->count > 1) {
+            merge_children(tree, tree->root, 0);
+        }
         remove_page(tree, tree->root->entries[0].child, 0);
         tree->root = child_node(tree, tree->root, 0);
         tree->root->dirty = true;

@@ -7,10 +7,15 @@
  *
  *     root   version varint | next page number varint | node
  *
- * A node is split above TREE_PAGE_SIZE bytes or TREE_ENTRIES_MAX entries, so a large element has a
- * leaf of its own. A node below a quarter of both limits is merged with a neighbor if the result is
- * within three quarters. Page numbers are never used again. Each save has a new version, which the
- * references to the written pages record, so the store can tell whether a page belongs to a root.
+ * A node is split above TREE_PAGE_SIZE bytes, TREE_ENTRIES_MAX elements or TREE_CHILDREN_MAX
+ * children, so a large element has a leaf of its own. A write stores whole pages, so a leaf that
+ * already has a page is split above TREE_EDITED_LEAF_SIZE, unless the tree grows at an end. New
+ * trees and queues thus keep large leaves, which are cheaper to read and to remove. A node below a
+ * quarter of its lowest limits is merged with a neighbor if the result is within three quarters.
+ * The format does not depend on these limits, and docs/internals/costs.md has their measurements.
+ *
+ * Page numbers are never used again. Each save has a new version, which the references to the
+ * written pages record, so the store can tell whether a page belongs to a root.
  *
  * A key or value above TREE_INLINE_MAX bytes is in overflow pages, which are written once, read
  * only when their bytes are needed, and removed with the entry. Such an entry is never in a root
@@ -22,7 +27,12 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 
-enum { TREE_PAGE_SIZE = 4096, TREE_ENTRIES_MAX = 256 };
+enum {
+    TREE_PAGE_SIZE = 4096,
+    TREE_EDITED_LEAF_SIZE = 1536,
+    TREE_ENTRIES_MAX = 256,
+    TREE_CHILDREN_MAX = 64,
+};
 
 struct element {
     struct bytes key, value;

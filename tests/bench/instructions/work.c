@@ -23,7 +23,10 @@ enum {
     PIPELINES = 2,       /* The requests of a workload that is a pipeline. */
     PIPELINE_TURNS = 40, /* How often a pipeline repeats its commands. */
     HASH_FIELDS = 20000,
-    TICK_NS = 1000, /* The duration of a message, a disk read and a loop iteration. */
+    SET_MEMBERS = 300000,
+    SET_BATCH = 100000,
+    SCORE_STRIDE = 7919, /* A prime, which scatters the scores of a batch. */
+    TICK_NS = 1000,      /* The duration of a message, a disk read and a loop iteration. */
     SYNC_NS = 1000 * TICK_NS,
     BOOTSTRAP_MS = 3000,
     SETTLE_MS = 10, /* Long enough for a client to block, and for all work after a reply. */
@@ -56,6 +59,7 @@ static const struct workload WORKLOADS[] = {
     {"INCR", .request = "INCR counter"},
     {"LPUSH", .request = "LPUSH list "},
     {"HSET-large", .request = "HSET hash field:10000 "},
+    {"ZINCRBY-large", .request = "ZINCRBY scores 5000 000000000000"},
     {"EVAL-two-keys", .request = "EVAL \"redis.call('INCR', KEYS[1]) "
                                  "return redis.call('SET', KEYS[2], ARGV[1])\" 2 a b "},
     {"EVAL-17-keys", .request =
@@ -77,7 +81,7 @@ static const struct workload WORKLOADS[] = {
 };
 
 static struct counts {
-    uint64_t messages, message_bytes, records, fsyncs, bytes_copied, value_copies;
+    uint64_t messages, message_bytes, records, record_bytes, fsyncs, bytes_copied, value_copies;
     uint64_t reply_ns; /* The wait for the reply to the request. */
     uint64_t done_ns;  /* The wait for the replies of all clients. */
 } counts;
@@ -182,6 +186,8 @@ static bool count_effect(struct cluster *cluster, unsigned index, struct effect 
         count_messages(effect->peer_send.bytes);
     } else if (effect->type == EFFECT_DISK_PUT) {
         counts.records += effect->disk_put.family == STORAGE_DATA;
+        counts.record_bytes +=
+            effect->disk_put.family == STORAGE_DATA ? effect->disk_put.value.size : 0;
     } else if (effect->type == EFFECT_DISK_DELETE) {
         counts.records += effect->disk_delete.family == STORAGE_DATA;
     } else if (effect->type == EFFECT_CLIENT_SEND) {
@@ -252,6 +258,23 @@ static void fill_hash(struct cluster *cluster)
             (void)await_reply(cluster, CLIENT_MAIN);
         }
     }
+}
+
+/* The commands are too long to be inline. */
+static void fill_sorted_set(struct cluster *cluster)
+{
+    struct buf line;
+
+    buf_init(&line, SIZE_MAX);
+    for (unsigned first = 0; first < SET_MEMBERS; first += SET_BATCH) {
+        buf_printf(&line, "*%d\r\n$4\r\nZADD\r\n$6\r\nscores", 2 + 2 * SET_BATCH);
+        for (unsigned i = first; i < first + SET_BATCH; i++) {
+            buf_printf(&line, "\r\n$6\r\n%06u\r\n$12\r\n%012u", i * SCORE_STRIDE % SET_MEMBERS, i);
+        }
+        send_line(cluster, CLIENT_MAIN, &line);
+        (void)await_reply(cluster, CLIENT_MAIN);
+    }
+    cluster_run(cluster, BOOTSTRAP_MS * NS_PER_MS);
 }
 
 static void put_pipeline(struct buf *line, const char *commands)
@@ -334,12 +357,13 @@ static void measure(struct cluster *cluster, const struct workload *workload)
     }
     counts.done_ns += cluster->now_ns - pushed_ns;
     cluster_run(cluster, SETTLE_MS * NS_PER_MS);
-    printf("%-16s %8.1f %13.0f %7.1f %6.1f %17.1f %15.1f %12.0f %12.1f %7.1f\n", workload->name,
-           (double)counts.messages / each, (double)counts.message_bytes / each,
+    printf("%-16s %8.1f %13.0f %7.1f %6.1f %17.1f %15.1f %12.0f %12.1f %7.1f %12.0f\n",
+           workload->name, (double)counts.messages / each, (double)counts.message_bytes / each,
            (double)counts.records / each, (double)counts.fsyncs / each,
            (double)counts.done_ns / SYNC_NS / each, (double)counts.reply_ns / SYNC_NS / each,
            (double)counts.bytes_copied / each, (double)counts.value_copies / each,
-           (double)(commits_count(cluster) - earlier_commits) / each);
+           (double)(commits_count(cluster) - earlier_commits) / each,
+           (double)counts.record_bytes / each);
 }
 
 int main(int arguments_count, char **arguments)
@@ -354,12 +378,14 @@ int main(int arguments_count, char **arguments)
     }
     value = memset(mem_alloc_zero((size_t)size + 1, 1), '#', (size_t)size);
     printf("workload         messages message_bytes records fsyncs sequential_fsyncs "
-           "fsyncs_to_reply bytes_copied value_copies commits\n");
+           "fsyncs_to_reply bytes_copied value_copies commits record_bytes\n");
     for (size_t i = 0; i < ARRAY_COUNT(WORKLOADS); i++) {
         struct cluster cluster;
         start(&cluster);
         if (strncmp(WORKLOADS[i].request, "HSET", 4) == 0) {
             fill_hash(&cluster);
+        } else if (strncmp(WORKLOADS[i].request, "ZINCRBY", 7) == 0) {
+            fill_sorted_set(&cluster);
         }
         measure(&cluster, &WORKLOADS[i]);
         cluster_release(&cluster);

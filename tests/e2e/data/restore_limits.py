@@ -9,7 +9,7 @@ from cluster import Cluster, arguments, check, check_equal, exit_of, fields, mai
 
 VALUE_MAX, SIBLINGS_MAX = 16384, 2
 OPTIONS = {"partitions": 8, "max-value-bytes": VALUE_MAX, "max-request-bytes": VALUE_MAX, "txn-max-bytes": "1mb",
-           "txn-max-keys": 48, "siblings-max": SIBLINGS_MAX, "request-timeout-ms": 8000}
+           "txn-max-keys": 64, "siblings-max": SIBLINGS_MAX, "request-timeout-ms": 8000}
 LONG_NAME = "c" * 2000
 STREAMS = ["pending", "groups", "long names", "empty"]
 

@@ -187,7 +187,7 @@ TEST(a_mass_expiry_takes_bounded_steps_and_visits_each_page_about_once)
     ck_assert_uint_le(records_used(world), 4);
     for (bool has_more = true; has_more; steps++) {
         has_more = world_run(world, "RF.HPURGE h 9000000 500000")[1] == '1';
-        ck_assert_uint_le(records_used(world), 100);
+        ck_assert_uint_le(records_used(world), 200);
         used += records_used(world);
     }
     ck_assert_uint_gt(steps, 3);

@@ -313,14 +313,76 @@ TEST(a_queue_has_full_pages_and_touches_only_its_ends)
         disk->bytes_count = 0;
         tree_remove_range(disk->tree, 0, 1);
         append(disk, 1);
-        ck_assert_uint_lt(disk->bytes_count, 9 * TREE_PAGE_SIZE);
+        ck_assert_uint_lt(disk->bytes_count, 5 * TREE_PAGE_SIZE);
     }
     ck_assert_uint_lt(disk->pages_count, 1020);
     disk->reads_count = 0;
     tree_remove_range(disk->tree, 3, 9995);
     reopen(disk);
-    ck_assert_uint_lt(disk->reads_count, 12);
+    ck_assert_uint_lt(disk->reads_count, 22);
     ck_assert_uint_eq(disk->pages_count, 0);
+    disk_free(disk);
+}
+END_TEST
+
+static void put_number(struct disk *disk, uint32_t number)
+{
+    (void)tree_put(disk->tree, (struct element){text_of(&disk->arena, number, 0),
+                                                text_of(&disk->arena, 0, 90)});
+}
+
+TEST(a_new_tree_has_large_leaves_until_they_are_edited)
+{
+    enum { COUNT = 5000, STRIDE = 1999 };
+    struct disk *disk = disk_new();
+
+    for (uint32_t i = 0; i < COUNT; i++) {
+        put_number(disk, i * STRIDE % COUNT);
+    }
+    reopen(disk);
+    ck_assert_uint_gt(tree_size(disk->tree) / disk->pages_count, TREE_PAGE_SIZE / 2);
+    for (uint32_t i = 0; i < COUNT; i += 10) {
+        put_number(disk, i);
+        reopen(disk);
+        size_t pages_count = disk->pages_count;
+        disk->bytes_count = 0;
+        tree_remove_range(disk->tree, i, 1);
+        put_number(disk, i);
+        reopen(disk);
+        ck_assert_uint_lt(disk->bytes_count, 2 * (TREE_EDITED_LEAF_SIZE + 12 * TREE_CHILDREN_MAX));
+        ck_assert_uint_eq(disk->pages_count, pages_count);
+    }
+    tree_remove_range(disk->tree, 30, COUNT - 30); /* The rest fills several small leaves. */
+    put_number(disk, 10);
+    reopen(disk);
+    ck_assert_uint_eq(disk->pages_count, 0);
+    disk_free(disk);
+}
+END_TEST
+
+/* Version 2.0 gave an inner node up to TREE_ENTRIES_MAX children. */
+TEST(a_node_above_the_limits_is_read_and_then_split)
+{
+    struct disk *disk = disk_new();
+    struct buf *root = &disk->root;
+
+    buf_put_varint(root, 1 /* version */);
+    buf_put_varint(root, TREE_ENTRIES_MAX + 1);
+    buf_put_u8(root, 1 /* level */);
+    buf_put_varint(root, TREE_ENTRIES_MAX);
+    for (unsigned i = 0; i < TREE_ENTRIES_MAX; i++) {
+        const uint8_t leaf[] = {0 /* level */, 1 /* count */, 0, 1, (uint8_t)i};
+        write_page(disk, i + 1, 1, (struct bytes){leaf, sizeof(leaf)});
+        buf_put_varint(root, 0 /* key size */);
+        buf_put_varint(root, i + 1);
+        buf_put(root, "\1\1\1", 3); /* The version, the elements and their bytes. */
+    }
+    open_root(disk);
+    append(disk, 1);
+    ck_assert_uint_ge(disk->pages_count, TREE_ENTRIES_MAX + TREE_ENTRIES_MAX / TREE_CHILDREN_MAX);
+    for (unsigned i = 0; i < TREE_ENTRIES_MAX; i++) {
+        ck_assert_uint_eq(tree_at(disk->tree, i, 0).value.data[0], i);
+    }
     disk_free(disk);
 }
 END_TEST
@@ -368,4 +430,6 @@ UNIT_MAIN(large_keys_and_values_are_kept_and_freed_with_their_elements,
           a_large_element_is_not_touched_for_its_neighbors,
           a_tree_equals_an_array_while_it_grows_and_shrinks,
           a_queue_has_full_pages_and_touches_only_its_ends,
+          a_new_tree_has_large_leaves_until_they_are_edited,
+          a_node_above_the_limits_is_read_and_then_split,
           a_damaged_root_or_page_is_reported_or_harmless)
