@@ -2,7 +2,7 @@
 if(TARGET ringfort)
   find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
   add_test(NAME bench_smoke
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --only default scans cache latency --no-peers --keys 1000
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --only default scans cache latency --no-peers --keys 1000 --value-sizes 100
             --write-buffer 0 --rounds 1 --seconds 0.05 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/smoke)
   add_test(NAME bench_published COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --verify)
   add_test(NAME bench_large_smoke

@@ -17,7 +17,7 @@ sys.path[1:1] = [str(TESTS / "e2e/lib"), str(TESTS / "apps")]
 from cluster import check, main, run  # noqa: E402
 from suite import plots, publish, results, scaling, tables  # noqa: E402
 from suite.runner import Runner  # noqa: E402
-from suite.sections import SECTIONS, TARGET_SECTIONS  # noqa: E402
+from suite.sections import SECTIONS, STORED_SIZES, TARGET_SECTIONS  # noqa: E402
 
 
 def parse_arguments():
@@ -38,6 +38,10 @@ def parse_arguments():
     parser.add_argument("--max-keys", type=int, help="largest size in the section keys (ten times --keys)")
     parser.add_argument("--nodes", nargs="+", type=int, default=[6, 12, 24], choices=range(6, 64, 3), metavar="N",
                         help="cluster sizes in the section nodes, in multiples of three (6 12 24)")
+    parser.add_argument("--value-sizes", nargs="+", type=int, default=STORED_SIZES, choices=STORED_SIZES, metavar="BYTES",
+                        help=f"some of the value sizes of the section cache ({' '.join(map(str, STORED_SIZES))})")
+    parser.add_argument("--baseline", type=os.path.abspath, metavar="PROGRAM",
+                        help="another ringfort for the section cache, built in the same way; the targets assume 2.0.0")
     parser.add_argument("--no-peers", action="store_true", help="skip Valkey and Kvrocks")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a target is missed")
     parser.add_argument("--out", type=pathlib.Path, default=results.ROOT / "build/bench",
@@ -54,7 +58,9 @@ def parse_arguments():
     instead.add_argument("--verify", action="store_true", help="check that the documents match docs/benchmarks.json")
     given = parser.parse_args()
     given.max_keys = given.max_keys or 10 * given.keys
-    given.nodes = sorted(set(given.nodes))
+    given.nodes, given.value_sizes = sorted(set(given.nodes)), sorted(set(given.value_sizes))
+    if given.baseline and not shutil.which(given.baseline):
+        parser.error(f"--baseline: {given.baseline} is not a program")
     if given.seconds < 0.001 or given.rounds < 1 or not 1 <= given.keys <= given.max_keys:
         parser.error("--seconds, --rounds and --keys must be positive, and --keys must not exceed --max-keys")
     if given.write_buffer != 0 and not 0.125 <= given.write_buffer <= 1024:

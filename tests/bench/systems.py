@@ -1,6 +1,6 @@
 """Starts and stops the systems that the benchmarks compare.
 
-Every system has `ports`, `version`, `directory`, pids() and close(). By default they sync a write before they reply.
+Every system has `ports`, `version`, `directory`, pids(), has_backlog() and close(). By default they sync a write before they reply.
 """
 
 import collections
@@ -21,6 +21,7 @@ from cluster import Cluster, Connection, reserve_ports, run, spawn, stop, wait_u
 QUIET_WINDOW_S = 0.1
 QUIET_FRACTION = 0.05  # The share of one core below which a process counts as idle.
 COLD_PERIOD_S = 0.02
+DEFAULT_WRITE_BUFFER = 32 << 20  # Ringfort's.
 
 
 def cpu_seconds(system):
@@ -39,17 +40,35 @@ def io_bytes(system):
     return total
 
 
+def data_files(system):
+    """Return the paths of a system's table files and blob files. Compaction may delete them at any time."""
+    return [os.path.join(folder, name) for folder, _, names in os.walk(system.directory)
+            for name in names if name.endswith((".sst", ".blob"))]
+
+
+def stored_bytes(system):
+    total = 0
+    for path in data_files(system):
+        with contextlib.suppress(FileNotFoundError):
+            total += os.path.getsize(path)
+    return total
+
+
 @contextlib.contextmanager
 def cold_files(system):
-    """Keep dropping a system's table files from the page cache, so that their reads reach the disk."""
+    """Keep dropping a system's data files from the page cache, so that their reads reach the disk."""
     def drop():
-        while not ended.wait(COLD_PERIOD_S):
-            for path in paths:
-                with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:  # Compaction deletes files.
-                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        for path in data_files(system):
+            with contextlib.suppress(FileNotFoundError), open(path, "rb", buffering=0) as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
-    paths, ended = list(pathlib.Path(system.directory).rglob("*.sst")), threading.Event()
-    thread = threading.Thread(target=drop)
+    def repeat():
+        while not ended.wait(COLD_PERIOD_S):
+            drop()
+
+    drop()
+    ended = threading.Event()
+    thread = threading.Thread(target=repeat)
     thread.start()
     try:
         yield
@@ -58,13 +77,23 @@ def cold_files(system):
         thread.join()
 
 
+def is_compacting(system):
+    """Return whether a background thread of RocksDB runs, or waits for a core or the disk."""
+    for pid in system.pids():
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if re.search(rb"\(rocksdb:.*\) [RD]", pathlib.Path(f"/proc/{pid}/task/{thread}/stat").read_bytes()):
+                    return True
+    return False
+
+
 def wait_quiet(system, seconds_max=20):
     """Wait until a system has finished its background work, such as compaction."""
     deadline = time.monotonic() + seconds_max
     while time.monotonic() < deadline:
         before = cpu_seconds(system)
         time.sleep(QUIET_WINDOW_S)  # This sleep is the measurement window.
-        if cpu_seconds(system) - before <= QUIET_FRACTION * QUIET_WINDOW_S * len(system.pids()):
+        if cpu_seconds(system) - before <= QUIET_FRACTION * QUIET_WINDOW_S * len(system.pids()) and not is_compacting(system):
             return
 
 
@@ -101,6 +130,10 @@ class Ringfort:
         """Return a number of `INFO ringfort` for each node."""
         return [int(re.search(rb"\n%s:(\d+)" % name.encode(), ask(port, "INFO", "ringfort"))[1]) for port in self.ports]
 
+    def has_backlog(self):
+        """Return whether the page collector has work, as it has for ten seconds or more after a write of pages."""
+        return any(self.figure("page_gc_pending"))
+
     def cache_bytes(self):
         return ask(self.ports[0], "CONFIG", "GET", "cache-bytes")[1].decode()
 
@@ -134,6 +167,10 @@ class Servers:
         self.ports.append(port)
         wait_until(lambda: ask(port, "PING") == "PONG", f"{self.program} answers; see {home}/log")
 
+    def has_backlog(self):
+        """Return whether a replica is behind the first server."""
+        return len({re.search(rb"_repl_offset:(\d+)", ask(port, "INFO", "replication"))[1] for port in self.ports}) > 1
+
     def pids(self):
         return [process.pid for process in self.processes]
 
@@ -154,13 +191,20 @@ class Redis(Servers):
 
 
 class Kvrocks(Servers):
-    """A master and its asynchronous replicas. With `syncs`, the master replies after syncing its own disk."""
+    """A master and its asynchronous replicas. With `syncs`, the master replies after syncing its own disk.
 
-    def __init__(self, nodes=3, cache_bytes="", syncs=True):
+    `write_buffer` is that of the Ringfort beside it. The default sizes of buffers, files and levels shrink by the same factor."""
+
+    # The option, and its default in its own unit.
+    SIZES = {"write_buffer_size": 64, "target_file_size_base": 128, "max_total_wal_size": 512, "max_bytes_for_level_base": 256 << 20}
+
+    def __init__(self, nodes=3, cache_bytes="", syncs=True, write_buffer=0):
         super().__init__("kvrocks")
         cache = [f"rocksdb.block_cache_size {cache_bytes.removesuffix('mb')}"] if cache_bytes else []
+        sizes = [f"rocksdb.{name} {max(1, size * write_buffer // DEFAULT_WRITE_BUFFER)}"
+                 for name, size in self.SIZES.items() if write_buffer]
         for number in range(nodes):
-            self.start(["-c"], [f"rocksdb.write_options.sync {'yes' if syncs else 'no'}", *cache,
+            self.start(["-c"], [f"rocksdb.write_options.sync {'yes' if syncs else 'no'}", *cache, *sizes,
                                 *([f"slaveof 127.0.0.1 {self.ports[0]}"] if number > 0 else [])])
         wait_until(lambda: b"connected_slaves:%d" % (nodes - 1) in ask(self.ports[0], "INFO", "replication"),
                    "the replicas of Kvrocks are connected")

@@ -4,6 +4,7 @@
     runner.py     starts and loads the systems, and measures the cases
     scaling.py    measures the section nodes, which compares clusters
     results.py    the result file, and the medians of its rounds
+    stored.py     the derived figures and the targets of the section cache
     tables.py     Markdown tables and the verdicts on the targets
     plots.py      the plots, which svg.py draws
     sizing.py     the worked example of the page on sizing

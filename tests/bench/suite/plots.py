@@ -1,17 +1,16 @@
 """Turns the results of a section into its plot."""
 
-from . import scaling
-from .sections import REDIS, RINGFORT
+from . import scaling, stored
+from .sections import COLD, REDIS, RINGFORT
 from .svg import Axis, choose_ticks, draw
 
 NAMES = {RINGFORT: "Ringfort, 3 replicas", REDIS: "redis-server, 1 node"}
 TITLES = {
+    "cache": "Data larger than the cache",
     "latency": "Latency against throughput: 50% GET, 50% fsynced SET",
     "keys": "CPU time against the number of keys",
-    "values": "CPU time against the value size",
     "nodes": "SETs per core against the number of nodes",
 }
-VARIABLES = {"keys": "Keys", "values": "Bytes per value"}
 SMALLEST = 0.001  # A round in which every request failed has figures of zero, which have no logarithm.
 
 
@@ -33,6 +32,17 @@ def plot_nodes(run):
                 axis._replace(ticks=choose_ticks(axis, ys, 7)))
 
 
+def plot_cache(run):
+    figures = {"Overwrite": lambda system, size: run.mean(system, "SET", size),
+               "Cold GET": lambda system, size: run.mean(system, "GET" + COLD, size),
+               "Disk writes of an overwrite": lambda system, size: stored.overwritten(run, system, size)}
+    panels = {title: {label: [(size, max(figure(system, size), SMALLEST)) for size in run.distinct("x")]
+                      for system, label in stored.system_names(run).items()} for title, figure in figures.items()}
+    cpu = Axis("CPU µs per operation", logarithmic=True)
+    return draw(TITLES["cache"], panels, Axis("Bytes per value", logarithmic=True, ticks=[10**power for power in range(2, 7)]),
+                cpu, cpu, Axis("Bytes per byte and replica"))
+
+
 def plot(name, run):
     """Return the SVG document of a section that is listed in TITLES."""
     def median(*case):
@@ -40,6 +50,8 @@ def plot(name, run):
 
     if name == "nodes":
         return plot_nodes(run)
+    if name == "cache":
+        return plot_cache(run)
     xs = run.distinct("x")
     if name == "latency":
         panels = {figure: {label: [(median(system, "mix", x, "rate"), median(system, "mix", x, figure)) for x in xs]
@@ -49,8 +61,8 @@ def plot(name, run):
         return draw(TITLES[name], panels, Axis("Requests per second"), axis._replace(ticks=choose_ticks(axis, latencies)))
     panels = {workload: {label: [(x, median(system, workload, x)) for x in xs] for system, label in NAMES.items()}
               for workload in run.distinct("workload")}
-    return draw(TITLES[name], panels, Axis(VARIABLES[name], logarithmic=True, ticks=xs),
-                Axis("CPU µs per operation", logarithmic=name == "values"))
+    return draw(TITLES[name], panels, Axis("Keys", logarithmic=True, ticks=xs),
+                Axis("CPU µs per operation"))
 
 
 def all_plots(runs):

@@ -8,9 +8,12 @@ import re
 from cluster import check
 
 from . import plots, results, sizing, tables
+from .sections import STORED_SIZES
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
+# These sections compare only within themselves, so they may come from another build or machine.
+SELF_CONTAINED = ("cache", "nodes")
 
 
 def image(name, folder):
@@ -31,10 +34,9 @@ def generated_files(runs):
     """Return {path: text} for every file that shows figures of `runs`."""
     files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
-    # The section nodes has only ratios within itself, so it may come from another build or machine.
-    common = tables.common_conditions([run for name, run in runs.items() if name != "nodes"])
+    common = tables.common_conditions([run for name, run in runs.items() if name not in SELF_CONTAINED])
     files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
-                              tables.for_manual(name, run, has_conditions=not common or name == "nodes")
+                              tables.for_manual(name, run, has_conditions=not common or name in SELF_CONTAINED)
                               for name, run in runs.items()} |
                        {"origin": common or tables.origin(runs.values())})
     if all(name in runs for name in sizing.SECTIONS):
@@ -50,6 +52,7 @@ def publish(runs):
     for name, run in runs.items():
         check(run.conditions["rounds"] >= ROUNDS_MIN, f"the section {name} has fewer than {ROUNDS_MIN} rounds")
         check(name != "default" or tables.write_buffers(run), "the section default must be measured by work")
+        check(name != "cache" or run.distinct("x") == list(STORED_SIZES), "the section cache must have all value sizes")
     merged = {**results.read(PUBLISHED), **runs}
     check(merged, "there are no results: run ./dev bench first")
     files = generated_files(merged)

@@ -3,6 +3,7 @@
 A run has the conditions (date, commit, machine, rounds, seconds) and one row per case. A row has
 the figures of every round: requests, rate, failed, p50, p99 and p99.9 in milliseconds, and per request cpu_us,
 lookups (in Ringfort's RocksDB), file_bytes (returned by read calls) and disk_bytes (read from the disk).
+Per replica, it has the bytes `written` to the disk per request, and those `stored` in data files at its end.
 A round of writes on Ringfort also has the flushes and compactions of the node that had the fewest.
 Its `load` has the keys_per_s of loading the data, and the bytes written per key and replica.
 """
@@ -42,6 +43,10 @@ class Run:
 
     def median(self, system, workload, x=None, figure="cpu_us"):
         return statistics.median(self.values(system, workload, x, figure))
+
+    def mean(self, system, workload, x=None, figure="cpu_us"):
+        """For rounds that contain different numbers of compactions, all of which must count."""
+        return statistics.mean(self.values(system, workload, x, figure))
 
 
 def conditions(given):

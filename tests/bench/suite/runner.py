@@ -2,7 +2,8 @@
 
 A system starts when the first case needs it and stops after the last one. Each data set is loaded
 once. The CPU time of a round is that of all server processes until they are idle again, so it
-includes the flushes and compactions that the round has triggered.
+includes the flushes and compactions that the round has triggered. With a fixed number of writes,
+work that a system puts off counts toward the next round, and the last round waits for it.
 """
 
 import base64
@@ -10,6 +11,7 @@ import collections
 import contextlib
 import json
 import os
+import random
 import signal
 import statistics
 import subprocess
@@ -17,15 +19,16 @@ import sys
 import time
 
 from apps import measure_rate
-from cluster import END_WITH_PARENT, Connection, check, check_equal, encode, stop
+from cluster import END_WITH_PARENT, Connection, check, check_equal, encode, stop, wait_until
 from programs import HERE as APPS_HOME, Installation
-from systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, wait_quiet
+from systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, stored_bytes, wait_quiet
 
-from .sections import CONNECTIONS, KEY_SIZE, KVROCKS, RINGFORT
+from .sections import ABSENT, BASELINE, KEY_SIZE, KVROCKS, RINGFORT, SCRUB_RATE, SORTED_SET
 
 SETTLE_FACTOR = 10  # A system may take this many times the length of a round to become idle.
+BACKLOG_POLLS, BACKLOG_PERIOD_S = 120, 0.5  # Each poll costs the servers CPU time.
 LOAD_KEYS_PER_S = 50000  # The assumed rate, until a program has loaded that many keys.
-MSET_KEYS = 1000
+MSET_KEYS, MSET_BYTES, ZADD_MEMBERS = 1000, 1 << 20, 50000  # The limits of one command of a load.
 SAMPLE_S = 0.25  # The period of StoreWatch.
 CYCLE_S_MAX = 600  # The deadline of a round by work, per megabyte of write buffer. It only detects a hang.
 ROUND_S_PER_BYTE, OVERHEAD_S = 8 / 2**20, 0.2  # For the first estimate of the remaining time.
@@ -106,11 +109,23 @@ def scan_all(connection, command):
 
 def load_with_mset(system, dataset, first):
     """Load strings in large commands. Kvrocks syncs each command, even those of a pipeline."""
+    step = max(1, min(MSET_KEYS, MSET_BYTES // dataset.value_size))
     with Connection(system.ports[0], 120) as connection:
-        for begin in range(first, dataset.keys, MSET_KEYS):
-            words = [word for number in range(begin, min(begin + MSET_KEYS, dataset.keys)) for word in
+        for begin in range(first, dataset.keys, step):
+            words = [word for number in range(begin, min(begin + step, dataset.keys)) for word in
                      (f"{dataset.prefix}{number:012}", base64.b64encode(os.urandom(dataset.value_size))[:dataset.value_size])]
             check_equal(connection.call("MSET", *words), "OK", "reply to MSET")
+
+
+def load_sorted_set(system, dataset, first):
+    """Add members with random scores, which are the same for every system."""
+    score = random.Random(first).randrange
+    with Connection(system.ports[0], 120) as connection:
+        for begin in range(first, dataset.keys, ZADD_MEMBERS):
+            numbers = range(begin, min(begin + ZADD_MEMBERS, dataset.keys))
+            words = [word for number in numbers for word in (score(dataset.keys), f"{number:012}")]
+            wait_until(lambda words=words: isinstance(connection.call("ZADD", SORTED_SET, *words), int), "ZADD succeeds", 120)
+        check_equal(connection.call("ZCARD", SORTED_SET), dataset.keys, "members")
 
 
 class Runner:
@@ -124,6 +139,7 @@ class Runner:
         self.systems = {}  # By instance.
         self.loaded = collections.Counter()  # The number of keys, by instance and prefix.
         self.loads = {}  # The figures of the last load, by instance and prefix.
+        self.unfinished = {}  # The CPU time and I/O at the end of a round that has left a backlog, by instance.
         self.capacity = {}  # Closed-loop requests per second, by instance and workload.
 
     def __enter__(self):
@@ -141,21 +157,31 @@ class Runner:
         dataset = case.dataset
         prefix = f"{dataset.prefix}{self.progress.rounds_left[case]}:" if dataset.is_fresh else dataset.prefix
         command = [self.given.ringfort, "bench", "-p", self.systems[case.instance].ports[0], "--timeout", 120,
-                   *([] if "--connections" in arguments else ["--connections", CONNECTIONS]), "--prefix", prefix,
+                   *([] if "--connections" in arguments else ["--connections", dataset.connections]), "--prefix", prefix,
                    "--keys", dataset.keys, "--value-size", dataset.value_size, *arguments]
         return END_WITH_PARENT + [str(word) for word in command]
 
     def start(self, case):
         """Start the system of a case, unless it runs. Its first case sets the size of its cache."""
         instance = case.instance
-        options = {"cache-bytes": case.cache_bytes} if case.cache_bytes else {}
-        options.update({"write-buffer-bytes": instance.write_buffer} if instance.write_buffer else {})
-        if instance.program != RINGFORT:
-            if instance not in self.systems:
-                self.systems[instance] = (Kvrocks(instance.nodes, case.cache_bytes) if instance.program == KVROCKS
-                                          else Redis(instance.program))
-        elif instance not in self.systems:
-            self.systems[instance] = Ringfort(self.given.ringfort, options, instance.nodes)
+        if instance in self.systems:
+            return
+        if instance.program in (RINGFORT, BASELINE):
+            options = {"cache-bytes": case.cache_bytes, "scrub-bytes-per-second": SCRUB_RATE} if case.cache_bytes else {}
+            options.update({"write-buffer-bytes": instance.write_buffer} if instance.write_buffer else {})
+            binary = self.given.ringfort if instance.program == RINGFORT else self.given.baseline
+            self.systems[instance] = Ringfort(binary, options, instance.nodes)
+        elif instance.program == KVROCKS:
+            self.systems[instance] = Kvrocks(instance.nodes, case.cache_bytes, write_buffer=instance.write_buffer)
+        else:
+            self.systems[instance] = Redis(instance.program)
+
+    def wait_for_backlog(self, system):
+        for _ in range(BACKLOG_POLLS):
+            if not system.has_backlog():
+                return
+            time.sleep(BACKLOG_PERIOD_S)
+        self.progress.report("warning: the system has not finished its work, so its figures are too low")
 
     def load(self, case):
         """Create the keys of a case's data set that its system lacks."""
@@ -165,7 +191,9 @@ class Runner:
             return
         count, begin, io_before = dataset.keys - first, time.monotonic(), io_bytes(system)
         self.progress.report(f"loading {count:,} keys with the prefix {dataset.prefix} into {instance.program}")
-        if isinstance(system, Kvrocks):
+        if dataset.is_sorted_set:
+            load_sorted_set(system, dataset, first)
+        elif isinstance(system, Kvrocks):
             load_with_mset(system, dataset, first)
         else:
             command = self.bench_command(case, "--preload-from", first, "--requests", 0,
@@ -173,10 +201,12 @@ class Runner:
                                          *(["--quiet"] if count < 10 * LOAD_KEYS_PER_S else []))
             check_equal(subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode, 0, "exit status of the preload")
         taken_s = time.monotonic() - begin
+        if isinstance(system, Kvrocks):
+            self.wait_for_backlog(system)
         wait_quiet(system, SETTLE_FACTOR * taken_s)
         written = (io_bytes(system) - io_before)["write_bytes"]
         self.loads[instance, dataset.prefix] = {"keys_per_s": round(count / taken_s),
-                                                "written": round(written / count / min(len(system.pids()), 3))}
+                                                "written": round(written / count / len(system.pids()))}
         self.loaded[instance, dataset.prefix] = dataset.keys
         self.progress.add_keys(instance.program, count, time.monotonic() - begin)
 
@@ -184,7 +214,8 @@ class Runner:
         """Run `ringfort bench` for one round. Return the number of requests, and the client's figures."""
         seconds = (CYCLE_S_MAX * max(1, case.instance.write_buffer >> 20) if case.is_by_work else
                    self.given.seconds * case.length)
-        command = self.bench_command(case, "--json", "--quiet", "--duration", f"{seconds:.3f}", *arguments)
+        end = ("--requests", case.requests) if case.requests else ("--duration", f"{seconds:.3f}")
+        command = self.bench_command(case, "--json", "--quiet", *end, *arguments)
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
             try:
                 while watch and client.poll() is None and not (case.is_by_work and watch.has_cycle()):
@@ -199,7 +230,8 @@ class Runner:
                 stop(client)
         check(output, "ringfort bench printed no results")
         result = json.loads(output)
-        check_equal(result["misses"], 0, f"keys that {case.instance.program} lacks")
+        check_equal(result["misses"], result["requests"] if case.workload.startswith(ABSENT) else 0,
+                    f"keys that {case.instance.program} lacks")
         if result["failed"]:
             self.progress.report(f"errors: {result['errors']}")
         return result["requests"], {"rate": result["requests_per_second"], "failed": result["failed"],
@@ -234,15 +266,20 @@ class Runner:
         is_ringfort = isinstance(system, Ringfort)
         watch = StoreWatch(system) if is_ringfort and case.writes else None
         records_read = lambda: sum(system.figure("records_read")) if is_ringfort else 0
-        records_before, io_before = records_read(), io_bytes(system)
-        begin, cpu_before = time.monotonic(), cpu_seconds(system)
+        records_before, begin = records_read(), time.monotonic()
+        cpu_before, io_before = self.unfinished.pop(case.instance, None) or (cpu_seconds(system), io_bytes(system))
         with cold_files(system) if case.cold else contextlib.nullcontext():
             requests, figures = self.run_client(case, watch)
+        if case.requests and self.progress.rounds_left[case] == 1:
+            self.wait_for_backlog(system)
         wait_quiet(system, SETTLE_FACTOR * (time.monotonic() - begin))
         cpu_us, io, divisor = (cpu_seconds(system) - cpu_before) * 1e6, io_bytes(system) - io_before, max(1, requests)
+        if case.requests and system.has_backlog():
+            self.unfinished[case.instance] = cpu_seconds(system), io_bytes(system)
         figures = {"cpu_us": round(cpu_us / divisor, 2), "lookups": round((records_read() - records_before) / divisor, 2),
                    "file_bytes": round(io["rchar"] / divisor), "disk_bytes": round(io["read_bytes"] / divisor),
-                   "requests": requests, **figures,
+                   "written": round(io["write_bytes"] / divisor / len(system.pids())),
+                   "stored": stored_bytes(system) // len(system.pids()), "requests": requests, **figures,
                    **({"flushes": min(watch.flushes), "compactions": min(watch.compactions)} if watch else {})}
         self.progress.add_round(case, time.monotonic() - begin)
         self.progress.report(f"{case.instance.program} {case.workload}{'' if case.x is None else f' at {case.x}'}: "

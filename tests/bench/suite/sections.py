@@ -5,7 +5,8 @@ round, so that noise from the machine affects all of them alike.
 
 A round of writes on Ringfort is measured by work: it lasts from one compaction to the next, and so
 contains the eight or so flushes between them. With the default write buffer, that takes millions of
-writes, so most sections scale the buffer down together with their data.
+writes, so most sections scale the buffer down together with their data. The section cache compares
+stores whose compactions differ, so its rounds give each of them the same number of writes instead.
 """
 
 import dataclasses
@@ -14,13 +15,19 @@ import shutil
 VALUE_SIZE = 100
 KEY_SIZE = 16  # "key:" and 12 digits.
 CONNECTIONS = 50
-DEFAULT_WRITE_BUFFER = 32 << 20
 LOADS = (0.1, 0.25, 0.5, 0.75, 0.9)  # Fractions of the closed-loop capacity.
-VALUE_SIZES = (100, 1000, 10000, 100000)
-RINGFORT, REDIS, KVROCKS = "ringfort", "redis-server", "kvrocks"
+RINGFORT, BASELINE, REDIS, KVROCKS = "ringfort", "baseline", "redis-server", "kvrocks"
 SMALL_KEYS = 100
 APPLICATIONS = {"BullMQ": ("bullmq_jobs.mjs", "node"), "Sidekiq": ("sidekiq_jobs.rb", "sidekiq")}  # Case and program.
-CACHED, BEYOND, COLD = "cached", "beyond the cache", "beyond the page cache"  # The variable of the section cache.
+
+# The section cache. Each value size has its bytes of data, as a multiple of --keys, and its write buffer, as a multiple
+# of --write-buffer. By default, the data fills about 30 buffers.
+STORED_SIZES = {VALUE_SIZE: (32, 1), 4 << 10: (64, 1), 64 << 10: (128, 2), 256 << 10: (128, 2), 1 << 20: (128, 2)}
+RECORD_OVERHEAD = 150  # About what a key takes in a write buffer beside its value.
+LARGE_SIZE, LARGE_CONNECTIONS = 64 << 10, 8
+SCRUB_RATE = "4kb"  # The lowest. The reads of scrubbing would count as those of the requests.
+ABSENT, COLD = "GET, absent key", ", cold"  # A workload, and a suffix of workloads.
+SORTED_SET = "scores"
 
 TRANSFER = "redis.call('DECR',KEYS[1]);return(redis.call('INCR',KEYS[2]))"
 # Each entry has a name, the prefix of its keys, and a template for `ringfort bench --command`.
@@ -48,7 +55,7 @@ class Instance:
     program: str
     role: str  # Distinguishes instances of one program.
     nodes: int = 3
-    write_buffer: int = 0  # Ringfort's write-buffer-bytes; 0 for the default.
+    write_buffer: int = 0  # Ringfort's write-buffer-bytes; 0 for the default. Kvrocks is scaled alike.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -59,7 +66,9 @@ class Dataset:
     prefix: str = "key:"
     value_size: int = VALUE_SIZE
     command: str = ""  # The template that creates a key, if it is not a plain SET.
-    is_fresh: bool = False  # Each round starts with absent keys instead, because its requests make them grow.
+    is_fresh: bool = False  # Each round starts with absent keys instead, as when its requests make them grow.
+    is_sorted_set: bool = False  # The keys are the members of SORTED_SET instead.
+    connections: int = CONNECTIONS
 
 
 @dataclasses.dataclass(frozen=True)
@@ -75,6 +84,7 @@ class Case:
     load: float = 0  # For an open loop, the fraction of the rate that the same workload reached before.
     length: float = 1  # The duration of a round, as a multiple of --seconds.
     writes: bool = False  # Many connections write as fast as they can.
+    requests: int = 0  # If not 0, a round has so many requests, and `length` is only an estimate.
 
     @property
     def is_by_work(self):
@@ -132,18 +142,40 @@ def apps(given):
              for name, (script, program) in APPLICATIONS.items() if shutil.which(program) for instance in pair("apps")]]
 
 
+def beyond_cache(programs, given, size):
+    """Return the batches of one value size, whose data is ten times the cache."""
+    data_factor, buffer_factor = STORED_SIZES[size]
+    data_bytes = given.keys * data_factor
+    dataset = Dataset(max(1, data_bytes // (KEY_SIZE + size)), value_size=size,
+                      connections=CONNECTIONS if size < LARGE_SIZE else LARGE_CONNECTIONS)
+    # Kvrocks sorts by key, and would need no filter for a key beyond the last one.
+    absent = Dataset(10**9, f"{dataset.prefix}{dataset.keys // 2:012}", is_fresh=True)
+    instances = [Instance(program, f"stored {size}", write_buffer=given.write_buffer * buffer_factor) for program in programs]
+
+    def cases(name, cold, keys=dataset, **more):
+        return [Case(instance, keys, name + COLD * cold, ("--reads", 0 if name == "SET" else 100), x=size, cold=cold,
+                     cache_bytes=f"{max(1, data_bytes // 10 >> 20)}mb", **more) for instance in instances]
+
+    batches = []
+    for cold in False, True:  # A cold round would leave the page cache empty for the others.
+        # Three rounds pass `data_bytes` through the buffers, or half as much if they are cold.
+        writes = cases("SET", cold, requests=max(1, data_bytes // (size + RECORD_OVERHEAD) // (6 if cold else 3)), length=1.5)
+        if size == VALUE_SIZE:  # Small reads depend on the number of files, which the writes change in each round.
+            batches.append(writes + cases("GET", cold, length=0.4) + cases(ABSENT, cold, absent, length=0.25))
+        else:  # Large writes can leave a backlog, which must not count toward the reads.
+            batches += [writes, cases("GET", cold, length=0.2)]
+    return batches
+
+
 def cache(given):
-    """Data ten times the cache, beside cached data and one Kvrocks node. --keys sets the size."""
-    dataset, size = Dataset(given.keys), f"{max(1, given.keys * (KEY_SIZE + VALUE_SIZE) // 10 // 2**20)}mb"
-    small = [Instance(RINGFORT, "cache")]
-    if shutil.which(KVROCKS) and not given.no_peers:
-        small.append(Instance(KVROCKS, "cache", 1))
-    more = {"cache_bytes": size, "length": 2}
-    cached = strings([Instance(RINGFORT, "main")], dataset, (16, 1), x=CACHED, length=2)
-    beyond = strings(small, dataset, (16, 1), x=BEYOND, **more)
-    cold = [case for case in strings(small, dataset, (1,), x=COLD, cold=True, **more) if "GET" in case.workload]
-    # A cold round would leave the page cache empty for the others, so those rounds come last.
-    return [cached + beyond, cold]
+    """Overwrites and reads of data ten times the cache, beside --baseline and Kvrocks. --keys scales the data."""
+    programs = [RINGFORT] + [BASELINE] * bool(given.baseline) + [KVROCKS] * bool(shutil.which(KVROCKS) and not given.no_peers)
+    cached = [Instance(program, "cached") for program in programs]
+    members = Dataset(max(1, given.keys * 3 // 10), SORTED_SET, is_sorted_set=True)
+    return [strings(cached, Dataset(max(1, given.keys // 100)), (1,), length=0.5),
+            [Case(instance, members, "ZINCRBY", ("--command", f"ZINCRBY {SORTED_SET} __number__ __number__"),
+                  requests=max(1, given.keys // 100), length=1.5) for instance in cached],
+            *[batch for size in given.value_sizes for batch in beyond_cache(programs, given, size)]]
 
 
 def latency(given):
@@ -161,17 +193,6 @@ def types(given):
     return [commands_on(pair("types", given.write_buffer // 2), given, names)]
 
 
-def values(given):
-    """The cost against the value size. Large values have fewer keys, so that all fit the cache."""
-    def dataset(size):
-        count = max(1, min(given.keys // 10, given.keys * VALUE_SIZE // size))
-        return Dataset(count, value_size=size)
-
-    def instances(size):
-        return pair(f"values of {size}", min(given.write_buffer * size // VALUE_SIZE, DEFAULT_WRITE_BUFFER))
-    return [strings(instances(size), dataset(size), (1,), x=size) for size in VALUE_SIZES]
-
-
 def nodes(_):
     """The cost against the number of nodes, with clients in proportion."""
     return []  # scaling.py measures it.
@@ -186,5 +207,5 @@ def keys(given):
 
 # The sections run in this order. `keys` is last because it grows the data that the others use.
 SECTIONS = {section.__name__: section for section in
-            (default, sequential, commands, scans, apps, cache, latency, nodes, types, values, keys)}
+            (default, sequential, commands, scans, apps, cache, latency, nodes, types, keys)}
 TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

@@ -2,34 +2,25 @@
 
 import math
 
-from . import scaling
-from .sections import BEYOND, CACHED, COLD, RINGFORT
+from . import scaling, stored
+from .sections import COLD, RINGFORT
 
-SECTIONS = ("cache", "values", "nodes")
+SECTIONS = ("cache", "nodes")
 # The assumptions, which the page states.
 DATA_GB, GETS, SETS, REPLICAS, NODES_PER_MACHINE = 200, 10000, 2000, 3, 2
-LOAD_MAX, STORED_PER_BYTE, DISK_USE_MAX, CACHE_PER_BYTE, MEMORY_PER_CACHE = 0.75, 1.3, 0.7, 0.007, 8
-DISK_STEP_GB, NODES_ASSUMED = 50, 12
+LOAD_MAX, DISK_USE_MAX, CACHE_PER_BYTE, MEMORY_PER_CACHE = 0.75, 0.7, 0.007, 8
+DISK_STEP_GB, NODES_ASSUMED, VALUE_BYTES = 50, 12, 4 << 10
 
 
 def cost_rows(runs):
     """Return (description, microseconds of a GET, those of a SET) for each part of the cost."""
-    def cost(section, command, x):
-        return round(runs[section].median(RINGFORT, f"{command} -P 1", x))
-
-    def added(section, low, high, commands=("GET", "SET")):
-        return [max(cost(section, command, high) - cost(section, command, low), 0) for command in commands]
-
-    read_us, = added("cache", BEYOND, COLD, ["GET"])
+    run, commands = runs["cache"], ("GET", "SET")
     # A larger cluster adds messages but no disk reads, so its multiple applies to the cost with cached data.
     count = min(scaling.sizes(runs["nodes"], RINGFORT), key=lambda size: abs(size - NODES_ASSUMED))
-    forwarding = [round(cost("cache", command, CACHED) * max(scaling.multiple(runs["nodes"], f"{command}, ordinary", count) - 1, 0))
-                  for command in ("GET", "SET")]
-    return [("[Data beyond the cache](../benchmarks.md#data-larger-than-the-cache), on three nodes",
-             cost("cache", "GET", BEYOND), cost("cache", "SET", BEYOND)),
-            ("Added by disk reads: one for a `GET`, and three of the same cost for a `SET`", read_us, REPLICAS * read_us),
-            ("Added by [values of 1,000 bytes](../benchmarks.md#cost-against-the-value-size) instead of 100",
-             *added("values", 100, 1000)),
+    forwarding = [round(run.mean(RINGFORT, f"{command} -P 1") * max(scaling.multiple(runs["nodes"], f"{command}, ordinary", count) - 1, 0))
+                  for command in commands]
+    return [("[Cold data](../benchmarks.md#data-larger-than-the-cache) on three nodes, with compaction",
+             *[round(run.mean(RINGFORT, command + COLD, VALUE_BYTES)) for command in commands]),
             (f"Added by [{count} nodes](../benchmarks.md#cost-against-the-number-of-nodes) instead of 3, without cluster mode",
              *forwarding)]
 
@@ -40,13 +31,14 @@ def example(runs):
     cores = (GETS * get_us + SETS * set_us) / 1e6
     nodes = math.ceil(cores / LOAD_MAX)
     machines = max(math.ceil(nodes / NODES_PER_MACHINE), REPLICAS)
-    stored_gb = DATA_GB * STORED_PER_BYTE * REPLICAS
+    space, written = (round(figure(runs["cache"], RINGFORT, VALUE_BYTES), 1) for figure in (stored.space, stored.overwritten))
+    set_reads = round(runs["cache"].mean(RINGFORT, "SET" + COLD, VALUE_BYTES, "lookups"), 1)
+    stored_gb = DATA_GB * space * REPLICAS
     each_gb = stored_gb / machines
     disk_gb, memory_gb = math.ceil(each_gb / DISK_USE_MAX), math.ceil(each_gb * CACHE_PER_BYTE * MEMORY_PER_CACHE)
     table = "\n".join(f"| {text} | {first:,} | {second:,} |" for text, first, second in [*rows, ("Sum", get_us, set_us)])
     return f"""\
-**1. CPU time.** The [benchmarks](../benchmarks.md) give the CPU time of a request, summed over all nodes. The example assumes that
-these separately measured costs add up.
+**1. CPU time.** The [benchmarks](../benchmarks.md) give these costs, summed over all nodes. Assume that they add up.
 
 | Microseconds per request | `GET` | `SET` |
 | --- | ---: | ---: |
@@ -59,12 +51,13 @@ its background threads. [Latency](../benchmarks.md#latency-against-throughput) r
 needs {cores:.1f} / {LOAD_MAX}, or {nodes} nodes. A machine with four cores runs [two nodes](instances.md), and three replicas need at least three machines.
 That makes {machines} machines, and one more for a failure.
 
-**3. Disk.** Assume that a replica takes {STORED_PER_BYTE} times the size of its data. The cluster
-then stores {DATA_GB} GB × {STORED_PER_BYTE} × {REPLICAS} = {stored_gb:.0f} GB, or {each_gb:.0f} GB on each machine after a failed one has been removed. Let the data fill
+**3. Disk.** A replica took {space} times the size of its data. The cluster
+then stores {DATA_GB} GB × {space} × {REPLICAS} = {stored_gb:.0f} GB, or {each_gb:.0f} GB on each machine after a failed one has been removed. Let the data fill
 {DISK_USE_MAX:.0%} of a disk, which leaves room for `disk-reserve`, logs and deleted data. Each disk needs {disk_gb} GB. It also serves its part of the
-{GETS:,} + {REPLICAS} × {SETS:,} lookups, or {(GETS + REPLICAS * SETS) / machines:,.0f} random reads per second.
+{GETS:,} + {set_reads:g} × {SETS:,} lookups, or {(GETS + set_reads * SETS) / machines:,.0f} random reads per second, and writes \
+{SETS * VALUE_BYTES * written * REPLICAS / machines / 2**20:.0f} MB/s.
 
-**4. Memory.** The data need not fit in memory, but [its indexes should](#memory-and-files-of-a-large-store). That takes a cache of {CACHE_PER_BYTE:.1%} of
+**4. Memory.** The data need not fit in memory, but [its indexes should](#memory-and-files-of-a-large-store). That takes a cache of at most {CACHE_PER_BYTE:.1%} of
 {each_gb:.0f} GB. The cache is an eighth of the memory, so a machine needs {memory_gb} GB.
 
 **5. Partitions.** The default of 1,024 [suffices for 100 nodes](#partitions), and this cluster has {(machines + 1) * NODES_PER_MACHINE}.

@@ -91,12 +91,13 @@ def draw_panel(title, series, axes, edges):
         yield from (f'<circle cx="{to_x(x)}" cy="{to_y(y)}" r="3.5" fill="{colour}"/>' for x, y in line)
 
 
-def draw(title, panels, x_axis, y_axis):
+def draw(title, panels, x_axis, *y_axes):
     """Return an SVG document of charts side by side. `panels` is {title: {series name: [(x, y)]}}, with positive values.
 
-    All panels have the same series, of which there are at most two."""
-    elements, width = list(legend(next(iter(panels.values())), WIDTH - 310, 155, 24)), WIDTH / len(panels)
-    for index, (name, series) in enumerate(panels.items()):
+    All panels have the same series, of which there are at most three. They share one y axis, or have one each."""
+    names = next(iter(panels.values()))
+    elements, width = list(legend(names, WIDTH - 155 * len(names), 155, 24)), WIDTH / len(panels)
+    for index, ((name, series), y_axis) in enumerate(zip(panels.items(), itertools.cycle(y_axes))):
         elements += draw_panel(name, series, (x_axis, y_axis), (index * width + LEFT, (index + 1) * width - RIGHT))
     return document(title, HEIGHT, elements)
 

@@ -1,7 +1,8 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
-from . import scaling
-from .sections import APPLICATIONS, BEYOND, CACHED, COLD, CONNECTIONS, KVROCKS, REDIS, RINGFORT, SCANS
+from . import scaling, stored
+from .sections import (ABSENT, APPLICATIONS, COLD, CONNECTIONS, KEY_SIZE, KVROCKS, LARGE_CONNECTIONS, LARGE_SIZE, REDIS,
+                       RINGFORT, SCANS, SCRUB_RATE, VALUE_SIZE)
 
 # The figure of the sections that are not about CPU time.
 FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate"}
@@ -14,9 +15,6 @@ TARGETS = {
     "scans": dict.fromkeys(SCANS, 8),
     "apps": dict.fromkeys(APPLICATIONS, 0.4),
 }
-# With data ten times the cache: multiples of Kvrocks's GET, of a cached SET, and of the bytes that Kvrocks writes.
-GET_RATIO_MAX, SET_RATIO_MAX, WRITTEN_RATIO_MAX = 1.5, 2, 1.3
-LOOKUPS_MAX = 1.1  # Per GET, over all replicas.
 TAIL_RATIO_MAX = 10  # p99.9 / p50 at half of capacity.
 
 LABELS = {
@@ -85,10 +83,10 @@ def common_conditions(runs):
     return f"The figures are medians of {found.pop()}." if len(found) == 1 else ""
 
 
-def caption(run, has_conditions=True):
+def caption(name, run, has_conditions=True):
     """State the conditions of a run, and its failed requests if there were any."""
     failed = sum(figures.get("failed", 0) for row in run.rows for figures in row["rounds"])
-    return ((f"Medians of {conditions(run)}." if has_conditions else "")
+    return ((f"{'Means' if name == 'cache' else 'Medians'} of {conditions(run)}." if has_conditions else "")
             + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
             + (f" **{failed:,} requests failed.**" if failed else ""))
 
@@ -112,13 +110,6 @@ def spread(name, run):
     return table(["Lowest and highest round", "Ringfort", REDIS, *[f"{count.capitalize()} per round" for count in work]], [
         [f"`{row['workload']}`" + ("" if row["x"] is None else f" ({row['x']})"), costs(RINGFORT, row), costs(REDIS, row),
          *[counts(row, count) for count in work]] for row in rows])
-
-
-def systems_table(run, cell):
-    workloads = run.distinct("workload")
-    return table(["", *workloads], [
-        [LABELS[system].format(**run.row(system)), *[cell(system, workload) for workload in workloads]]
-        for system in run.distinct("system")])
 
 
 def summary(runs):
@@ -153,19 +144,22 @@ def summary(runs):
 
 
 def default(run):
-    return "\n\n".join([
-        f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.",
-        systems_table(run, lambda system, workload: cost(run, system, workload)),
-        "Throughput, with the servers and the load generator on the same cores:",
-        systems_table(run, lambda system, workload: amounts([run.median(system, workload, figure="rate")], "rate"))])
+    def cell(*case):
+        return f"{cost(run, *case)}, {amounts([run.median(*case, figure='rate')], 'rate')}"
+
+    workloads = run.distinct("workload")
+    return (f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.\n\n" +
+            table(["CPU time, throughput", *workloads], [
+                [LABELS[system].format(**run.row(system)), *[cell(system, workload) for workload in workloads]]
+                for system in run.distinct("system")]))
 
 
 def beside_redis(run, title, figure):
-    """Return a table with one row per workload and value of the section's variable."""
-    return table([title, "Ringfort", REDIS], [
-        [f"`{row['workload']}`" + ("" if row["x"] is None else f", {row['x']:,} keys"),
-         *[cost(run, system, row["workload"], row["x"], figure) for system in (RINGFORT, REDIS)]]
-        for row in run.rows if row["system"] == RINGFORT])
+    """Return a table with one row per workload, and two columns for each number of keys if that varies."""
+    columns = [(system, x) for x in run.distinct("x") or [None] for system in (RINGFORT, REDIS)]
+    return table([title, *[REDIS if system == REDIS else f"Ringfort, {x:,} keys" if x else "Ringfort" for system, x in columns]],
+                 [[f"`{workload}`", *[cost(run, system, workload, x, figure) for system, x in columns]]
+                  for workload in run.distinct("workload")])
 
 
 def by_variable(run, title):
@@ -176,35 +170,32 @@ def by_variable(run, title):
 
 
 def cache(run):
-    def figures(row):
-        case = row["system"], row["workload"], row["x"]
-        cpu_us, lookups, *sizes = (run.median(*case, name) for name in ("cpu_us", "lookups", "file_bytes", "disk_bytes"))
-        return [*case, f"{number(cpu_us)} µs", f"{lookups:.2f}" if row["system"] == RINGFORT else "",
-                *[f"{size:,.0f}" for size in sizes]]
+    names, sizes = stored.system_names(run), run.distinct("x")
 
-    rows = sorted(run.rows, key=lambda row: (row["workload"], row["system"] != RINGFORT))
-    loads = {system: run.row(system, "GET -P 1", BEYOND)["load"] for system in run.distinct("system")}
+    def times(system, workload, size):
+        return f"{number(run.mean(system, workload, size))} ({number(run.mean(system, workload + COLD, size))})"
+
+    def figures(system, size):
+        return [f"**{stored.size_name(size)}**: {names[system]}" if system == RINGFORT else names[system],
+                times(system, "SET", size), times(system, "GET", size),
+                "/".join(number(run.mean(system, name + COLD, size, "disk_bytes") / 1024) for name in ("SET", "GET")),
+                "/".join(number(figure(run, system, size)) for figure in (stored.loaded, stored.overwritten)),
+                number(stored.space(run, system, size))]
+
+    others = {"Absent key, µs": lambda system: times(system, ABSENT, VALUE_SIZE)} if VALUE_SIZE in sizes else {}
+    others |= {"Cached `SET`/`GET`, µs": lambda system: "/".join(number(run.mean(system, f"{name} -P 1")) for name in ("SET", "GET")),
+               "`ZINCRBY`, µs": lambda system: number(run.mean(system, "ZINCRBY")),
+               "`ZINCRBY`, KB written": lambda system: number(run.mean(system, "ZINCRBY", figure="written") / 1024)}
+    data_mb = [run.row(RINGFORT, "SET", size)["keys"] * (KEY_SIZE + size) / 2**20 for size in sizes]
     return "\n\n".join([
-        f"{run.rows[0]['keys']:,} keys, and a cache of {run.row(RINGFORT, 'GET -P 1', BEYOND)['cache_bytes']} per node. "
-        "Per request:",
-        table(["System", "Request", "Data", "CPU time", "Lookups in RocksDB", "Bytes from files", "Bytes from the disk"],
-              [figures(row) for row in rows]),
-        table(["Loading", "Keys/s", "Bytes written per key and replica"],
-              [[system, f"{load['keys_per_s']:,}", f"{load['written']:,}"] for system, load in loads.items()])])
-
-
-def cache_verdicts(run):
-    found = [("Lookups per GET", run.median(RINGFORT, "GET -P 1", BEYOND, "lookups"), LOOKUPS_MAX)]
-    found += [(f"{workload}, multiple of a cached one",
-               run.median(RINGFORT, workload, BEYOND) / run.median(RINGFORT, workload, CACHED), SET_RATIO_MAX)
-              for workload in ("SET -P 1", "SET -P 16")]
-    if KVROCKS in run.distinct("system"):
-        found += [(f"{workload} {x}, multiple of Kvrocks",
-                   run.median(RINGFORT, workload, x) / run.median(KVROCKS, workload, x), GET_RATIO_MAX)
-                  for workload, x in (("GET -P 1", BEYOND), ("GET -P 16", BEYOND), ("GET -P 1", COLD))]
-        ours, theirs = (run.row(system, "GET -P 1", BEYOND)["load"]["written"] for system in (RINGFORT, KVROCKS))
-        found.append(("Bytes written, multiple of Kvrocks", ours / max(theirs, 1), WRITTEN_RATIO_MAX))
-    return found
+        table(["Values", "`SET`, µs", "`GET`, µs", "Cold disk reads, KB: `SET`/`GET`", "Written: load/overwrite", "Space"],
+              [figures(system, size) for size in sizes for system in names]),
+        table(["", *others], [[name, *[cell(system) for cell in others.values()]] for system, name in names.items()]),
+        f"Cached requests and `ZINCRBY`, among {run.row(RINGFORT, 'ZINCRBY')['keys']:,} members, have default sizes. Otherwise, "
+        f"`cache-bytes` is a tenth of the {number(min(data_mb))} to {number(max(data_mb))} MB of data, and "
+        f"`scrub-bytes-per-second` is {SCRUB_RATE}. From {stored.size_name(LARGE_SIZE)}, there are {LARGE_CONNECTIONS} connections."
+        + (f" Kvrocks {run.row(KVROCKS)['version']} has two asynchronous replicas, synced writes and an equal block cache, and is loaded with "
+           "`MSET`. Its buffers, files and levels shrink by the same factor as Ringfort's." if KVROCKS in names else "")])
 
 
 def latency(run):
@@ -215,9 +206,8 @@ def latency(run):
 
 
 def types(run):
-    return table(["Request", "Ringfort", "redis-server", "Multiple of Ringfort's SET", "Ringfort, requests/s"], [
+    return table(["Request", "Ringfort", "redis-server", "Ringfort, requests/s"], [
         [name, cost(run, RINGFORT, name), cost(run, REDIS, name),
-         f"{run.median(RINGFORT, name) / run.median(RINGFORT, 'SET'):.1f}×",
          number(run.median(RINGFORT, name, figure="rate"))] for name in run.distinct("workload")])
 
 
@@ -237,7 +227,6 @@ TABLES = {
     "cache": cache,
     "latency": latency,
     "types": types,
-    "values": lambda run: by_variable(run, "Bytes per value"),
     "nodes": nodes,
     "keys": lambda run: by_variable(run, "Keys"),
 }
@@ -250,7 +239,7 @@ def verdicts(name, run):
         p50, tail = (run.median(RINGFORT, "mix", 0.5, percentile) for percentile in ("p50", "p99.9"))
         found = [("p99.9 / p50 at half of capacity", tail / max(p50, 1e-4), TAIL_RATIO_MAX)]
     elif name == "cache":
-        found = cache_verdicts(run)
+        found = stored.targets(run)
     else:
         found = [(f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, x, figure), limit)
                  for workload, limit in TARGETS.get(name, {}).items() if workload in run.distinct("workload")]
@@ -261,19 +250,21 @@ def variation(name, run):
     """State how far Ringfort's rounds were from their medians, at most."""
     cases = [(RINGFORT, row["workload"], row["x"], FIGURES.get(name, "cpu_us")) for row in run.rows if row["system"] == RINGFORT]
     largest = max(abs(value / max(run.median(*case), 1e-3) - 1) for case in cases for value in run.values(*case))
-    return f"Ringfort's rounds differed from their median by up to {largest:.0%}."
+    return f"Ringfort's rounds deviated by up to {largest:.0%}."
 
 
 def for_manual(name, run, has_conditions):
     """Return the tables of a section and its caption, without the details that only a developer needs."""
-    notes = caption(run, has_conditions) + ("" if name == "latency" else f" {variation(name, run)}")
-    return f"{TABLES[name](run)}\n\n{notes.strip()}"
+    notes = caption(name, run, has_conditions)
+    if name == "latency":  # The plot has all its figures.
+        return notes.strip()
+    return f"{TABLES[name](run)}\n\n" + f"{notes} {variation(name, run)}".strip()
 
 
 def section(name, run):
     """Return the tables of a section, the spread of its rounds, its targets and its caption."""
-    targets = [[text, ratio_text(ratio), f"{limit:g}", "met" if is_met else "**missed**"]
+    targets = [[text, f"{ratio:.2f}", f"{limit:g}", "met" if is_met else "**missed**"]
                for text, ratio, limit, is_met in verdicts(name, run)]
     parts = [TABLES[name](run), "" if name in ("latency", "nodes") else spread(name, run),
-             table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(run)]
+             table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(name, run)]
     return "\n\n".join(filter(None, parts))
