@@ -244,8 +244,10 @@ static void scan_pages(struct page_reclaim *reclaim)
                                      BATCH_BYTES * FULL_BATCHES / shares};
 
     ASSERT(reclaim->next_page > PAGE_DESCRIPTOR);
-    if (env->replicas[partition_of_pages(reclaim)].self < 0) {
-        end(reclaim, true /* is_complete */);
+    uint16_t partition = partition_of_pages(reclaim);
+    if (env->replicas[partition].self < 0) {
+        /* A partition that is still being handed off can return to this node with its pages. */
+        end(reclaim, !reclaim->all->vnodes->handoffs[partition].keeps);
         return;
     }
     arena_reset(&reclaim->arena);

@@ -528,6 +528,31 @@ TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
     }
 }
 
+TEST(a_former_replica_keeps_its_candidates_for_as_long_as_its_pages)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+    struct quorum *quorum = cluster->nodes[third].quorum;
+    uint16_t partition = partition_of_key(&quorum->env, txn_cluster_key(cluster, "a"));
+    struct replica_sets sets = {.epoch = 2, .new = {2, 2, 2, {first, second}}};
+
+    create(cluster, "a", 2, 0);
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    quorum_set_replicas(cluster->nodes[first].quorum, txn_cluster_now(cluster), partition, &sets);
+    quorum_set_replicas(cluster->nodes[second].quorum, txn_cluster_now(cluster), partition, &sets);
+    sets.leaving[sets.leaving_count++] = third; /* The others will never confirm this handoff. */
+    quorum_set_replicas(quorum, txn_cluster_now(cluster), partition, &sets);
+    txn_cluster_run(cluster, 2 * LATE_MS);
+    ck_assert_uint_gt(pages_on(cluster, third), 0);
+    ck_assert_uint_gt(page_gc_pending(&quorum->page_gc), 0);
+
+    sets.leaving_count = 0;
+    quorum_set_replicas(quorum, txn_cluster_now(cluster), partition, &sets);
+    txn_cluster_run(cluster, 2 * LATE_MS);
+    ck_assert_uint_eq(pages_on(cluster, third), 0);
+    ck_assert_uint_eq(page_gc_pending(&quorum->page_gc), 0);
+    txn_cluster_free(cluster);
+}
+
 TEST(new_pages_of_a_live_collection_cause_no_check)
 {
     struct txn_cluster *cluster = cluster_of(3);
@@ -892,6 +917,7 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           a_descriptor_that_is_deleted_while_a_reclaim_finds_the_head_leads_to_its_pages,
           a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head,
           a_replica_that_becomes_responsible_collects_what_it_had_left_to_another,
+          a_former_replica_keeps_its_candidates_for_as_long_as_its_pages,
           new_pages_of_a_live_collection_cause_no_check, active_expiry_skips_the_pages_of_its_slot,
           a_new_page_is_sent_to_each_replica_once_and_so_is_its_delete,
           a_head_is_not_committed_before_its_pages_are_on_a_quorum,
