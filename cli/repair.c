@@ -24,6 +24,7 @@ struct repair {
 /* The reply to RF.VERIFY. */
 struct progress {
     long long identical, differing, unknown, elsewhere, oldest_ms, reading, damaged;
+    bool has_corrupt_file;
 };
 
 /* Parse FIRST or FIRST-LAST. */
@@ -60,15 +61,22 @@ static bool repair_parse(struct repair *repair, int count, char **arguments)
                         SLOTS_COUNT - 1, slots);
 }
 
-static long long field(const redisReply *map, const char *name)
+static const redisReply *find_field(const redisReply *map, const char *name)
 {
     for (size_t i = 0; i + 1 < map->elements; i += 2) {
         if (map->element[i]->type == REDIS_REPLY_STRING &&
             strcmp(map->element[i]->str, name) == 0) {
-            return map->element[i + 1]->integer;
+            return map->element[i + 1];
         }
     }
-    return 0;
+    return NULL;
+}
+
+static long long field(const redisReply *map, const char *name)
+{
+    const redisReply *value = find_field(map, name);
+
+    return value != NULL ? value->integer : 0;
 }
 
 /* Send `command` for the selected slots and return its reply, or NULL after printing an error. */
@@ -93,6 +101,7 @@ static bool fetch_progress(const struct repair *repair, struct redis_client *red
     if (reply == NULL) {
         return false;
     }
+    const redisReply *state = find_field(reply, "state");
     *out = (struct progress){
         .identical = field(reply, "identical"),
         .differing = field(reply, "differing"),
@@ -101,6 +110,8 @@ static bool fetch_progress(const struct repair *repair, struct redis_client *red
         .oldest_ms = field(reply, "oldest-ms"),
         .reading = field(reply, "scrubbing"),
         .damaged = field(reply, "damaged"),
+        .has_corrupt_file = state != NULL && state->type == REDIS_REPLY_STRING &&
+                            strcmp(state->str, "corrupt-file") == 0,
     };
     freeReplyObject(reply);
     return true;
@@ -116,6 +127,14 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
 
     for (;;) {
         if (!fetch_progress(repair, redis, progress)) {
+            return false;
+        }
+        if (progress->has_corrupt_file) {
+            fprintf(stderr,
+                    "ringfort repair: %s:%d has a corrupt data file. If other replicas have all "
+                    "its data, it rebuilds its store once they are up; run this again "
+                    "afterwards. Otherwise, restore a backup\n",
+                    repair->target.host, repair->target.port);
             return false;
         }
         long long now = (long long)process_now_ms();

@@ -549,7 +549,7 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
     uint32_t partitions = env->options.partitions_count;
 
     ASSERT(first <= last && last < SLOTS_COUNT);
-    *out = (struct verify_result){0};
+    *out = (struct verify_result){.has_corrupt_file = scrub->health->file_corrupt};
     for (uint32_t p = slot_partition((uint16_t)first, partitions);
          p <= slot_partition((uint16_t)last, partitions); p++) {
         if (replica_index(env, (uint16_t)p, env->options.self) >= 0) {

@@ -15,4 +15,5 @@ struct verify_result {
     uint32_t rebuilding;              /* Partitions that are corrupt or catching up. */
     uint64_t oldest_scan_ms;          /* The age of the oldest disk scan. */
     uint16_t slots[VERIFY_SLOTS_MAX]; /* The first slots that differ. */
+    bool has_corrupt_file; /* A scan has failed, so the checksums may describe unreadable data. */
 };

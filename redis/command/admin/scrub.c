@@ -38,6 +38,9 @@ static void put_number(struct reply *reply, const char *name, uint64_t value)
 /* Summarize a result. "identical-here" means that this node is not a replica of all the slots. */
 static const char *verify_state(const struct verify_result *result)
 {
+    if (result->has_corrupt_file) {
+        return "corrupt-file";
+    }
     if (result->differing > 0) {
         return "differing";
     }

@@ -183,13 +183,13 @@ def is_healed(cluster):
 
 
 def repair(cluster, node):
-    """Scrub the node. If that finds a corrupt file, the node restarts, which may interrupt the command."""
+    """Scrub the node. If that finds a corrupt file, the command fails and the node restarts."""
     log_from = len(read_text(node.log))
     try:
         run([cluster.binary, "repair", "-p", str(node.port)], ROUND_S)
-    except Failed:
-        if "this node restarts with an empty store" not in read_text(node.log)[log_from:]:
-            raise
+    except Failed as failure:
+        wait_until(lambda: "this node restarts with an empty store" in read_text(node.log)[log_from:],
+                   f"a restart explains this failure: {failure}", ROUND_S)
 
 
 class Faults:

@@ -211,13 +211,16 @@ def a_corrupt_sst_file_is_found_and_replaced(cluster, _):
     begins_anew(cluster, node, log_from, pid)
 
 
-def a_corrupt_blob_file_is_found_and_replaced(cluster, _):
+def a_corrupt_blob_file_is_found_and_replaced(cluster, given):
+    """While a peer is down, the node keeps the file, and `ringfort repair` reports it."""
     node = cluster[2]
     data_loss.write_blob_file(cluster, node)
+    cluster[0].terminate()
     log_from, pid = len(read_text(node.log)), node.pid
     data_loss.patch(data_loss.blob_files(node)[-1], 1000, b"damage")
-    with node.connect() as connection:
-        connection.call("RF.SCRUB")
+    status, output = exit_of([given.ringfort, "repair", "-p", str(node.port)], HEALED_S)
+    check(status == 1 and "has a corrupt data file" in output, output)
+    cluster[0].start()
     begins_anew(cluster, node, log_from, pid)
 
 
