@@ -104,15 +104,20 @@ static bool rejects_arguments(struct invocation *in)
            apply(in->call, &missing, &in->reply).is_done;
 }
 
-struct op read_operation(const struct invocation *in)
+uint32_t read_omitted_size_min(const struct invocation *in)
 {
     const struct options *options = in->clients->options;
+    bool may_transact = !in->has_options && consistency_is_default(in->session) &&
+                        options_has_transactions(options, in->session->database);
+
+    return may_transact ? (uint32_t)options->large_value_bytes : 0;
+}
+
+struct op read_operation(const struct invocation *in)
+{
     struct op op = operation_for_request(in, OP_GET);
 
-    if (!in->has_options && consistency_is_default(in->session) &&
-        options_has_transactions(options, in->session->database)) {
-        operation_omit_value(in->call, &op, (uint32_t)options->large_value_bytes);
-    }
+    operation_omit_value(in->call, &op, read_omitted_size_min(in));
     return op;
 }
 

@@ -7,8 +7,10 @@
 
 #include "redis/session/env.h"
 
-/* Return the operation that reads the key of a request. A large separate string is omitted if a
- * transaction can read it, which loads only the range that is needed, within the memory budget. */
+/* Return the size from which a request leaves a separate string to a transaction, which loads only
+ * the range that is needed, within the memory budget. Return 0 if it cannot use a transaction. */
+uint32_t read_omitted_size_min(const struct invocation *in);
+/* Return the operation that reads the key of a request, and omits such a string. */
 struct op read_operation(const struct invocation *in);
 /* Run a command that reads one key, such as GETRANGE. */
 enum run run_read(struct invocation *in);

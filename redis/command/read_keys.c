@@ -25,26 +25,29 @@ enum run run_exists(struct invocation *in)
     if (in->argc == 2) {
         return run_read_metadata(in);
     }
-    fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
+    struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
+    fanout->omitted_size_min = 1;
+    fanout->on_end = on_end_exists;
     fanout_pump(in->call);
     return RUN_STARTED;
 }
 
-/* If a string has pages, run the command again as a transaction and return true. */
+/* If a string has pages or was omitted, run the command again as a transaction and return true. */
 static bool moves_to_transaction(struct call *call)
 {
     const struct fanout *fanout = call->state;
     uint32_t hits = 0;
-    bool has_pages = false;
+    bool lacks_value = false;
 
     for (uint32_t i = 0; i < fanout->parts_count && !fanout->failed; i++) {
         hits += fanout->parts[i].found;
-        has_pages = has_pages || fanout->parts[i].type == VALUE_PAGED_STRING;
+        lacks_value |=
+            fanout->parts[i].type == VALUE_PAGED_STRING || fanout->parts[i].omitted_size > 0;
     }
-    if (has_pages) {
+    if (lacks_value) {
         read_again_as_transaction(call, hits, fanout->parts_count - hits);
     }
-    return has_pages;
+    return lacks_value;
 }
 
 static void on_end_mget(struct call *call)
@@ -74,6 +77,7 @@ enum run run_mget(struct invocation *in)
 
     invocation_keep_args(in);
     fanout->on_found = fanout_keep_string;
+    fanout->omitted_size_min = read_omitted_size_min(in);
     fanout->on_end = on_end_mget;
     fanout_pump(in->call);
     return RUN_STARTED;

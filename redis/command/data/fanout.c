@@ -73,8 +73,8 @@ static void start_part(struct call *call, uint32_t index)
 
     if (fanout->kind == OP_SET) {
         op.value = part->value;
-    } else if (fanout->kind == OP_GET && fanout->on_found == NULL) {
-        operation_omit_value(call, &op, 1);
+    } else if (fanout->kind == OP_GET) {
+        operation_omit_value(call, &op, fanout->omitted_size_min);
     }
     fanout->in_flight++;
     operation_start(call, index, &op);
@@ -176,6 +176,7 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     part->written = call->writes && result->dot.counter != 0 ? result->timestamp : 0;
     part->found = result->found;
     part->type = result->type;
+    part->omitted_size = result->omitted_size;
     count_timeout(call, result);
     if (call->writes) {
         outcome_record_write(call, result);

@@ -21,7 +21,8 @@ struct fanout_part {
     struct bytes key;   /* The stored key. */
     struct bytes value; /* The value to write (MSET), or the value read (MGET). */
     enum outcome outcome;
-    uint64_t written; /* The timestamp of the version that a write has made; 0: none. */
+    uint64_t written;      /* The timestamp of the version that a write has made; 0: none. */
+    uint32_t omitted_size; /* Of a separate value that the read has omitted; 0: none. */
     bool found;
     uint8_t type; /* The enum value_type that was found. Only a string is kept in `value`. */
 };
@@ -34,6 +35,7 @@ struct fanout {
     uint32_t next;                  /* The index of the next part to start. */
     uint32_t timeouts;              /* The number of parts that timed out. */
     enum op_kind kind;              /* The operation of every part. */
+    uint32_t omitted_size_min;      /* OP_GET: see operation_omit_value. */
     bool pumping;                   /* fanout_pump is running. */
     bool failed;                    /* `first_failure` is set. */
     bool try_all;                   /* Start every part, regardless of timeouts. */

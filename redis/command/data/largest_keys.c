@@ -43,7 +43,8 @@ static void on_found(struct call *call, struct fanout_part *part, const struct o
     struct fanout *fanout = call->state;
     struct measured *measured = ARENA_ARRAY(&fanout->arena, struct measured, 1);
 
-    measured->size = value_logical_size(part->key, result->type, result->value);
+    measured->size =
+        value_logical_size(part->key, result->type, result->value) + result->omitted_size;
     measured->expiry_ms = result->expiry_ms;
     part->value = (struct bytes){(const uint8_t *)measured, sizeof(*measured)};
 }
@@ -114,6 +115,7 @@ static void on_candidates(struct call *call, const struct survey_item *items, si
     }
     struct fanout *fanout = fanout_new(call, count);
     fanout->kind = OP_GET;
+    fanout->omitted_size_min = 1;
     fanout->on_found = on_found;
     fanout->on_end = on_end;
     for (uint32_t i = 0; i < count; i++) {
