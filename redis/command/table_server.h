@@ -228,7 +228,7 @@
     {"memory|usage", -3, {READ, NO_LOOKUP}, "readonly", "read slow", 2, 2, 1, "RO", "",
      "4.0.0", "server",
      "Returns the logical size of a key, which is what it adds to used_memory.",
-     "key:key [SAMPLES=count:integer]", PATH_READ, run_read_head, 0, apply_memory_usage},
+     "key:key [SAMPLES=count:integer]", PATH_READ, run_read_metadata, 0, apply_memory_usage},
     {"module", -2, {CONTAINER}, "", "slow", 0, 0, 0, NULL, "", "4.0.0", "server",
      "Exists for compatibility. Ringfort does not load modules.",
      "", PATH_HANDLER, NULL, 0},

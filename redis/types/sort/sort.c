@@ -350,7 +350,7 @@ void apply_sort(struct data_call *call)
     if (!parse_options(&sort)) {
         return;
     }
-    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
+    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP | DATA_METADATA);
     if (key.found && !select_items(&sort, &key, &items)) {
         return;
     }

@@ -370,7 +370,7 @@ void apply_bitop(struct data_call *call)
         !data_check_size(call->reply, call->context->host.options, size)) {
         return;
     }
-    struct data_key key = data_get(call, call->argv[2], 0);
+    struct data_key key = data_get(call, call->argv[2], DATA_METADATA);
     if (size > 0) {
         key.value = (struct txn_value){.type = VALUE_STRING};
         struct string_value result = string_value_of(call, &key);

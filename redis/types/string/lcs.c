@@ -163,8 +163,8 @@ void lcs_reply(struct reply *reply, const struct bytes *argv, uint32_t argc, str
 
 void apply_lcs(struct data_call *call)
 {
-    const struct data_key a = data_get(call, call->argv[1], DATA_LOOKUP);
-    const struct data_key b = data_get(call, call->argv[2], DATA_LOOKUP);
+    const struct data_key a = data_get(call, call->argv[1], DATA_LOOKUP | DATA_METADATA);
+    const struct data_key b = data_get(call, call->argv[2], DATA_LOOKUP | DATA_METADATA);
 
     if (!value_type_is_string(a.value.type) || !value_type_is_string(b.value.type)) {
         reply_error(call->reply, "ERR The specified keys must contain string values");

@@ -335,7 +335,7 @@ void apply_delex(struct data_call *call)
         reply_error(call->reply, "ERR wrong number of arguments for 'delex' command");
         return;
     }
-    const struct data_key key = data_get(call, call->argv[1], 0);
+    const struct data_key key = data_get(call, call->argv[1], DATA_METADATA);
     if (call->argc == 2 || !key.found) {
         delete_if(call, &key, call->argc == 2);
         return;

@@ -56,7 +56,7 @@ static bool open_inputs(struct data_call *call, uint32_t at, struct request *req
     request->inputs_count = (uint32_t)count;
     request->inputs = ARENA_ARRAY(data_arena(call), struct input, request->inputs_count);
     for (uint32_t i = 0; i < request->inputs_count; i++) {
-        struct data_key key = data_get(call, call->argv[at + 1 + i], DATA_LOOKUP);
+        struct data_key key = data_get(call, call->argv[at + 1 + i], DATA_LOOKUP | DATA_METADATA);
         struct input *input = &request->inputs[i];
         *input = (struct input){.has_scores = key.value.type == VALUE_ZSET, .weight = 1};
         if (!key.found) {
