@@ -144,6 +144,13 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
         }
     }
     const struct dotset *own = vector_of(sim, node, partition);
+    /* The check runs after the step. If a rebuild has begun its second pass later in that step, the
+     * vector on which the collection relied has been emptied. */
+    if (own != NULL && own->count == 0 &&
+        quorum_transfer_reason(node_quorum(sim->nodes[node].core), (uint16_t)partition) ==
+            TRANSFER_DATA_LOSS) {
+        return;
+    }
     for (const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(key));
          own != NULL && dot != NULL; dot = dot->next_of_key) {
         bool same_boot = sim->nodes[dot->node].boots == dot->boots;
