@@ -354,8 +354,11 @@ static rocksdb_block_based_table_options_t *table_options(const struct rocks_db 
     rocksdb_block_based_options_set_filter_policy(
         table, rocksdb_filterpolicy_create_ribbon_hybrid(BLOOM_BITS_PER_KEY, LAST_LEVEL));
     /* A value that does not fit begins a new block. The last metadata of a file would otherwise
-     * share its block with the first separate payload. */
-    rocksdb_block_based_options_set_block_size_deviation(table, 99);
+     * share its block with the first separate payload. RocksDB also shrinks the partitions of a
+     * filter by this percentage, so the setting suits only whole filters. */
+    if (!is_cached) {
+        rocksdb_block_based_options_set_block_size_deviation(table, 99);
+    }
     rocksdb_block_based_options_set_whole_key_filtering(table, 1);
     rocksdb_block_based_options_set_format_version(table, TABLE_FORMAT);
     rocksdb_block_based_options_set_checksum(table, CHECKSUM_XXH3);
