@@ -153,10 +153,10 @@ void plan_keep(struct plan *plan, const struct place *current)
                                                    sizeof(plan->members[0]), plan_compare);
         of[c] = found != NULL ? (uint16_t)(found - plan->members) : PLAN_VACANT;
     }
-    plan->former_count = place_replicas_count(current);
+    plan->former_count = current->replicas_count;
     plan->former = mem_alloc_zero(plan->partitions_count, plan->former_count * sizeof(uint16_t));
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
-        const uint16_t *replicas = place_replicas(current, p);
+        const uint16_t *replicas = &current->replicas[(size_t)p * plan->former_count];
         for (unsigned i = 0, kept = 0; i < plan->former_count; i++) {
             uint16_t m = plan->former[(size_t)p * plan->former_count + i] = of[replicas[i]];
             if (m != PLAN_VACANT && kept < plan->replicas_count &&
