@@ -196,9 +196,8 @@ static bool copy_result(const struct planner *planner, uint64_t digest, struct p
     return false;
 }
 
-/* The running computation may be that of another caller, who may never return. Whoever needs the
- * planner therefore continues it. With more than PLANNER_RESULTS_MAX callers at a time, a result
- * can be replaced before its caller returns, so the owner of the planner must admit no more. */
+/* The caller that started the running computation may not call again. Every call therefore
+ * continues that computation, even if it needs another target. */
 static bool plan_in_slices(const struct configuration *configuration, struct planner *planner,
                            struct place *target)
 {
