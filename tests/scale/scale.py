@@ -53,6 +53,10 @@ class SlotLink:
         slot = binascii.crc_hqx(command[1].encode(), 0) % SLOTS
         for _ in range(REDIRECTS_MAX):
             reply = self.link(self.owners[slot]).call(*command)
+            if isinstance(reply, Error) and reply.word() == "CLUSTERDOWN":
+                # A node that has just started refuses the request. The next one uses a new slot map.
+                self.close()
+                return [Error(f"TRYAGAIN {reply}")]
             if not isinstance(reply, Error) or reply.word() != "MOVED":
                 return [reply]
             host, port = reply.split()[2].rsplit(":", 1)
