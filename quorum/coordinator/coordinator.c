@@ -259,7 +259,7 @@ static enum load_need need_of(const struct request *request)
     if (request->needs_payload || op->want_old) {
         return LOAD_WHOLE;
     }
-    if (op->kind == OP_GET && op->omitted_size_min > 0) {
+    if ((op->kind == OP_GET || op->kind == OP_CAUSAL_GET) && op->omitted_size_min > 0) {
         return LOAD_METADATA;
     }
     return replaces ? LOAD_TO_CHANGE : LOAD_WHOLE;

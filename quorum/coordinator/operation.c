@@ -107,6 +107,7 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
         version_payload_size(winner) >= request->op.omitted_size_min) {
         result->omitted_size = (uint32_t)version_payload_size(winner);
         result->value = (struct bytes){NULL, 0};
+        result->siblings_count = 0;
     } else if (request->op.kind == OP_GET || request->op.want_old) {
         struct version shown = *winner;
         if (winner->kind != VERSION_CONVERGENT) { /* Add the counters. */

@@ -77,7 +77,7 @@ struct op {
     struct bytes value;
     const struct seen_dot *context;
     uint32_t context_count;
-    /* OP_GET: a separate value of at least this size need not be loaded or returned; 0: none. */
+    /* A read: a separate value of at least this size need not be loaded or returned; 0: none. */
     uint32_t omitted_size_min;
     enum op_step step;
     struct rank rank;

@@ -2,6 +2,7 @@
 
 #include "redis/command/convergent.h"
 #include "redis/command/data/access_time.h"
+#include "redis/command/data/large_read.h"
 #include "redis/command/transact.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -69,9 +70,11 @@ void read_pages(struct call *call, uint64_t size)
 
 static void on_read(struct call *call, uint32_t part, const struct op_result *result)
 {
-    struct reply reply = call_reply(call);
-
     ASSERT(part == 0);
+    if (large_read_fetch_omitted(call, OP_GET, result)) {
+        return;
+    }
+    struct reply reply = call_reply(call);
     if (call_reply_if_refused(call, &reply) || !outcome_check(&reply, result, false)) {
         call_finish(call);
         return;
@@ -104,23 +107,6 @@ static bool rejects_arguments(struct invocation *in)
            apply(in->call, &missing, &in->reply).is_done;
 }
 
-uint32_t read_omitted_size_min(const struct invocation *in)
-{
-    const struct options *options = in->clients->options;
-    bool may_transact = !in->has_options && consistency_is_default(in->session) &&
-                        options_has_transactions(options, in->session->database);
-
-    return may_transact ? (uint32_t)options->large_value_bytes : 0;
-}
-
-struct op read_operation(const struct invocation *in)
-{
-    struct op op = operation_for_request(in, OP_GET);
-
-    operation_omit_value(in->call, &op, read_omitted_size_min(in));
-    return op;
-}
-
 static enum run start_read(struct invocation *in, const struct op *op, bool checks_arguments)
 {
     invocation_keep_args(in);
@@ -129,7 +115,7 @@ static enum run start_read(struct invocation *in, const struct op *op, bool chec
 
 enum run run_read(struct invocation *in)
 {
-    const struct op op = read_operation(in);
+    const struct op op = large_read_operation(in, OP_GET);
 
     return start_read(in, &op, in->argc > 2);
 }
@@ -144,7 +130,7 @@ enum run run_read_metadata(struct invocation *in)
 
 enum run run_read_head(struct invocation *in)
 {
-    const struct op op = read_operation(in);
+    const struct op op = large_read_operation(in, OP_GET);
 
     return start_read(in, &op, in->argc > 2 && in->command->arity != 3);
 }

@@ -2,16 +2,12 @@
  * function.
  *
  * The record that the read returns is all of a small string or collection. A command that needs a
- * page, or the bytes of a separate string of large-value-bytes, becomes a transaction. */
+ * page, or the bytes of a separate string of large-value-bytes, becomes a transaction (but see
+ * data/large_read.h). */
 #pragma once
 
 #include "redis/session/env.h"
 
-/* Return the size from which a request leaves a separate string to a transaction, which loads only
- * the range that is needed, within the memory budget. Return 0 if it cannot use a transaction. */
-uint32_t read_omitted_size_min(const struct invocation *in);
-/* Return the operation that reads the key of a request, and omits such a string. */
-struct op read_operation(const struct invocation *in);
 /* Run a command that reads one key, such as GETRANGE. */
 enum run run_read(struct invocation *in);
 /* Do the same for a command such as TTL, which needs no bytes of a string. */

@@ -1,6 +1,7 @@
 #include "redis/command/read_keys.h"
 
 #include "redis/command/data/fanout.h"
+#include "redis/command/data/large_read.h"
 #include "redis/command/read.h"
 #include "redis/session/invocation.h"
 #include "redis/types/string/lcs.h"
@@ -32,27 +33,30 @@ enum run run_exists(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* If a string has pages or was omitted, run the command again as a transaction and return true. */
-static bool moves_to_transaction(struct call *call)
+/* If a string has pages or was omitted, continue as large_read.h describes, and return true. */
+static bool reads_again(struct call *call)
 {
     const struct fanout *fanout = call->state;
     uint32_t hits = 0;
-    bool lacks_value = false;
+    uint64_t omitted_size = 0;
+    bool has_pages = false;
 
     for (uint32_t i = 0; i < fanout->parts_count && !fanout->failed; i++) {
         hits += fanout->parts[i].found;
-        lacks_value |=
-            fanout->parts[i].type == VALUE_PAGED_STRING || fanout->parts[i].omitted_size > 0;
+        omitted_size += fanout->parts[i].omitted_size;
+        has_pages |= fanout->parts[i].type == VALUE_PAGED_STRING;
     }
-    if (lacks_value) {
+    if (omitted_size > 0 && call->fetches_omitted) {
+        call_await_fetch(call, omitted_size, fanout_fetch_omitted);
+    } else if (omitted_size > 0 || has_pages) {
         read_again_as_transaction(call, hits, fanout->parts_count - hits);
     }
-    return lacks_value;
+    return omitted_size > 0 || has_pages;
 }
 
 static void on_end_mget(struct call *call)
 {
-    if (moves_to_transaction(call)) {
+    if (reads_again(call)) {
         return;
     }
     struct fanout *fanout = call->state;
@@ -77,7 +81,7 @@ enum run run_mget(struct invocation *in)
 
     invocation_keep_args(in);
     fanout->on_found = fanout_keep_string;
-    fanout->omitted_size_min = read_omitted_size_min(in);
+    fanout->omitted_size_min = large_read_prepare(in, OP_GET);
     fanout->on_end = on_end_mget;
     fanout_pump(in->call);
     return RUN_STARTED;
@@ -85,7 +89,7 @@ enum run run_mget(struct invocation *in)
 
 static void on_end_lcs(struct call *call)
 {
-    if (moves_to_transaction(call)) {
+    if (reads_again(call)) {
         return;
     }
     const struct fanout *fanout = call->state;
@@ -112,6 +116,7 @@ enum run run_lcs(struct invocation *in)
     invocation_keep_args(in);
     fanout->kind = OP_GET;
     fanout->on_found = fanout_keep_string;
+    fanout->omitted_size_min = large_read_prepare(in, OP_GET);
     fanout->on_end = on_end_lcs;
     fanout_set_key(in->call, &fanout->parts[0], in->argv[1]);
     fanout_set_key(in->call, &fanout->parts[1], in->argv[2]);

@@ -1,5 +1,6 @@
 #include "redis/command/string.h"
 
+#include "redis/command/data/large_read.h"
 #include "redis/command/read.h"
 #include "redis/rdb/scalar.h"
 #include "redis/session/invocation.h"
@@ -29,6 +30,9 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
         read_pages(call, string_value_peek_size(result->value));
         return;
     }
+    if (large_read_fetch_omitted(call, OP_GET, result)) {
+        return;
+    }
     if (result->outcome == OUTCOME_DONE && result->omitted_size > 0) {
         read_pages(call, result->omitted_size);
         return;
@@ -42,7 +46,7 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
 
 enum run run_get(struct invocation *in)
 {
-    const struct op op = read_operation(in);
+    const struct op op = large_read_operation(in, OP_GET);
 
     invocation_keep_args(in);
     return operation_run(in, &op, on_get);

@@ -14,13 +14,16 @@ enum {
     RETAINED_BYTES = 1024,        /* Memory that each buffer of a pooled call keeps. */
     COUNTED_REQUEST_BYTES = 1024, /* requests-max bounds the sum of smaller requests. */
     SHARED_REPLY_MIN = 64 * 1024,
-    TYPICAL_DECAY = 8, /* typical_bytes loses an eighth with each call. */
+    FETCH_BYTES_MAX = 2 * VALUE_RECORD_MAX, /* No further fetch begins beyond this sum. */
+    TYPICAL_DECAY = 8,                      /* typical_bytes loses an eighth with each call. */
 };
 
 struct calls {
     struct list pool;
-    struct list sleeping; /* Sorted by wake_ns. */
-    struct timer timer;   /* Wakes the first of them. */
+    struct list sleeping;      /* Sorted by wake_ns. */
+    struct timer timer;        /* Wakes the first of them. */
+    struct list awaiting_room; /* For a fetch, oldest first. They use their sleep_link. */
+    uint64_t fetch_bytes;      /* Of the calls that are fetching. */
     uint32_t count, pool_count;
 };
 
@@ -34,6 +37,7 @@ struct calls *calls_new(struct clients *clients)
 
     list_init(&calls->pool);
     list_init(&calls->sleeping);
+    list_init(&calls->awaiting_room);
     calls->timer = (struct timer){.fire = on_timer, .context = clients};
     return calls;
 }
@@ -41,6 +45,9 @@ struct calls *calls_new(struct clients *clients)
 void calls_free(struct clients *clients)
 {
     LIST_FOR_SAFE (item, after, &clients->calls->sleeping) {
+        call_free(CONTAINER_OF(item, struct call, sleep_link));
+    }
+    LIST_FOR_SAFE (item, after, &clients->calls->awaiting_room) {
         call_free(CONTAINER_OF(item, struct call, sleep_link));
     }
     LIST_FOR_SAFE (item, after, &clients->calls->pool) {
@@ -282,11 +289,62 @@ static bool holds_large_reply(struct session *session)
     return session->backlog.unread_bytes > 0;
 }
 
+static void on_room(struct call *call)
+{
+    if (call->session != NULL) {
+        call->on_fetch(call);
+    } else {
+        call_finish(call);
+    }
+}
+
+static void begin_fetches(struct clients *clients)
+{
+    struct calls *calls = clients->calls;
+
+    while (!list_empty(&calls->awaiting_room) && calls->fetch_bytes < FETCH_BYTES_MAX) {
+        struct call *call = CONTAINER_OF(calls->awaiting_room.next, struct call, sleep_link);
+        list_remove(&call->sleep_link);
+        calls->fetch_bytes += call->fetch_bytes;
+        call->is_fetching = true;
+        call_sleep(call, clients->now.ns, on_room);
+    }
+}
+
+static void end_fetch(struct call *call)
+{
+    if (call->is_fetching) {
+        call->is_fetching = false;
+        call->clients->calls->fetch_bytes -= call->fetch_bytes;
+        begin_fetches(call->clients);
+    }
+}
+
+static void await_room(struct call *call)
+{
+    list_init(&call->sleep_link);
+    list_push_back(&call->clients->calls->awaiting_room, &call->sleep_link);
+    begin_fetches(call->clients);
+}
+
+void call_await_fetch(struct call *call, uint64_t size, void (*on_fetch)(struct call *))
+{
+    /* Even a small value awaits its turn, so that coalesced reads are repeated in their order. */
+    bool waits = call_await_turn(call, MAX(size, (uint64_t)SHARED_REPLY_MIN), await_room);
+
+    call->fetch_bytes = size;
+    call->on_fetch = on_fetch;
+    if (!waits) {
+        await_room(call);
+    }
+}
+
 bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct call *))
 {
     struct session *session = call->session;
 
     ASSERT(call->pending == 0);
+    end_fetch(call);
     if (size < SHARED_REPLY_MIN || session == NULL || multi_queue_is_running(session->multi) ||
         (call_is_oldest(call) && !holds_large_reply(session))) {
         return false;
@@ -371,6 +429,7 @@ void call_finish(struct call *call)
     ASSERT(!call->done);
     ASSERT(call->pending == 0);
     call->done = true;
+    end_fetch(call);
     if (call->ticket.turns != NULL) {
         admission_on_done(&call->ticket, call_reply_size(call));
     }

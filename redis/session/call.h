@@ -39,12 +39,15 @@ struct call {
     bool done, failed;             /* The reply is complete; the reply has an error. */
     bool timed_out;       /* This call, or the one before it on its key, found no quorum in time. */
     bool lacks_memory;    /* call_claim has failed. */
+    bool is_fetching;     /* call_await_fetch has given it room. */
     bool awaits_turn;     /* See call_await_turn. */
+    bool fetches_omitted; /* The handler repeats a read that omits its value. */
     bool adds_data;       /* maxmemory.c */
     uint8_t fallbacks;    /* The most fallback acknowledgements among its writes. */
     uint32_t pending;     /* Operations in flight. */
     uint64_t value_bytes; /* The largest value that the call has read or written. */
     uint64_t kept_bytes;  /* Values that the handler keeps for the reply; see call_keep_bytes. */
+    uint64_t fetch_bytes; /* See call_await_fetch. */
     uint64_t request_bytes;     /* See call_count_request. */
     struct budget_claim claim;  /* See call_claim. */
     const char *exceeded_limit; /* The name of a limit that the reply would exceed, or NULL. */
@@ -72,6 +75,7 @@ struct call {
     /* The handler sets the remaining fields. */
     void (*on_op)(struct call *, uint32_t part, const struct op_result *);
     void (*on_wake)(struct call *);
+    void (*on_fetch)(struct call *);
     void *state;                    /* What the callbacks need; see call_set_state. */
     void (*on_free)(struct call *); /* Releases what `state` owns. May be NULL. */
 };
@@ -120,6 +124,10 @@ void call_reply_trace(struct call *call, struct bytes trace);
 /* Return false if the call may fetch a reply of `size` bytes now. Otherwise call `on_wake` when the
  * client has read the earlier replies, so that a pipeline holds one large value at a time. */
 bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct call *));
+/* Call `on_fetch` in a later event, when the call may fetch values of `size` bytes outside a
+ * transaction. The call awaits its turn, and then room among the fetches of all sessions, which it
+ * keeps until it finishes or awaits a turn again. If its client leaves first, the call ends. */
+void call_await_fetch(struct call *call, uint64_t size, void (*on_fetch)(struct call *));
 /* Return true if a reply or a call may be waiting for the client to read. */
 bool calls_are_held(const struct session *session);
 /* Send the large replies that have waited for the client to read, as far as it has. */

@@ -170,7 +170,8 @@ static bool accept_guarded_result(const struct guarded_op *guarded, const struct
     struct guarantees *guarantees = call->session == NULL ? NULL : call->session->guarantees;
     const struct op *op = &guarded->op;
 
-    if (guarantees == NULL || result->outcome != OUTCOME_DONE) {
+    /* A read that has omitted its value will be repeated. */
+    if (guarantees == NULL || result->outcome != OUTCOME_DONE || result->omitted_size > 0) {
         return true;
     }
     struct observation observation = observation_of(call, guarded, result);
@@ -528,7 +529,7 @@ enum run operation_run(struct invocation *in, const struct op *op,
 
 void operation_omit_value(const struct call *call, struct op *op, uint32_t size_min)
 {
-    if (call->session != NULL && call->session->guarantees == NULL) {
+    if (call->fetches_omitted || (call->session != NULL && call->session->guarantees == NULL)) {
         op->omitted_size_min = size_min;
     }
 }
@@ -585,7 +586,7 @@ static void start(struct call *call, uint32_t part, const struct op *op, struct 
         call->on_op(call, part, &busy);
         return;
     }
-    entry->op.is_lookup = is_lookup(call, op);
+    entry->op.is_lookup = is_lookup(call, op) && !call->is_fetching;
     entry->op.kind = op->kind;
     entry->op.use = use;
     entry->op.guarded = guard_op(call, &sent);

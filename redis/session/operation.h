@@ -24,8 +24,8 @@ MUST_CHECK bool operation_check_value(struct invocation *in, uint64_t size);
 /* Start a handler's only operation, with `on_op` as its callback, and return RUN_STARTED. */
 enum run operation_run(struct invocation *in, const struct op *op,
                        void (*on_op)(struct call *, uint32_t, const struct op_result *));
-/* Let an OP_GET of `call` omit a separate value of at least `size_min` bytes, unless the session
- * guarantees need its digest. */
+/* Let a read of `call` omit a separate value of at least `size_min` bytes. Session guarantees need
+ * the digest of the value, so they allow that only with call->fetches_omitted. */
 void operation_omit_value(const struct call *call, struct op *op, uint32_t size_min);
 /* Start an operation. call->on_op receives `part` and the result. `op` is borrowed for this call.
  */

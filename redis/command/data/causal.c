@@ -1,6 +1,7 @@
 #include "redis/command/data/causal.h"
 
 #include "quorum/record/rank.h"
+#include "redis/command/data/large_read.h"
 #include "redis/resp/causal_token.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -63,9 +64,12 @@ static void reply_sibling(struct reply *reply, const struct version *version, in
 static void on_rf_get(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct clients *clients = call->clients;
-    struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
+    if (large_read_fetch_omitted(call, OP_CAUSAL_GET, result)) {
+        return;
+    }
+    struct reply reply = call_reply(call);
     if (outcome_check(&reply, result, false)) {
         uint32_t argc;
         struct bytes name = command_args_unpack(&clients->arena, buf_bytes(&call->args), &argc)[1];
@@ -92,7 +96,7 @@ static void on_rf_get(struct call *call, uint32_t part, const struct op_result *
 
 enum run run_rf_get(struct invocation *in)
 {
-    struct op op = operation_for_request(in, OP_CAUSAL_GET);
+    struct op op = large_read_operation(in, OP_CAUSAL_GET);
 
     invocation_keep_args(in); /* The context token in the reply is bound to the key. */
     return operation_run(in, &op, on_rf_get);

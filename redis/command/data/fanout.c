@@ -110,12 +110,23 @@ void fanout_pump(struct call *call)
             }
             return;
         }
-        start_part(call, fanout->next++);
+        uint32_t index = fanout->next++;
+        if (!call->is_fetching || fanout->parts[index].omitted_size > 0) {
+            start_part(call, index);
+        }
     }
     fanout->pumping = false;
     if (fanout->in_flight == 0) {
         fanout->on_end(call);
     }
+}
+
+void fanout_fetch_omitted(struct call *call)
+{
+    struct fanout *fanout = call->state;
+
+    fanout->next = fanout->omitted_size_min = 0;
+    fanout_pump(call);
 }
 
 /* ---- Results ---- */

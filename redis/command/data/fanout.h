@@ -55,6 +55,8 @@ struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind
 /* Start parts up to the concurrency limit. After the last part, call on_end, which may happen
  * before this function returns and may free the call. */
 void fanout_pump(struct call *call);
+/* The callback of call_await_fetch: read the omitted values, and then call `on_end` again. */
+void fanout_fetch_omitted(struct call *call);
 /* The on_found that keeps the value of a string. */
 void fanout_keep_string(struct call *call, struct fanout_part *part,
                         const struct op_result *result);

@@ -93,6 +93,26 @@ def a_pipeline_reads_more_than_the_output_limit(binary):
             wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the reads have begun")
 
 
+def reads_without_transactions_fetch_one_large_value_at_a_time(binary):
+    options = {"client-output-max-bytes": 4 * LARGE, "client-pause-bytes": LARGE // 4, "request-timeout-ms": 30000}
+    value, keys = value_of(LARGE), [f"k{i}" for i in range(24)]
+    weak = ("RF.WITH", "consistency", "quorum")
+    with Cluster(binary, 1, options) as cluster:
+        for node in cluster[0], cluster.add_router():
+            with node.connect(60) as client:
+                def each(*words, last=()):
+                    return client.pipeline([(*words, key, *last) for key in keys])
+
+                check_equal(each("SET", last=[value]), ["OK"] * len(keys), "SET")
+                check(each(*weak, "GET") == [value] * len(keys), "GET")
+                check(each(*weak, "GETRANGE", last=(1, -1)) == [value[1:]] * len(keys), "GETRANGE")
+                check(each(*weak, "MGET", "absent") == [[None, value]] * len(keys), "MGET")
+                check(all(reply[3][0][1] == value for reply in each("RF.GET")), "RF.GET")
+                check(isinstance(client.call("RF.SESSION"), bytes), "RF.SESSION")
+                check(each("GET") == [value] * len(keys), "GET with session guarantees")
+                check_equal(int(client.info("stats")["keyspace_hits"]), 5 * len(keys), "each read counts once")
+
+
 def a_client_that_does_not_read_holds_few_values(binary):
     value, keys = value_of(4 * LARGE), [f"k{i}" for i in range(16)]
     with Cluster(binary, 1, {"client-pause-bytes": LARGE // 4}) as cluster, cluster[0].connect(60) as client:
@@ -242,7 +262,7 @@ def body():
         ], cluster)
     run_claims([a_deleted_value_leaves_no_record], given)
     run_claims([a_pipeline_reads_more_than_the_output_limit, a_client_that_does_not_read_holds_few_values,
-                restored_and_imported_strings_are_ordinary_strings,
+                reads_without_transactions_fetch_one_large_value_at_a_time, restored_and_imported_strings_are_ordinary_strings,
                 records_of_any_size_reach_a_replica_that_was_down], given.ringfort)
 
 

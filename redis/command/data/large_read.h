@@ -1,0 +1,18 @@
+/* redis/command/data/large_read.h - bounds the memory of reads that find large strings.
+ *
+ * The size of a value is unknown when its read is admitted. The first read therefore omits a
+ * separate string of large-value-bytes or more. A transaction then loads the range that is needed,
+ * within the memory budget. If the consistency of the request allows no transaction, the read is
+ * instead repeated when there is room for the whole value (call_await_fetch). */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Set call->fetches_omitted for a request that reads with `kind`, which is OP_GET or OP_CAUSAL_GET.
+ * Return the size from which its first read omits a separate string. */
+uint32_t large_read_prepare(const struct invocation *in, enum op_kind kind);
+/* Do that, and return the operation that reads the key of the request. */
+struct op large_read_operation(const struct invocation *in, enum op_kind kind);
+/* If that operation has omitted a value which no transaction can load, repeat it with the same
+ * callback, and return true. The arguments of the call must have been kept. */
+bool large_read_fetch_omitted(struct call *call, enum op_kind kind, const struct op_result *result);
