@@ -2,7 +2,7 @@
 """Runs every campaign on one commit, and writes docs/internals/qualification.md.
 
 The same command resumes after an interruption, and a larger --minutes continues a finished run. After any change of the
-code, the qualification must begin again. The exit status is 0 if every step has run and every failure has an explanation.
+code, the qualification must begin again. The exit status is 0 if every step has run and none has failed.
 """
 
 import argparse
@@ -188,12 +188,6 @@ class Qualification:
             print(f"   {f'FAILED ({numbers}); see {log.relative_to(self.root)}' if numbers else 'passed'} "
                   f"after {report.duration(took)}. {report.amount([run])}", flush=True)
 
-    def explain(self, number, text):
-        found = [failure for _, failure in self.record.failures() if str(failure.number) == number]
-        if not found:
-            raise Refusal(f"there is no failure {number}; {PAGE} lists the failures")
-        found[0].explanation = text
-
     def save(self):
         self.record.save(self.path)
         (self.root / PAGE).write_text(report.page(self.record, self.steps))
@@ -205,7 +199,6 @@ def arguments(words):
                         help="repeat the timed steps until all steps together have taken this long (default: %(default)s)")
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--restart", action="store_true", help="discard the record, and begin again on the current commit")
-    action.add_argument("--explain", nargs=2, metavar=("FAILURE", "TEXT"), help="add the cause of a failure to the report")
     action.add_argument("--list", action="store_true", help="show the steps and their commands")
     return parser.parse_args(words)
 
@@ -220,14 +213,11 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
         return 0
     try:
         qualification = Qualification(root, steps)
-        if given.restart or not (given.explain or qualification.path.exists()):
+        if given.restart or not qualification.path.exists():
             qualification.begin()
         else:
             qualification.load()
-        if given.explain:
-            qualification.explain(*given.explain)
-        else:
-            qualification.run(60 * given.minutes)
+        qualification.run(60 * given.minutes)
     except Refusal as refusal:
         print(f"qualify: {refusal}", file=sys.stderr)
         return 2
@@ -235,9 +225,9 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
         print("\nInterrupted. The same command resumes with this step.", file=sys.stderr)
         return 130
     qualification.save()
-    sentence, is_complete = report.verdict(qualification.record, steps)
+    sentence, has_passed = report.verdict(qualification.record, steps)
     print(f"{sentence} See {PAGE}.")
-    return 0 if is_complete else 1
+    return 0 if has_passed else 1
 
 
 if __name__ == "__main__":

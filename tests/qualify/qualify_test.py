@@ -45,13 +45,12 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual((self.root / "build/good").read_text(), "ran\n")
         self.assertIn("| 3 passed, 0 failed | Passed |", self.page())
 
-    def test_each_failure_needs_an_explanation(self):
+    def test_each_failure_is_reported_and_stays(self):
         steps = [FIXABLE, SILENT, IDLE]
         self.assertEqual(self.qualify(steps), 1)
-        for text in ("FAILED: a", "FAILED: b", "status 3.\nthe last words", "did nothing", "no explanation: 1, 2, 3, 4"):
+        for text in ("FAILED: a", "FAILED: b", "status 3.\nthe last words", "did nothing", "have failed: " + ", ".join(step.name for step in steps)):
             self.assertIn(text, self.page())
-        self.assertEqual([self.qualify(steps, "--explain", number, f"Cause {number}.") for number in "51234"], [2, 1, 1, 1, 0])
-        self.assertIn("Cause 3.", self.page())
+        self.assertEqual(self.qualify(steps), 1)
 
     def test_a_change_of_the_code_needs_a_new_record(self):
         steps = [GOOD, FIXABLE]

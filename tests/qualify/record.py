@@ -13,7 +13,6 @@ LINE_MAX = 200
 class Failure:
     number: int
     text: str
-    explanation: str = ""
 
 
 @dataclasses.dataclass

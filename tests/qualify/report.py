@@ -32,18 +32,14 @@ def missing_steps(record, steps):
     return [step.name for step in steps if not record.runs_of(step)]
 
 
-def unexplained(record):
-    return [failure.number for _, failure in record.failures() if not failure.explanation]
-
-
 def verdict(record, steps):
-    """Return a sentence on the state of the qualification, and whether that is complete."""
-    missing, open_numbers, count = missing_steps(record, steps), unexplained(record), len(record.failures())
+    """Return a sentence on the state of the qualification, and whether it has passed."""
+    missing, failed = missing_steps(record, steps), dict.fromkeys(run.step for run, _ in record.failures())
     problems = [f"these steps have not run: {', '.join(missing)}"] if missing else []
-    problems += [f"these failures have no explanation: {', '.join(map(str, open_numbers))}"] if open_numbers else []
+    problems += [f"these steps have failed: {', '.join(failed)}"] if failed else []
     if problems:
-        return f"The qualification is incomplete, because {', and '.join(problems)}.", False
-    return "All steps have run, and " + ("each failure is explained." if count else "none has failed."), True
+        return f"The commit is not qualified, because {', and '.join(problems)}.", False
+    return "All steps have run, and none has failed.", True
 
 
 def page(record, steps):
@@ -56,6 +52,5 @@ def page(record, steps):
         lines += ["", "## Failures"]
     for run, failure in record.failures():
         lines += ["", f"### Failure {failure.number}", "", f"In the step {run.step}:", "",
-                  "```text", f"$ {run.command}", failure.text.replace("```", "'''"), "```", "",
-                  failure.explanation or "**Not explained.**"]
+                  "```text", f"$ {run.command}", failure.text.replace("```", "'''"), "```"]
     return "\n".join(lines) + "\n"
