@@ -112,8 +112,28 @@ def spread(name, run):
          *[counts(row, count) for count in work]] for row in rows])
 
 
+def growth_with_nodes(run):
+    count = scaling.sizes(run, RINGFORT)[-1]
+    direct, forwarded = (scaling.multiple(run, f"SET, {clients}", count) for clients in scaling.CLIENTS)
+    return (f"**[With more nodes](docs/benchmarks.md#cost-against-the-number-of-nodes):** among {count} nodes on one machine, a `SET` "
+            f"takes {direct:.1f} times the CPU time that it takes among three if the client uses cluster mode, and {forwarded:.1f} times "
+            "if the nodes must forward it.")
+
+
+def growth_beyond_memory(run):
+    def cold(command, size):
+        ours = run.mean(RINGFORT, command + COLD, size)
+        peer = f" ({ratio_text(ours / run.mean(KVROCKS, command + COLD, size))}× Kvrocks)" if KVROCKS in run.distinct("system") else ""
+        return amounts([ours], "cpu_us") + peer
+
+    largest = run.distinct("x")[-1]
+    return ("**[Beyond memory](docs/benchmarks.md#data-larger-than-the-cache):** in a small store with ten times the data of its cache, "
+            f"and with the page cache dropped, `GET` takes {cold('GET', VALUE_SIZE)} of CPU time and `SET` {cold('SET', VALUE_SIZE)}. "
+            f"For values of {stored.size_name(largest)}, they take {cold('GET', largest)} and {cold('SET', largest)}.")
+
+
 def summary(runs):
-    """Return the README's table, in which every figure is a time, and a paragraph on the method."""
+    """Return the README's table, in which every figure is a time, a paragraph on the method, and one on growth."""
     run = runs["default"]
     # A column has a title, a section and a workload.
     columns = [(workload, "default", workload) for workload in run.distinct("workload")]
@@ -132,15 +152,16 @@ def summary(runs):
     settings = (f"Settings are the defaults, except that `write-buffer-bytes` is {write_buffers(run)} in the `GET` and `SET` "
                 "columns, so that writes include flushes and a compaction. " if write_buffers(run) else
                 "All settings are the defaults. ")
-    return ("Every figure is the time per operation, so smaller is better. Multiples are relative to redis-server.\n\n"
-            + table(["", *[title for title, _, _ in columns + more]], [
+    growth = {name: text(runs[name]) for name, text in (("nodes", growth_with_nodes), ("cache", growth_beyond_memory)) if name in runs}
+    return (table(["Time per operation (multiple of redis-server)", *[title for title, _, _ in columns + more]], [
                 [LABELS[system].format(**run.row(system)), *[cell(system, *column) for column in columns + more]]
                 for system in run.distinct("system")])
             + f"\n\n`GET` and `SET` show the CPU time of all server processes, with {CONNECTIONS} clients and "
             f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. "
             + ("`INCR` shows the wait for each reply. " if "sequential" in runs else "")
             + ("BullMQ shows the elapsed time divided by the number of jobs. " if "apps" in runs else "")
-            + f"{settings}{origin(runs[name] for _, name, _ in columns + more)} [Benchmarks](docs/benchmarks.md) has more results.")
+            + f"{settings}{origin(runs[name] for name in [name for _, name, _ in columns + more] + list(growth))} "
+            f"[Benchmarks](docs/benchmarks.md) has more results.\n\n{' '.join(growth.values())}").strip()
 
 
 def default(run):
