@@ -475,8 +475,8 @@ static void on_pong(struct feed_consumer *consumer, struct feed_link *link,
     end_rounds(consumer);
 }
 
-/* Rule 9. A renewal extends the lease only if the member has received all requests. If the member
- * was paused just before it read the ping, its renewal can name a future time, and is not used. */
+/* Rule 9. A renewal extends the lease only if the member has received all requests. A future time
+ * shows that the member's clock runs too fast, and is not used. */
 static void on_renewal(struct feed_consumer *consumer, uint16_t member,
                        const struct message_feed *renewal)
 {

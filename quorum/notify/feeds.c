@@ -30,8 +30,9 @@ struct feed {
     uint64_t received, sent;   /* The sequence numbers of the last messages. */
     struct map keys, prefixes; /* Sets of hashes. */
     uint64_t prefix_sizes;     /* Bit n: a prefix of n bytes was added. */
-    /* The last ping: the member's clock when it was sent, and this node's when it arrived. */
+    /* The last ping: the member's clock when it was sent, and this node's after it arrived. */
     uint64_t ping_sent_ns, ping_arrived_ns;
+    struct timer arrival; /* Sets `ping_arrived_ns`, which is UINT64_MAX until then. */
     bool wants_renewals;
     bool is_broken, is_expired;
     bool has_targets; /* Clients of this node rely on the invalidations that the member relays. */
@@ -119,6 +120,7 @@ static void free_feed(struct feeds *feeds, struct feed *feed)
     remove_keys(feeds, feed);
     map_release(&feed->prefixes);
     timer_cancel(feeds->env->timers, &feed->timer);
+    timer_cancel(feeds->env->timers, &feed->arrival);
     list_remove(&feed->link);
     list_remove(&feed->watching_link);
     feeds->by_member[feed->member] = NULL;
@@ -172,6 +174,15 @@ static void postpone_expiry(struct feeds *feeds, struct feed *feed)
               env->now.ns + feed_lease_ns(env) + (feed->has_targets ? 0 : IDLE_MS * NS_PER_MS));
 }
 
+/* The process may have been paused between reading the clock and reading the ping. Only the next
+ * reading of the clock is certain to follow the ping. */
+static void on_arrival(void *context, struct timer *timer)
+{
+    const struct feeds *feeds = context;
+
+    CONTAINER_OF(timer, struct feed, arrival)->ping_arrived_ns = feeds->env->now.ns;
+}
+
 static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
 {
     struct env *env = feeds->env;
@@ -186,8 +197,11 @@ static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
     }
     struct feed *feed = mem_alloc(sizeof(*feed)), *former = feeds->by_member[member];
     bool had_targets = former != NULL && former->has_targets;
-    *feed = (struct feed){
-        .timer = {.fire = on_timer, .context = feeds}, .member = member, .id = id, .received = 1};
+    *feed = (struct feed){.timer = {.fire = on_timer, .context = feeds},
+                          .arrival = {.fire = on_arrival, .context = feeds},
+                          .member = member,
+                          .id = id,
+                          .received = 1};
     list_init(&feed->watching_link);
     list_push_back(&feeds->all, &feed->link);
     if (former != NULL) {
@@ -288,9 +302,10 @@ static void on_ping(struct feeds *feeds, struct feed *feed, const struct message
     struct env *env = feeds->env;
 
     feed->ping_sent_ns = ping->number;
-    feed->ping_arrived_ns = env->now.ns;
+    feed->ping_arrived_ns = UINT64_MAX;
     feed->wants_renewals = ping->wants_renewals;
     if (feed->wants_renewals) {
+        timer_set(env->timers, &feed->arrival, env->now.ns + 1);
         timer_set_by(env->timers, &feeds->renewals, env->now.ns + RENEWAL_MS * NS_PER_MS);
     }
     postpone_expiry(feeds, feed);
@@ -311,7 +326,8 @@ static void send_renewals(void *context, struct timer *timer)
     LIST_FOR (item, &feeds->all) {
         struct feed *feed = CONTAINER_OF(item, struct feed, link);
         if (feed->wants_renewals && !feed->is_broken) {
-            uint64_t elapsed_ns = timers_least_elapsed_ns(env->now.ns - feed->ping_arrived_ns);
+            uint64_t elapsed_ns =
+                timers_least_elapsed_ns(env->now.ns - MIN(feed->ping_arrived_ns, env->now.ns));
             send_item(feeds, feed,
                       (struct message_feed){.kind = FEED_PONG,
                                             .number = feed->ping_sent_ns + elapsed_ns,
