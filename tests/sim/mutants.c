@@ -202,6 +202,10 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_tracking_stays_idle] = true,
+    [MUTANT_page_mismatch_trusted] = true,
+    [MUTANT_tracking_announces_early] = true,
+    [MUTANT_region_not_preferred] = true,
+    [MUTANT_residual_not_pinned] = true,
     [MUTANT_tracking_renews_blindly] = true,
     [MUTANT_log_hold_ignored] = true,
     [MUTANT_changes_listed_anywhere] = true,

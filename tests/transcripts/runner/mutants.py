@@ -18,6 +18,7 @@ import sys
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
     "log_hold_ignored": "a_cursor_holds_the_log",
+    "page_mismatch_trusted": "a_page_that_still_differs_is_validated",
     "changes_gap_ignored": "an_ended_hold_resets_the_consumer",
     "changes_flush_ignored": "a_flush_resets_its_database",
     "changes_listed_anywhere": "a_listing_changes_its_replica",
