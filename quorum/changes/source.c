@@ -162,7 +162,7 @@ static void respond(struct changes_response *response, bool has_moved)
 
 static void fail(struct changes_response *response, enum outcome outcome)
 {
-    response->fields = (struct message_changes_page){.outcome = outcome};
+    response->fields = (struct message_changes_page){.outcome = outcome_for_peer(outcome)};
     respond(response, false /* has_moved */);
 }
 

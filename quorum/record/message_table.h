@@ -200,7 +200,7 @@ FIELDS_OF(replica_view, true,
 
 /* The result of an operation. */
 FIELDS_OF(op_result, true,
-    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_NUMBER(2, bool, found)
     FIELD_BYTES(3, value)
     FIELD_NUMBER(4, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */
@@ -274,7 +274,7 @@ FIELDS_OF(publication_order, true,
 
 /* The result of one forwarded transaction. */
 FIELDS_OF(txn_result, true,
-    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_BYTES(2, output)
     FIELD_NUMBER(3, bool, replayed)
     FIELD_NUMBER(4, uint16_t, partition)
@@ -564,7 +564,7 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
 MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
         txn_protocol_on_vote, &quorum->txn,
         it->reason != OUTCOME_UNCERTAIN,
-    FIELD_NUMBER(1, enum outcome, reason, .max = OUTCOME_END - 1)
+    FIELD_NUMBER(1, enum outcome, reason, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_NUMBERS(2, uint32_t, stale, .max = TXN_PART_ITEMS_MAX) /* Stale or locked items. */
     FIELD_NUMBER(3, uint16_t, blocker) /* The coordinator of a lock that was met, or 65535. */
     FIELD_NUMBER(4, uint16_t, blocking_partition) /* It keeps that attempt undecided. */
@@ -602,7 +602,7 @@ MESSAGE(41, TXN_READ, txn_read, KEY, EPOCH_ANY,
 /* The response to TXN_READ. */
 MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_ANY,
         pending_on_response, &quorum->env, true,
-    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_STRUCT(2, txn_record, record)
     FIELD_NUMBER(3, uint16_t, blocking_partition) /* As in TXN_VOTE. */
     FIELD_NUMBER(4, uint32_t, disk_us) /* How long the replica has waited for its disk. */
@@ -803,7 +803,7 @@ MESSAGE(62, POLL_RESPONSE, poll_response, NO_KEY, EPOCH_ANY,
 /* Change stream: the keys that follow the cursor of CHANGES. */
 MESSAGE(63, CHANGES_PAGE, changes_page, NO_KEY, EPOCH_ANY,
         pending_on_response, &quorum->env, true,
-    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_BYTES(2, cursor) /* The one that follows the keys; empty: the cursor has not moved. */
     FIELD_LIST(3, changed_key, keys)
     FIELD_NUMBER(4, bool, has_gap) /* The cursor lacks dots that are not in the sender's log. */)

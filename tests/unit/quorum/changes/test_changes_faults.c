@@ -127,5 +127,35 @@ TEST(a_flush_during_the_scan_leaves_the_cursor_where_it_is)
     txn_cluster_free(cluster);
 }
 
-UNIT_MAIN(keys_in_the_response_to_a_create_are_ignored, a_listing_waits_until_a_flush_is_durable,
+static enum fate park_all(const struct txn_cluster *cluster, const struct envelope *envelope)
+{
+    (void)cluster;
+    (void)envelope;
+    return FATE_PARK;
+}
+
+TEST(a_slow_read_fails_a_page_with_an_outcome_that_version_2_0_knows)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct op op = {.kind = OP_SET,
+                          .key = key_encode(&cluster->arena, 1, bytes_of("x")),
+                          .value = bytes_of("v")};
+    enum outcome outcome = OUTCOME_DONE;
+
+    ck_assert(txn_cluster_start(cluster, A, op)->ok);
+    cluster->config.request_timeout_ms = 100;
+    txn_cluster_filter(cluster, park_all);
+    request_listing(cluster, A, partition_of_key(&cluster->nodes[A].quorum->env, op.key));
+    txn_cluster_run(cluster, 200);
+    for (size_t i = 0; i < cluster->parked_count; i++) {
+        if (cluster->parked[i].message->type == MESSAGE_CHANGES_PAGE) {
+            outcome = cluster->parked[i].message->changes_page.outcome;
+        }
+    }
+    ck_assert_int_eq(outcome, OUTCOME_NO_QUORUM);
+    txn_cluster_free(cluster);
+}
+
+UNIT_MAIN(a_slow_read_fails_a_page_with_an_outcome_that_version_2_0_knows,
+          keys_in_the_response_to_a_create_are_ignored, a_listing_waits_until_a_flush_is_durable,
           a_flush_during_the_scan_leaves_the_cursor_where_it_is)
