@@ -6,6 +6,7 @@
 
 #include "redis/session/env.h"
 
+/* The numbers are on the wire (redis/activity/report.h), so a new kind comes last. */
 enum alert_kind {
     ALERT_NO_QUORUM,
     ALERT_NEEDS_RECOVERY,
@@ -26,11 +27,11 @@ enum alert_kind {
     ALERT_HANDOFF_LACKS_SPACE,
     ALERT_HANDOFF_STUCK,
     ALERT_DISK_FULL,
-    ALERT_DISK_EVICTION,
     ALERT_CORRUPTION,
     ALERT_CLOCK_SKEW,
     ALERT_CERTIFICATE_EXPIRY,
     ALERT_BACKUP_OVERDUE,
+    ALERT_DISK_EVICTION,
     ALERT_KINDS_COUNT,
 };
 
