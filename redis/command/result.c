@@ -11,6 +11,7 @@
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
 #include "redis/types/key_uses.h"
+#include "ring/feature_level.h"
 
 /* ---- Publishing ---- */
 
@@ -146,34 +147,42 @@ void result_track(struct call *call, struct bytes results, const struct txn_resu
 
 /* ---- Eviction ---- */
 
-static void record_uses(struct call *call, const struct side_effect *effect,
-                        const struct bytes *keys)
+static void record_use(struct call *call, struct key_use use, const struct bytes *keys)
 {
     bool has_read = call->path == PATH_READ || call->path == PATH_COLLECTION_READ;
-    struct reader freed = reader_of(effect->second);
-    struct key_use use;
 
-    for (struct reader in = reader_of(effect->first); key_uses_next(&in, &use);) {
-        if (!has_read || use.position != key_position(keys[0])) {
-            operation_record_use(call, use);
-        }
-    }
-    if (effect->second.size > 0) {
-        maxmemory_on_freed(call, reader_varint(&freed));
+    if (!has_read || use.position != key_position(keys[0])) {
+        operation_record_use(call, use);
     }
 }
 
-void result_record_uses(struct call *call, struct bytes results, const struct bytes *keys)
+void result_record_uses(struct call *call, struct bytes results, const struct bytes *keys,
+                        uint32_t assumed_count)
 {
     struct program_result last = {.effects = {NULL, 0}};
-    struct side_effect effect;
+    struct side_effect effect, hits = {.kind = EFFECT_HITS};
+    struct key_use use;
 
     for (struct reader in = reader_of(results); program_next_result(&in, &last);) {
     }
     for (struct reader in = reader_of(last.effects); effects_next(&in, &effect);) {
         if (effect.kind == EFFECT_HITS) {
-            record_uses(call, &effect, keys);
+            hits = effect;
         }
+    }
+    for (struct reader in = reader_of(hits.first); key_uses_next(&in, &use);) {
+        record_use(call, use, keys);
+    }
+    /* The program may have run on a node of version 2.0, which reports no uses. */
+    if (hits.first.size == 0 && assumed_count > 0 &&
+        clients_view(call->clients)->agreed->feature_level < FEATURE_LEVEL_2_1) {
+        for (uint32_t i = 0; i < assumed_count; i++) {
+            record_use(call, key_uses_make(keys[i], KEY_USE_ACCESS), keys);
+        }
+    }
+    if (hits.second.size > 0) {
+        struct reader freed = reader_of(hits.second);
+        maxmemory_on_freed(call, reader_varint(&freed));
     }
 }
 
