@@ -173,6 +173,22 @@ static void print_waiting(const redisReply *reply, struct progress *progress)
     progress->waits = waits;
 }
 
+/* An older node takes an option that it does not know for a malformed argument. Its error then does
+ * not name the cause. */
+static void print_other_version(const struct request *request, struct bytes status)
+{
+    char text[64];
+    const char *version = json_get_text(status, "version", text, sizeof(text));
+
+    if (version[0] != '\0' && strcmp(version, RINGFORT_VERSION) != 0) {
+        (void)flags_refuse(request->subcommand->name,
+                           "that node runs version %s, and this program is " RINGFORT_VERSION
+                           "; a newer option works only after all nodes are upgraded, and "
+                           "`ringfort finalize-upgrade` has run",
+                           version);
+    }
+}
+
 /* Return the exit status, or -1 to poll again. */
 static int on_reply(const struct request *request, const redisReply *reply,
                     struct progress *progress)
@@ -224,6 +240,7 @@ static int on_reply(const struct request *request, const redisReply *reply,
     fprintf(stderr, "ringfort %s: %s:%d answered: %s\n", request->subcommand->name,
             request->target.host, request->target.port,
             redis_reply_problem(reply, progress->redis));
+    print_other_version(request, read_status(progress));
     return 1;
 }
 

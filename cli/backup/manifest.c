@@ -305,7 +305,9 @@ static const char *unpack(const struct location *location, const struct layer *l
         return "is malformed, or has been renamed";
     }
     if (!check_mac(location, layer, body, manifest)) {
-        return "is not authenticated by this key: it has been planted or renamed";
+        return "is not authenticated by this key: it has been planted or renamed, or version 2.0 "
+               "has written it after a downgrade; if you know who wrote it, "
+               "`--allow-unauthenticated` reads it";
     }
     return manifest->feature_level > feature_level_supported() ? NEWER : NULL;
 }
