@@ -39,6 +39,7 @@ LIBRARY = "#!lua name=golden\nredis.register_function('answer', function() retur
 
 WRITES = [
     ("SET", "string", "value"), ("SET", "expiring", "value", "PXAT", YEAR_2200_MS), ("SET", "large", "0123456789" * 7000),
+    ("SET", "paged", "0123456789" * 3000), ("SET", "large-expiring", "9876543210" * 7000), ("PEXPIREAT", "large-expiring", YEAR_2200_MS),
     ("SET", "deleted", "value"), ("DEL", "deleted"), ("INCRBY", "counter", 41), ("MSET", "first", 1, "second", 2),
     ("SETBIT", "sparse", 1 << 24, 1), ("RF.SET", "siblings", "a"), ("RF.SET", "siblings", "b"), ("RF.SET", "causal", "a"),
     ("HSET", "small-hash", "field", "value"), ("HSET", "hash", *PAIRS), ("HSET", "field-ttls", *PAIRS),
@@ -71,6 +72,7 @@ WRITES_OF_HINTS = [("SELECT", 1), ("RF.CONSISTENCY", "SET", "W", 3, "sloppy", "S
                    *(("SET", key, "value") for key in HINTED)]
 READS = [
     ("GET", "string"), ("PEXPIRETIME", "expiring"), ("STRLEN", "large"), ("GETRANGE", "large", 65530, 65545),
+    *(("GETRANGE", key, -10, -1) for key in ("blob", "paged", "large-expiring")), ("PEXPIRETIME", "large-expiring"),
     ("EXISTS", "deleted"), ("GET", "counter"), ("MGET", "first", "second"), ("BITPOS", "sparse", 1),
     ("HGETALL", "small-hash"), ("HPEXPIRETIME", "small-hash", "FIELDS", 1, "field"), ("HLEN", "hash"),
     ("HGET", "hash", ELEMENTS[300]), ("HPEXPIRETIME", "field-ttls", "FIELDS", 2, *ELEMENTS[299:301]),
@@ -177,6 +179,8 @@ def record(binary, directory):
         first, second, third, fourth = cluster.nodes
         cluster.wait_ready()
         cluster.subcommand("rebalance", "n2=2")
+        call_all(first, [("SET", "blob", "0123456789" * 7000)])
+        wait_until(lambda: cluster.subcommand("compact") and list(pathlib.Path(first.directory).glob("store/*.blob")), "n1 has a blob file")
         call_all(first, WRITES)
         call_all(third, WRITES_IN_US)
         causal, session = call_all(first, [("RF.GET", "causal"), ("RF.SESSION",), ("SET", "session", 1), ("RF.SESSION",)])[::3]
@@ -185,6 +189,8 @@ def record(binary, directory):
             node.start()
             cluster.wait_ready()
         call_all(first, WRITES_OF_HINTS)
+        run(["age-keygen", "-o", "key"], cwd=cluster.directory)
+        cluster.subcommand("backup", "--key-file", "key", "encrypted")
         cluster.subcommand("backup", "backup")
         cluster.subcommand("changes", "--now", "--once", "consumer")
         call_all(first, WRITES_OF_INCREMENT)
@@ -200,7 +206,7 @@ def record(binary, directory):
         for node in (second, third):
             node.terminate()
         with tarfile.open(directory / "cluster.tar.xz", "w:xz") as archive:
-            for name in ("backup", *(node.name for node in cluster.nodes)):
+            for name in ("backup", "encrypted", "key", *(node.name for node in cluster.nodes)):
                 archive.add(os.path.join(cluster.directory, name), name, filter=anonymous)
     tokens = {"context": fields(causal)["context"].decode(), "session": session.decode(),
               "feature_level": level, "acknowledged": acknowledged, "time_s": int(time.time())}
@@ -250,6 +256,16 @@ def check_since_2_0(cluster, tokens):
                "the recorded limit evicts the recorded keys")
 
 
+def check_since_2_1(cluster):
+    """Check what release 2.0 did not store."""
+    output = cluster.subcommand("backup", "--verify", "--key-file", "key", "encrypted")
+    check("is intact" in output and "warning" not in output, f"the encrypted backup is authenticated: {output}")
+    call_all(cluster.nodes[0], [("ACL", "SETUSER", "stranger", "on", ">secret", "~*", "+@all", "-acl")])
+    with contextlib.closing(cluster.nodes[0].link(60)) as link:
+        call(link, ("AUTH", "stranger", "secret"))
+        check(b"consumer" not in (row[0] for row in call(link, ("RF.CHANGES", "LIST"))), "the consumer has its owner")
+
+
 def verify(binary, recording, skew_library=None):
     tokens = json.loads((recording / "tokens.json").read_text())
     clock_s = tokens["time_s"] + 60 if skew_library else None
@@ -266,6 +282,8 @@ def verify(binary, recording, skew_library=None):
             cluster.subcommand("repair", index=index)  # It computes the stored checksums again, and compares them with the peers.
         if skew_library:
             check_since_2_0(cluster, tokens)
+        if tokens.get("feature_level", 0) >= 1:
+            check_since_2_1(cluster)
 
         call_all(first, [("RF.SESSION", tokens["session"]), ("RF.SET", "causal", "b", "CONTEXT", tokens["context"])])
         check_equal(siblings(first, "causal"), ["b"], "the value after a write with the recorded context")

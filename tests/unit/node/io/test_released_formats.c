@@ -10,9 +10,13 @@
 #include "node/peer/wire.h"
 #include "node/tls/psk.h"
 #include "quorum/hints/hint_store.h"
+#include "quorum/record/attempt.h"
+#include "quorum/record/flush_record.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/vnode.h"
+#include "redis/info/alerts.h"
 #include "redis/types/effects.h"
+#include "redis/types/key_uses.h"
 #include "redis/types/program.h"
 #include "ring/configuration.h"
 #include "ring/paxos.h"
@@ -383,7 +387,7 @@ static void put_ballot(struct buf *out)
 }
 
 static void put_table(const struct ring_member *members, unsigned count,
-                      const struct region_counts *regions, struct buf *out)
+                      const struct region_counts *regions, bool uses_copysets, struct buf *out)
 {
     enum { PARTITIONS = 1024 };
     struct buf table = arena_buf(&arena, PARTITIONS * CONFIGURATION_REPLICAS_MAX);
@@ -391,7 +395,8 @@ static void put_table(const struct ring_member *members, unsigned count,
 
     const struct place_rules rules = {.partitions_count = PARTITIONS,
                                       .n = regions->count > 0 ? region_counts_total(regions) : 3,
-                                      .regions = *regions};
+                                      .regions = *regions,
+                                      .uses_copysets = uses_copysets};
     place_init_regions(&place, members, count, &rules, NULL);
     for (uint32_t partition = 0; partition < PARTITIONS; partition++) {
         for (unsigned i = 0; i < place_replicas_count(&place); i++) {
@@ -404,7 +409,7 @@ static void put_table(const struct ring_member *members, unsigned count,
 
 /* The first configuration is not stored. Each start computes it from the options again, so another
  * algorithm would look for the data on the wrong nodes. */
-static void put_first_placement(struct buf *out)
+static void put_small_tables(bool uses_copysets, struct buf *out)
 {
     static const struct ring_member PLAIN[] = {
         {"n1", "", 1}, {"n2", "", 1}, {"n3", "", 1}, {"n4", "", 1}, {"n5", "", 3}};
@@ -416,12 +421,105 @@ static void put_first_placement(struct buf *out)
     struct region_counts regions = {0};
 
     for (unsigned count = 1; count <= ARRAY_COUNT(PLAIN); count++) {
-        put_table(PLAIN, count, &regions, out);
+        put_table(PLAIN, count, &regions, uses_copysets, out);
     }
-    put_table(INSTANCES, ARRAY_COUNT(INSTANCES), &regions, out);
-    put_table(RACKED, ARRAY_COUNT(RACKED), &regions, out);
+    put_table(INSTANCES, ARRAY_COUNT(INSTANCES), &regions, uses_copysets, out);
+    put_table(RACKED, ARRAY_COUNT(RACKED), &regions, uses_copysets, out);
     ck_assert(!region_counts_parse(BYTES_LITERAL("eu=3,us=2,tie=1"), &regions));
-    put_table(RACKED, ARRAY_COUNT(RACKED), &regions, out);
+    put_table(RACKED, ARRAY_COUNT(RACKED), &regions, uses_copysets, out);
+}
+
+static void put_first_placement(struct buf *out)
+{
+    put_small_tables(false /* uses_copysets */, out);
+}
+
+/* A cluster that is created at feature level 1 has copysets. */
+static void put_first_copysets(struct buf *out)
+{
+    static const unsigned COUNTS[] = {6, 7, 12, 31, 100}, RACKS[] = {0, 3, 5};
+    struct ring_member members[100];
+
+    put_small_tables(true /* uses_copysets */, out);
+    for (size_t r = 0; r < ARRAY_COUNT(RACKS); r++) {
+        for (unsigned i = 0; i < ARRAY_COUNT(members); i++) {
+            members[i] = (struct ring_member){.weight = i == 20 ? 2 : 1};
+            snprintf(members[i].name, sizeof(members[i].name), "n%u", i + 1);
+            if (RACKS[r] > 0) {
+                snprintf(members[i].rack, sizeof(members[i].rack), "r%u", i % RACKS[r]);
+            }
+        }
+        for (size_t c = 0; c < ARRAY_COUNT(COUNTS); c++) {
+            put_table(members, COUNTS[c], &(struct region_counts){0}, true /* uses_copysets */,
+                      out);
+        }
+    }
+}
+
+static void put_targets(struct buf *out)
+{
+    struct configured_member member = {.ring = {"n1", "", 1}};
+    struct configured_partition partitions[] = {
+        {.epoch = 1, .new.count = 1, .target.count = 1},
+        {.epoch = 1, .new.count = 1, .target = {.count = 2, .members = {3, 200}}}};
+
+    configuration_encode(&(struct configuration){.number = 2,
+                                                 .feature_level = 1,
+                                                 .required_level = 1,
+                                                 .uses_copysets = true,
+                                                 .target_digest = 300,
+                                                 .members_count = 1,
+                                                 .partitions_count = ARRAY_COUNT(partitions),
+                                                 .members = &member,
+                                                 .partitions = partitions},
+                         out);
+}
+
+/* The record and the key of a separate value, and the items that write it and that keep it. */
+static void put_separate_value(struct buf *out)
+{
+    struct attempt_item item = {.key = user_key(),
+                                .reads = true,
+                                .writes = true,
+                                .was_live = true,
+                                .version = version_of(1, VERSION_VALUE, VERSION_SEPARATE)};
+
+    object_encode_metadata(&(struct object){.versions = &item.version, .versions_count = 1},
+                           item.key, out);
+    buf_put_bytes(out, key_of_payload(&arena, item.key));
+    attempt_item_encode(&item, out);
+    item.version.payload_absent = true;
+    item.version.payload = BYTES_LITERAL("");
+    attempt_item_encode(&item, out);
+}
+
+static void put_flush_record(struct buf *out)
+{
+    const struct flush_record record = {flush_record_label(1, 2), 3, 4, BYTES_LITERAL("bits")};
+
+    buf_put_bytes(out, flush_record_key(&record, &arena));
+    buf_put_bytes(out, flush_record_encode(&record, &arena));
+}
+
+static void put_key_uses(struct buf *out)
+{
+    static const uint8_t KINDS[] = {KEY_USE_ACCESS, KEY_USE_TOUCH, KEY_USE_REPLACE, KEY_USE_FORGET,
+                                    KEY_USE_RESTORE};
+    struct buf uses = arena_buf(&arena, 256);
+    struct data_context context = {.scratch = &arena, .uses = &uses};
+
+    for (size_t i = 0; i < ARRAY_COUNT(KINDS); i++) {
+        key_uses_add(&context, (struct key_use){300 + i, 1, 2, 3, KINDS[i]});
+    }
+    buf_put_bytes(out, key_uses_encode(&context));
+}
+
+/* A report of activity has one bit for each kind. */
+static void put_alert_kinds(struct buf *out)
+{
+    for (unsigned kind = 0; kind <= ALERT_DISK_EVICTION; kind++) {
+        buf_printf(out, "%s ", alerts_kind_name(kind));
+    }
 }
 
 /* Nodes refuse each other, or their own data, if one of these options differs. */
@@ -483,6 +581,12 @@ static const struct {
     {"first-placement", put_first_placement},
     {"shared-defaults", put_shared_defaults},
     {"gossip", put_gossip},
+    {"first-copysets", put_first_copysets},
+    {"targets", put_targets},
+    {"separate-value", put_separate_value},
+    {"flush-record", put_flush_record},
+    {"key-uses", put_key_uses},
+    {"alert-kinds", put_alert_kinds},
 };
 
 static struct bytes encoding(size_t index)
