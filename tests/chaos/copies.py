@@ -9,6 +9,7 @@ import random
 import re
 import shutil
 import signal
+import subprocess
 import threading
 
 from base import DemoCluster, Node, read_text, served, start_redis, stop, tail, wait_until
@@ -16,7 +17,7 @@ from client import Link
 from copy_load import KEPT, OPTIONS, CopyLoad
 from lab import CannotBuild
 
-EVERY = "400ms"
+EVERY_MS = 400
 TICK_S = 0.05
 CANARIES = [f"canary:{number}" for number in range(64)]
 SUMMARY = re.compile(r"is complete: (an increment of )?(?:resumed with )?(\d+) keys(?: \((\d+) partitions were read whole\))?.* as of (\S+)")
@@ -29,6 +30,12 @@ def has_redis():
 def compact(time):
     """Convert the time of a snapshot to the form that begins the names of its files."""
     return re.sub("[-:]", "", time)
+
+
+def follow_command(program):
+    """Release 2.0 has no --overwrite, and always does that."""
+    usage = subprocess.run([program, "help", "import"], capture_output=True, text=True, check=True).stdout
+    return [program, "import", "--follow", *(["--overwrite"] if "--overwrite" in usage else [])]
 
 
 class Tool(Node):
@@ -52,14 +59,15 @@ class Copies:
     """The tools, their targets and the clients of copy_load.py; a context manager that cleans up."""
 
     def __init__(self, cluster, load):
+        """Whenever a tool starts, it runs the program of the first node."""
         if not has_redis():
             raise CannotBuild("redis-server is not installed (Debian package redis-server)")
         self.cluster, self.load = cluster, load
         self.directory = os.path.join(cluster.directory, f"copies-{load.prefix.split(':')[1]}")
         self.location, self.export = self.path("backup"), self.path("export.rdb")
         self.backup = Tool("the backup", self.path("backup.log"), lambda node: [
-            cluster.binary, "backup", "-h", node.host, "-p", str(node.port), "--every", EVERY, "--export", self.export,
-            self.location], cluster.password)
+            cluster.nodes[0].binary, "backup", "-h", node.host, "-p", str(node.port), "--every", f"{EVERY_MS * load.slowdown}ms",
+            "--export", self.export, self.location], cluster.password)
         self.followers = {}  # Tool -> the port of its target.
         self.records = self.target = None
         self.canaries_count = 0
@@ -93,7 +101,7 @@ class Copies:
 
     def add_follower(self, name, port):
         self.followers[Tool(f"the follower into {name}", self.path(f"{name}.log"), lambda node: [
-            self.cluster.binary, "import", "--follow", "--overwrite", "-p", str(port), "--temp-dir", self.directory,
+            *follow_command(self.cluster.nodes[0].binary), "-p", str(port), "--temp-dir", self.directory,
             f"redis://:{self.cluster.password}@{node.host}:{node.port}"])] = port
 
     def begin(self):

@@ -66,7 +66,7 @@ class CopyClient(threading.Thread):
 
     def run(self):
         try:
-            while not self.load.stopping.wait(PACE_S):
+            while not self.load.stopping.wait(PACE_S * self.load.slowdown):
                 self.step()
         except Exception as failure:  # pylint: disable=broad-except
             self.failure = Failed(f"{type(self).__name__} {self.number}: {failure!r}")

@@ -49,16 +49,16 @@ def own_cluster(binary, count, needs, options, checker, spares=0, regions=None):
 
 
 def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None, transactions=True,
-               collections=False, pace_s=PACE_S):
+               collections=False, pace_s=PACE_S, slowdown=1):
     """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
-    raised."""
+    raised. `slowdown` multiplies the clients' timeout, and is passed to Load."""
     run = Run(script, seed, how)
     run.again = again
-    timeout = 3.0
+    timeout = 3.0 * slowdown
     pace_s *= 5 if "copies" in script.needs else 1  # Leave CPU for the tools and their clients.
     run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:",
                     transactions=transactions, collections=collections, pace_s=pace_s,
-                    regional=bool(script.regions))
+                    regional=bool(script.regions), slowdown=slowdown)
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)

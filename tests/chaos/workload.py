@@ -213,9 +213,10 @@ class Load:
     """All clients of a run. `homes` has the index of each client's node, or None for one that roams."""
 
     def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True, collections=False,
-                 pace_s=PACE_S, regional=False, homes=None):
+                 pace_s=PACE_S, regional=False, homes=None, slowdown=1):
         self.nodes = nodes
         self.pace_s = pace_s
+        self.slowdown = slowdown  # It multiplies the pauses of the clients of collections and copies, and those between snapshots.
         self.seed = seed
         self.password = password
         self.timeout = timeout

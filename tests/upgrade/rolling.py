@@ -1,8 +1,8 @@
 #!/usr/bin/python3 -B
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
-The newer program is this build with newer.patch, which adds fields to messages and records. It also adds a data type,
-whose feature level a second cluster adopts (finalize.py).
+The part `release` goes from the older version to this build (from_release.py). The others go to this build with newer.patch. That adds
+fields to messages and records, for the part `extensions`, and a data type, whose feature level the part `finalize` adopts (finalize.py).
 """
 
 import argparse
@@ -11,22 +11,24 @@ import os
 import pathlib
 import random
 import re
-import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/chaos"))
 
 import finalize  # noqa: E402
+import from_release  # noqa: E402
 from base import check, count, read_text, wait_until  # noqa: E402
 from cluster import check_equal, main, run  # noqa: E402
 from lab import enter_user_namespace  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from programs import built, earlier_releases, version_of  # noqa: E402
 from runner import run_script  # noqa: E402
 from scripts import Script  # noqa: E402
 from workload import PACE_S  # noqa: E402
 
 NODES = 3
+PARTS = ("release", "extensions", "finalize")
 QUICK_PACE_S = 0.1
 KEPT_KEYS = [f"kept-{number}" for number in range(10)]
 
@@ -36,65 +38,20 @@ def arguments():
     for program in ("ringfort", "newer", "checker", "store_dump"):
         parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
     parser.add_argument("--from", dest="old", metavar="RELEASE|COMMIT|PROGRAM",
-                        help="the older version, such as 2.0 (default: the latest release)")
+                        help="the older version, such as 2.0 (default: the latest earlier release)")
+    parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="run only these parts")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
     parser.add_argument("--quick", action="store_true",
-                        help="use a light load, no crashes, and this build as the older version")
+                        help="use a light load, no crashes, and this build as the older version; omit the part `release`")
     return parser.parse_args()
-
-
-def commit_of(revision):
-    """Return the hash of a commit, or "" if this clone lacks it."""
-    commit = run(["git", "-C", ROOT, "rev-parse", "-q", "--verify", f"{revision}^{{commit}}"], check_status=False).strip()
-    return commit if commit.isalnum() else ""
-
-
-def built(revision):
-    """Build a commit in build/upgrade, unless that was done before, and return the path of its program."""
-    commit = commit_of(revision)
-    check(commit, f"'{revision}' is neither a program nor a commit of this repository")
-    source = ROOT / "build/upgrade" / commit
-    program = source / "build/release/ringfort"
-    if not program.exists():
-        print(f"Building {commit}", flush=True)
-        source.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE, check=True).stdout
-        subprocess.run(["tar", "-x"], input=archive, cwd=source, check=True)
-        run(["cmake", "--preset", "release"], 300, cwd=source)
-        subprocess.run(["cmake", "--build", "--preset", "release", "--target", "ringfort"], cwd=source, check=True)
-    return str(program)
-
-
-def version_of(program):
-    return run([program, "--version"]).split()[1]
-
-
-def releases():
-    """Return the line of each release in tests/upgrade/releases, oldest first."""
-    return {match[1]: match[0] for match in re.finditer(r"^([\d.]+) .*", read_text(ROOT / "tests/upgrade/releases"), re.M)}
-
-
-def program_of(release, ringfort):
-    """Return the program of the commit that recorded a release. It is `ringfort` if the sources are the same."""
-    commit = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "-S", releases()[release], "--",
-                  "tests/upgrade/releases"]).strip()  # It is empty until the recording is committed.
-    changes = commit and run(["git", "-C", ROOT, "diff", "--name-only", commit, "--", ":!tests", ":!docs", ":!model",
-                              ":!packaging", ":!*.md"])
-    print(f"Release {release} is {commit if changes else 'this build'}", flush=True)
-    program = built(commit) if changes else ringfort
-    check(version_of(program).startswith(f"{release}."),
-          f"this clone lacks the commit of release {release}: run `git fetch --unshallow`, or give --from PROGRAM")
-    return program
 
 
 def older_program(given):
     """Return the program to upgrade from, and the arguments that select it."""
     if given.old is None and given.quick:
         return given.ringfort, "--quick "
-    old = given.old or list(releases())[-1]
-    if old in releases():
-        return program_of(old, given.ringfort), f"--from {old} "
-    return os.path.realpath(old) if os.path.isfile(old) else built(old), f"--from {old} "
+    old = given.old or earlier_releases()[-1]
+    return os.path.realpath(old if os.path.isfile(old) else built(old)[1]), f"--from {old} "
 
 
 def replace_program(chaos, index, program, action, stop, verify):
@@ -144,7 +101,7 @@ def rolling_script(old, new, has_crashes):
                 # After a crash, each version must also recover from the other's write-ahead log.
                 stop = chaos.kill if has_crashes and step == 1 else chaos.terminate
                 replace_program(chaos, index, program, action, stop, verify)
-    return Script("upgrade", upgrade_and_downgrade, NODES, ("kill",), None, 0)
+    return Script("extensions", upgrade_and_downgrade, NODES, ("kill",), None, 0)
 
 
 def check_stores(cluster, store_dump):
@@ -160,19 +117,24 @@ def check_stores(cluster, store_dump):
 
 
 def test_rolling(given, old, again):
-    def run_under_load(script, cluster):
-        result = run_script(script, cluster, given.seed, 0.2 if given.quick else 3, given.checker,
-                            f"from {old} to {given.newer}", again, collections=not given.quick,
-                            pace_s=QUICK_PACE_S if given.quick else PACE_S)
+    def run_under_load(script, cluster, new=given.newer, slowdown=1):
+        result = run_script(script, cluster, given.seed, 0.2 if given.quick else 1, given.checker,
+                            f"from {old} ({version_of(old)}) to {new}", f"{again} --only {script.name}", collections=not given.quick,
+                            pace_s=QUICK_PACE_S if given.quick else PACE_S, slowdown=slowdown)
         print("\n".join(result.lines()), flush=True)
         check(result.is_passed(), "see the report above")
         count("upgrade_operations", len(result.load.rows()))
+        return result
 
     options = {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}
-    with Cluster(old, NODES, options) as cluster:
-        run_under_load(rolling_script(old, given.newer, not given.quick), cluster)
-        check_stores(cluster, given.store_dump)
-    finalize.test(old, given.newer, options, replace_program, run_under_load)
+    if "release" in given.only and not given.quick:
+        from_release.test(old, given.ringfort, given.checker, replace_program, run_under_load)
+    if "extensions" in given.only:
+        with Cluster(old, NODES, options) as cluster:
+            run_under_load(rolling_script(old, given.newer, not given.quick), cluster)
+            check_stores(cluster, given.store_dump)
+    if "finalize" in given.only:
+        finalize.test(old, given.newer, options, replace_program, run_under_load)
 
 
 def body():

@@ -1,0 +1,153 @@
+"""Upgrades a real release to this build, goes back, upgrades again and finalizes, for rolling.py.
+
+Besides the chaos workloads, the clients of bystanders.py run, and the backup and the consumers of changes of tests/chaos/copies.py.
+Those tools change their version together with the first node.
+"""
+
+import contextlib
+import signal
+import time
+
+import bystanders
+from base import check, count, wait_until
+from client import ERRORS, OK, UNCERTAIN
+from cluster import check_equal
+from finalize import check_logs, check_refused, expect, wait_ready
+from finding import Finding
+from runner import own_cluster
+from scripts import Script
+from stored_data import call_all, figure
+
+COUNTED = 9  # A database in which OBJECT FREQ counts each use.
+SLOWDOWN = 8  # The script is long, and the audit reads every snapshot. A busy machine must not cause a timeout either.
+OPTIONS = {**bystanders.OPTIONS, "request-timeout-ms": 1000 * SLOWDOWN,
+           f"db.{COUNTED}.maxmemory-policy": "allkeys-lfu", "lfu-log-factor": 0, "lfu-decay-time": 0}
+STEPS = 10
+
+
+def unexcused(rows, outages, causal_writes):
+    """Yield the failed requests of one client that no outage of their node explains. An outage is (node, begin, end)."""
+    last_used = {}
+    for invoked, answered, node, _, outcome in rows:
+        # A client notices a closed connection only with its next request.
+        since = invoked if invoked in ERRORS else last_used.get(node, invoked)
+        last_used[node] = invoked
+        is_excepted = outcome == UNCERTAIN and invoked in causal_writes  # By guarantee 18.
+        if outcome != OK and not any((down == node or is_excepted) and since <= end and begin <= answered for down, begin, end in outages):
+            yield invoked, node, outcome
+
+
+def check_errors(run, outages):
+    finding = Finding("only the clients of a node that was restarting got errors")
+    sessions = [client.session for client in run.load.clients + run.load.collections.clients]
+    for session in sessions:
+        finding.looked += len(session.rows)
+        for invoked, node, outcome in unexcused(session.rows, outages, run.load.causal_writes):
+            finding.object(f"at {(invoked - run.chaos.began) / 1e9:.2f} s, a request to {run.chaos.name(node)} was {outcome}: "
+                           f"{ERRORS.get(invoked, 'no reply')}")
+    print("\n".join(finding.lines()), flush=True)
+    check(finding.is_passed(), "see the errors above")
+    check(any(any(unexcused(session.rows, outages[:-1], ())) for session in sessions), "the check notices an outage that is not listed")
+
+
+def check_uses(node, prefix):
+    """Eviction must learn of the uses of a key, whichever version runs the transaction."""
+    with contextlib.closing(node.link(60)) as link:
+        link.call("SELECT", COUNTED)
+        for key in (f"{prefix}:{number}" for number in range(12)):
+            check_equal(link.pipeline([("HINCRBY", key, "field", 1)] * 8)[-1], 8, f"HINCRBY through {node.name}")
+            wait_until(lambda key=key: link.call("OBJECT", "FREQ", key) >= 10, f"the uses of {key} through {node.name} are counted")
+
+
+def check_new_user(node, nodes, name):
+    call_all(node, [("ACL", "SETUSER", name, "on", ">secret", "%R~*", "+@read")])
+    for other in nodes:
+        with contextlib.closing(other.link(60)) as link:
+            wait_until(lambda link=link: link.call("AUTH", name, "secret") == "OK", f"{other.name} knows the user {name}")
+
+
+class Operator:
+    """Changes the nodes of a cluster under load, and appends their outages to a list."""
+
+    def __init__(self, chaos, replace_program, outages):
+        self.chaos, self.replace_program, self.outages = chaos, replace_program, outages
+        self.clients = bystanders.Bystanders(chaos.load, chaos.cluster.members())
+
+    def admit(self, node, down_since_ns):
+        self.outages.append((node.index, down_since_ns, time.monotonic_ns()))
+        self.clients.connect(node)
+        check_uses(node, f"used-{len(self.outages)}")
+        check_new_user(node, self.chaos.cluster.members(), f"user-{len(self.outages)}")
+        self.clients.wait_steps(STEPS)
+
+    def restart(self, index, program, action, stop):
+        chaos, node = self.chaos, self.chaos.nodes[index]
+        stopped_ns = None
+
+        def take_down(_):
+            nonlocal stopped_ns
+            self.clients.disconnect(node)
+            stopped_ns = time.monotonic_ns()
+            stop(index)
+            self.clients.wait_steps(STEPS)
+
+        self.replace_program(chaos, index, program, action, take_down, lambda *_: self.admit(node, stopped_ns))
+        if index == 0:
+            for tool in chaos.copies.tools():
+                chaos.kill_tool(tool, chaos.random.choice((signal.SIGTERM, signal.SIGKILL)))
+            wait_until(lambda: not any(tool.is_killed for tool in chaos.copies.tools()), "the tools are restarted", 300)
+            chaos.wait_increments(1)
+
+    def roll(self, indexes, program, action):
+        """After a crash, each version must also recover from the other's write-ahead log."""
+        for step, index in enumerate(indexes):
+            self.restart(index, program, action, self.chaos.kill if step % 2 else self.chaos.terminate)
+
+    def join(self, node, program):
+        node.binary = program
+        with self.chaos.phase(f"{node.name} joins", self.chaos.everyone):
+            self.chaos.join(node.index)
+            self.chaos.cluster.wait_whole(120)
+            wait_ready(self.chaos.cluster)
+            self.admit(node, 0)
+
+
+def release_script(old, new, replace_program, outages):
+    def upgrade_return_and_finalize(chaos):
+        """Upgrade each node while a fourth joins, downgrade each, upgrade each again, and finalize."""
+        chaos.calm("all nodes run the older program")
+        operator, first, order = Operator(chaos, replace_program, outages), chaos.nodes[0], chaos.pick(3)
+        level = figure(first, "feature_level")
+        operator.clients.wait_steps(STEPS)
+        chaos.wait_increments(1)
+        expect(new, first, ("rebalance", "--reshape", "--plan"), *((1, "finalize-upgrade") if level == 0 else (0,)))
+        operator.roll(order[:1], new, "upgraded")
+        operator.join(chaos.nodes[3], new)
+        operator.roll(order[1:], new, "upgraded")
+        operator.roll(chaos.pick(4), old, "downgraded")
+        operator.roll(chaos.pick(4), new, "upgraded again")
+
+        supported = figure(first, "feature_level_supported")
+        with chaos.phase("the upgrade is finalized", chaos.everyone):
+            check_equal(figure(first, "feature_level"), level, "the feature level before it is finalized")
+            expect(new, first, ("finalize-upgrade",), 0, f"has feature level {supported}")
+            operator.clients.wait_steps(5 * STEPS)
+
+        def kill_and_try_to_go_back(index):
+            chaos.kill(index)
+            if supported > level:
+                check_refused(chaos.nodes[index], old, f"requires feature level {supported}", "unchanged")
+        operator.restart(chaos.pick()[0], new, "restarted", kill_and_try_to_go_back)
+        chaos.wait_increments(1)
+        for client in operator.clients.clients:
+            count(f"upgrade_steps_{client.number}", client.steps)
+    return Script("release", upgrade_return_and_finalize, 3, ("kill", "members", "copies"), None, 1)
+
+
+def test(old, new, checker, replace_program, run_under_load):
+    outages = []
+    script = release_script(old, new, replace_program, outages)
+    with own_cluster(old, 3, script.needs, OPTIONS, checker, script.spares) as cluster:
+        cluster.binary = new  # It reads the backup, and runs the cluster into which that is restored.
+        check_errors(run_under_load(script, cluster, new, SLOWDOWN), outages)
+        check_logs(cluster)
