@@ -32,10 +32,13 @@ from kubelet import SWITCH, ZONE, Kubelet
 from lab import Lab
 from roots import Root, bare_debian
 
+sys.path.append(str(ROOT / "tests/upgrade"))
+from programs import built  # noqa: E402
+
 CHART = ROOT / "packaging/helm/ringfort"
 MACHINES = {f"machine-{number}": f"zone-{'abc'[number % 3]}" for number in range(9)}
-RELEASE_2_0 = "07789e11abcf2eecd6b50ee7c86a9d08607bc857"
 WAIT_S = 300
+PATIENT = {"config.request-timeout-ms": 10000}  # All pods and the control plane share one machine.
 CLONE_NEWNS = 0x20000
 
 
@@ -47,7 +50,7 @@ class Release:
         self.acknowledged = {}
 
     def flags(self, changes):
-        return [f"--set={key}={value}" for key, value in {**self.values, **changes}.items()]
+        return [f"--set={key}={value}" for key, value in {**PATIENT, **self.values, **changes}.items()]
 
     def try_upgrade(self, changes, *flags):
         return self.api.attempt("helm", "upgrade", self.name, CHART, *self.flags(changes), *flags)
@@ -115,6 +118,13 @@ class Release:
         with self.connect(self.pod(0)) as connection:
             return json.loads(served(connection, "RF.STATUS", "JSON"))
 
+    def versions(self):
+        versions = set()
+        for pod in self.pods().values():
+            with self.connect(pod) as connection:
+                versions.add(json.loads(served(connection, "RF.STATUS", "JSON"))["version"])
+        return versions
+
     def members(self):
         return {member["name"]: member for member in self.status()["members"]}
 
@@ -145,16 +155,21 @@ class Release:
 
     @contextlib.contextmanager
     def load(self, count=3):
-        """Write through each of the first `count` pods. Only a pod that has been told to stop may fail a request."""
+        """Write and run transactions through each of the first `count` pods. Only a pod that has been told to stop may fail a request."""
         ended, errors, before = threading.Event(), [], len(self.acknowledged)
 
         def write_through(pod):
             try:
                 with self.connect(pod) as connection:
-                    while not ended.wait(0.02):
+                    tally, commits = os.urandom(8).hex(), 0
+                    while not ended.wait(0.04):
                         key = f"load:{os.urandom(8).hex()}"
                         check_equal(connection.call("SET", key, key), "OK", "the reply to SET")
                         self.acknowledged[key] = key
+                        commits += 1
+                        replies = connection.pipeline([("MULTI",), ("COPY", key, f"{key}:copy"), ("INCR", tally), ("EXEC",)])
+                        check_equal(replies[-1], [1, commits], "the reply to EXEC")
+                        self.acknowledged[f"{key}:copy"] = key
             except (OSError, Failed) as error:
                 if not pod.is_stopping:
                     errors.append(f"{pod.name}: {error!r}")
@@ -287,17 +302,60 @@ def network_policy_admits_only_those_who_need_a_port(release):
 # --- The group `scale`
 
 
-def chart_of_2_0_is_upgraded_with_its_values(release):
-    archive = release.kubelet.scratch / "old.tar"
-    run(["git", "-C", ROOT, "archive", "--output", archive, RELEASE_2_0, "packaging/helm", "packaging/prometheus"])
-    run(["tar", "-xf", archive, "-C", archive.parent])
+def chart_and_program_of_2_0_are_installed(release):
+    source, program = built("2.0")
+    image = release.kubelet.tagged["2.0.0"] = release.kubelet.image.child(release.kubelet.scratch / "image-2.0.0")
+    image.copy_in(program, "/usr/bin/ringfort")
     create_claim(release, "scale")
     release.upgrade({"config.partitions": 32, "backup.location": "/backup/a", "backup.claimName": "scale", "backup.schedule": ""},
-                    chart=archive.parent / CHART.relative_to(ROOT))
+                    "--set=image.tag=2.0.0", chart=source / CHART.relative_to(ROOT))
+    check_equal(release.versions(), {"2.0.0"}, "the versions")
     release.write(200)
+    with release.connect(release.pod(0)) as connection:  # A chain ends when its increments outgrow its full snapshot.
+        served(connection, "SET", "large", os.urandom(3_000_000))
     check("is complete" in release.run_job("backup"), "the administrator takes the first snapshot")
-    release.upgrade({}, "--reuse-values")
-    check("an increment" in release.run_job("backup"), "the new user continues the backup")
+
+
+@contextlib.contextmanager
+def change_of_version(release):
+    """The block must replace the version of all pods, one at a time and under load. The backup must then continue its chain."""
+    pods, versions = list(release.pods().values()), release.versions()
+    with release.load(), release.one_pod_at_a_time():
+        yield
+    check(not versions & release.versions(), f"no pod runs {versions} any more")
+    check_equal([pod.hook_status for pod in pods], [0, 0, 0], "the exit statuses of the preStop hooks")
+    check_equal(release.status()["feature_level"], 0, "the feature level")
+    check("an increment" in (output := release.run_job("backup")), f"the backup continues: {output}")
+
+
+def upgrade_can_reuse_the_values_of_2_0(release):
+    with change_of_version(release):
+        release.upgrade({}, "--reuse-values", "--set=image.tag=newer")
+
+
+def rollback_returns_to_2_0(release):
+    with change_of_version(release):
+        release.roll_back({})
+    check("is intact" in release.run_job("verify"), "2.0 reads the snapshots of both versions")
+
+
+def second_upgrade_is_finalized(release):
+    with change_of_version(release):
+        release.upgrade({})
+    with release.load():
+        release.execute("ringfort", "finalize-upgrade")
+        check("an increment" in release.run_job("backup"), "the backup continues")
+    check(release.status()["feature_level"] > 0, "the feature level has risen")
+
+
+def late_rollback_stops_one_pod_until_it_is_undone(release):
+    def is_refused():
+        pod = release.pods().get(f"{release.name}-2")
+        return pod is not None and pod.starts >= 2 and "requires feature level" in read_text(pod.log)
+    with release.load(), release.one_pod_at_a_time():
+        release.api.run("helm", "rollback", release.name)
+        release.wait(is_refused, "the last pod names the feature level")
+        release.roll_back({})
 
 
 def backup_user_can_do_nothing_else(release):
@@ -315,6 +373,7 @@ def backup_user_can_do_nothing_else(release):
 
 
 def restore_job_names_the_snapshot_before_an_accident(release):
+    release.run_job("backup")
     with release.connect(release.pod(0)) as connection:
         served(connection, "FLUSHALL")
     release.run_job("backup")
@@ -569,7 +628,8 @@ def forced_scale_down_to_one_pod_is_reversible(release):
 GROUPS = {
     "values": [bad_values_are_refused_with_their_names, config_may_be_empty, thirty_pods_with_every_feature_pass_the_api_server,
                network_policy_admits_only_those_who_need_a_port],
-    "scale": [chart_of_2_0_is_upgraded_with_its_values, backup_user_can_do_nothing_else,
+    "scale": [chart_and_program_of_2_0_are_installed, upgrade_can_reuse_the_values_of_2_0, rollback_returns_to_2_0,
+              second_upgrade_is_finalized, late_rollback_stops_one_pod_until_it_is_undone, backup_user_can_do_nothing_else,
               restore_job_names_the_snapshot_before_an_accident, update_with_the_old_values_removes_no_member,
               rendered_chart_removes_no_member, permission_to_scale_down_counts_only_once],
     "zones": [installation_forms_a_cluster_with_zones_as_racks, rolling_update_under_load_stops_one_pod_at_a_time,
@@ -622,6 +682,8 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     check(os.geteuid() == 0 and ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0, "this test needs root, to mount file systems")
     os.umask(0o022)
+    if "scale" in given.only:
+        built("2.0")  # Later, the build would take the CPU from the other groups.
     shutil.rmtree(given.directory, ignore_errors=True)
     scratch = given.directory / "scratch"
     scratch.mkdir(parents=True)

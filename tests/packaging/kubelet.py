@@ -103,7 +103,8 @@ class Pod:
                    for mount in self.template.get("volumeMounts", [])]
         files = {"etc/hosts": f"127.0.0.1 localhost\n{self.address} {self.name}\n",
                  "etc/resolv.conf": f"nameserver {SWITCH}\nsearch {DOMAIN} svc.cluster.local cluster.local\noptions ndots:5\n"}
-        self.container = Container(self.kubelet.image.child(self.kubelet.scratch / self.uid / f"root-{self.starts}"), space, self.log,
+        image = self.kubelet.tagged.get(self.template["image"].rpartition(":")[2], self.kubelet.image)
+        self.container = Container(image.child(self.kubelet.scratch / self.uid / f"root-{self.starts}"), space, self.log,
                                    self.name, [expand(word, environment) for word in command], environment, volumes, files)
         self.starts += 1
         self.report("Running", {"running": {"startedAt": timestamp()}})
@@ -211,6 +212,7 @@ class Kubelet:
     def __init__(self, api, lab, image, zones, directory, scratch):
         self.api, self.lab, self.image, self.zones, self.directory, self.scratch = api, lab, image, zones, directory, scratch
         self.tls = ssl._create_unverified_context()
+        self.tagged = {}  # The images that take the place of `image` for certain tags.
         self.pods = {}  # By UID, also those that are gone.
         self.records = {}  # The addresses of each DNS name.
         self.errors = []
