@@ -25,8 +25,11 @@ if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
 else()
   add_compile_options(-Wimplicit-fallthrough)
 endif()
+# Nodes of all architectures must compute the same results. On arm64, char is unsigned by default, and the
+# compiler fuses a multiplication with an addition, which skips one rounding.
+add_compile_options(-fsigned-char -ffp-contract=off)
 # gold links the many test programs faster. It is optional, because Debian 13 no longer installs it.
-find_program(GOLD ld.gold)
+find_program(GOLD ${CMAKE_LIBRARY_ARCHITECTURE}-ld.gold)
 if(GOLD AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
   add_link_options(-fuse-ld=gold)
 endif()

@@ -4,6 +4,10 @@ set(HARDENING_LINK -pie LINKER:-z,relro LINKER:-z,now LINKER:-z,noexecstack)
 if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize" AND (CMAKE_C_FLAGS MATCHES "-O[23s]" OR CMAKE_BUILD_TYPE MATCHES "Rel"))
   set(HARDENING -fPIE -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
                 -Wno-unused-result)
+  # From GCC 15 on, the value `standard` also allows a shadow stack, which base/fiber.c does not switch.
+  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "aarch64")
+    list(APPEND HARDENING -mbranch-protection=pac-ret+bti)
+  endif()
 endif()
 
 # The libraries from outside that a folder adds to those of the folders below it.

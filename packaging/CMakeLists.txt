@@ -4,7 +4,7 @@ set(chaos libexec/ringfort/chaos) # tests/chaos/base.py finds bin/ringfort relat
 set(doc share/doc/ringfort)
 
 add_custom_command(OUTPUT ${generated}/ringfort.conf
-  COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py $<TARGET_FILE:ringfort> ${generated}
+  COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py ${generated} ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:ringfort>
   DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/tests/chaos/run ${CMAKE_SOURCE_DIR}/tests/chaos/scripts.py
   COMMENT "Generating the configuration file, the manual pages and the shell completion")
 add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history list_pages skew)

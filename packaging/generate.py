@@ -1,6 +1,6 @@
 """Writes the configuration file, the manual pages and the shell completion of an installation.
 
-    generate.py RINGFORT DIRECTORY
+    generate.py DIRECTORY [EMULATOR] RINGFORT
 
 The subcommands and options come from the program's help, which is printed from its tables, so these files cannot become
 out of date. The script fails if the help changes its layout.
@@ -59,8 +59,8 @@ def output_of(*command):
 class Program:
     """The interface of the program, as its help describes it."""
 
-    def __init__(self, binary):
-        overview = output_of(binary, "--help")
+    def __init__(self, command):
+        overview = output_of(*command, "--help")
         self.version = overview.split()[1].rstrip(":")
         self.summary = overview.splitlines()[0].partition(": ")[2]
         self.exit_status = re.search(r"^Exit status: (.*)", overview, re.MULTILINE)[1]
@@ -68,10 +68,10 @@ class Program:
         self.subcommands = []
         for usage, summary in re.findall(r"^  ringfort (.*)\n      (.*)", overview, re.MULTILINE):
             name = usage.split()[0]
-            text = "" if name == "help" else output_of(binary, "help", name).partition("\nOptions. ")[0]
+            text = "" if name == "help" else output_of(*command, "help", name).partition("\nOptions. ")[0]
             self.subcommands.append(Subcommand(name, usage, summary, text.strip().split("\n\n")[1:]))
         entries = re.findall(r"^  (\S+) \((.*?)(?:; default: (.*))?\)\n((?:      .*\n)+)",
-                             output_of(binary, "help", "config"), re.MULTILINE)
+                             output_of(*command, "help", "config"), re.MULTILINE)
         self.options = [Option(key, values, default, " ".join(text.split())) for key, values, default, text in entries]
         if not (self.connection_flags and self.subcommands and set(PACKAGE_SETTINGS) <= {o.key for o in self.options}):
             sys.exit("generate.py: the layout of the program's help has changed")
@@ -214,7 +214,7 @@ if [[ -n $candidates ]]; then compadd -- ${{=candidates}}; else _files; fi
 
 
 def main():
-    program, directory = Program(sys.argv[1]), pathlib.Path(sys.argv[2])
+    program, directory = Program(sys.argv[2:]), pathlib.Path(sys.argv[1])
     directory.mkdir(parents=True, exist_ok=True)
     files = {"ringfort.1.gz": ringfort_page(program), "ringfort-chaos.1.gz": chaos_page(program),
              "changelog.gz": (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"),

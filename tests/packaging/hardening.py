@@ -22,7 +22,7 @@ def body():
     package, build = sys.argv[1:]
     with tempfile.TemporaryDirectory(prefix="ringfort-package-") as root:
         run(["dpkg-deb", "--extract", package, root], 300)
-        headers = run(["readelf", "--wide", "--program-headers", "--dynamic", f"{root}/usr/bin/ringfort"])
+        headers = run(["readelf", "--wide", "--file-header", "--program-headers", "--dynamic", f"{root}/usr/bin/ringfort"])
     for pattern in ("GNU_RELRO", r"Flags:.* NOW", r"Flags:.* PIE", r"GNU_STACK.* RW +0"):
         check(re.search(pattern, headers), f"readelf shows no {pattern} in the packaged program")
     # The program does not show how each file was compiled: a static library has the same symbols.
@@ -31,8 +31,9 @@ def body():
     shipped = [command for command in commands
                if re.search(r"CMakeFiles/(ringfort|rf_(?!mutant|testlib)\w+)\.dir", command)]
     check(len(shipped) > 100, f"only {len(shipped)} source files were found")
+    flags = FLAGS + ["-mbranch-protection=pac-ret+bti"] * ("AArch64" in headers)
     for command in shipped:
-        check(all(flag in command.split() for flag in FLAGS), f"one of {FLAGS} is missing from: {command}")
+        check(all(flag in command.split() for flag in flags), f"one of {flags} is missing from: {command}")
 
 
 if __name__ == "__main__":

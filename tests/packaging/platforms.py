@@ -4,7 +4,7 @@
 debian-13 is a bare root, into which every run installs the packages again. It needs root and a Debian mirror.
 rocksdb-11 is this machine with conda-forge's RocksDB. It needs micromamba. Both need the ports of `./dev run`.
 
-The commands run in a copy of the source tree, build/platform/NAME. Its builds are kept, so the next run compiles only
+The commands run in a copy of the source tree, in build/platform. Its builds are kept, so the next run compiles only
 what has changed, and resumes the crash campaign.
 """
 
@@ -15,16 +15,12 @@ import os
 import pathlib
 import random
 import re
-import shutil
 import subprocess
-import tempfile
 import time
 
-from machines import ISOLATED, ROOT
+from roots import KEPT, NATIVE, Builder, copy_sources
 from cluster import END_WITH_PARENT, Cluster, Failed, check, check_equal, main, read_text, run
-from roots import Root, bare_debian
 
-KEPT = ROOT / "build/platform"
 FIRST_CLUSTER = """
     : >build/demo.log
     {run} >build/demo.log &
@@ -38,21 +34,12 @@ KEYS = 20000
 WRITES = 15000  # Between two moves. They fill several memtables, and leave a part in the write-ahead log.
 
 
-class Debian13:
+class Debian13(Builder):
     flag = ""
     rocksdb_major = "9"
 
-    def __init__(self, tree, scratch):
-        check(os.geteuid() == 0, "debian-13 needs root, to mount file systems")
-        self.tree = tree
-        self.root = Root(scratch, [bare_debian(KEPT / "trixie", "trixie")])
-
-    def shell(self, text):
-        """Return the command that runs a shell script in the source tree."""
-        (KEPT / "ccache").mkdir(exist_ok=True)
-        mounts = ["mkdir -p ringfort root/.cache/ccache", f"mount --bind {self.tree} ringfort",
-                  f"mount --bind {KEPT}/ccache root/.cache/ccache"]
-        return [*ISOLATED, self.root.script(["sh", "-ec", f"export HOME=/root; cd /ringfort\n{text}"], mounts)]
+    def __init__(self):
+        super().__init__("trixie", NATIVE, is_bare=True)
 
     def program(self):
         """Return the command that runs this platform's program among this machine's files, with the root's libraries."""
@@ -61,36 +48,24 @@ class Debian13:
                 f"{self.tree}/build/demo/ringfort"]
 
 
-class RocksDB11:
+class RocksDB11(contextlib.ExitStack):
     flag = " --rocksdb11"
     rocksdb_major = "11"
 
-    def __init__(self, tree, _):
-        self.tree = tree
+    def __init__(self):
+        super().__init__()
+        self.tree = KEPT / "rocksdb-11"
+        copy_sources(self.tree)
 
-    def shell(self, text):
-        return [*END_WITH_PARENT, "env", "--chdir", self.tree, "sh", "-ec", text]
+    def execute(self, text):
+        status = subprocess.call([*END_WITH_PARENT, "sh", "-ec", text], cwd=self.tree, stdin=subprocess.DEVNULL)
+        check(status == 0, f"exit status {status}")
 
     def program(self):
         return [f"{self.tree}/build/demo/ringfort"]
 
 
 PLATFORMS = {"debian-13": Debian13, "rocksdb-11": RocksDB11}
-
-
-def copy_sources(tree):
-    """Replace everything in `tree` except build/ by the files that Git does not ignore. They keep their times."""
-    (tree / "build").mkdir(parents=True, exist_ok=True)
-    run(["find", tree, "-mindepth", "1", "-maxdepth", "1", "!", "-name", "build", "-exec", "rm", "-r", "{}", "+"])
-    for name in run(["git", "-C", ROOT, "ls-files", "--cached", "--others", "--exclude-standard"]).splitlines():
-        (tree / name).parent.mkdir(parents=True, exist_ok=True)
-        with contextlib.suppress(FileNotFoundError):  # The file has been deleted since the last commit.
-            shutil.copy2(ROOT / name, tree / name, follow_symlinks=False)
-
-
-def execute(platform, text):
-    status = subprocess.run(platform.shell(text), stdin=subprocess.DEVNULL, check=False).returncode
-    check(status == 0, f"exit status {status}")
 
 
 def rocksdb_version(node):
@@ -136,7 +111,7 @@ def steps_of(platform, given):
     """Return {name: (title, function)}, in the order in which they run."""
     def step(subcommand, arguments="", script="{run}"):
         command = f"./dev {subcommand}{platform.flag} {arguments}".strip()
-        return command, functools.partial(execute, platform, script.format(run=command))
+        return command, functools.partial(platform.execute, script.format(run=command))
 
     return {"run": step("run", script=FIRST_CLUSTER), "test": step("test"), "crash": step("crash"),
             "campaign": step("crash", f"--minutes {given.minutes:g}"),
@@ -150,11 +125,8 @@ def body():
     parser.add_argument("--minutes", type=float, default=2, help="the length of the crash campaign (default 2)")
     parser.add_argument("--only", nargs="+", choices=("test", "crash", "campaign", "move"), help="the steps after ./dev run")
     given = parser.parse_args()
-    os.umask(0o022)
-    copy_sources(KEPT / given.name)
     passed = failed = 0
-    with tempfile.TemporaryDirectory(prefix="root-", dir=KEPT) as scratch:
-        platform = PLATFORMS[given.name](KEPT / given.name, pathlib.Path(scratch))
+    with PLATFORMS[given.name]() as platform:
         for name, (title, function) in steps_of(platform, given).items():
             if given.only and name not in ("run", *given.only):
                 continue

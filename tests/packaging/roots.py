@@ -1,12 +1,22 @@
-"""Debian root file systems as stacks of overlay layers, and the commands that run inside them. Needs root."""
+"""Debian root file systems as stacks of overlay layers, and the commands that run inside them. Needs root.
 
+As a program, this is `./dev package --suite`: roots.py SUITE ARCHITECTURE. An empty ARCHITECTURE is this machine's.
+"""
+
+import contextlib
+import fcntl
+import os
 import platform
 import shlex
 import shutil
 import subprocess
+import sys
 
-from machines import ISOLATED, SYSTEM_PATH
-from cluster import check
+from machines import ISOLATED, ROOT, SYSTEM_PATH
+from cluster import check, main, run
+
+KEPT = ROOT / "build/platform"
+NATIVE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
 
 
 class Root:
@@ -62,3 +72,63 @@ def bare_debian(directory, release=None):
     for name in ("etc/hosts", "etc/resolv.conf"):
         shutil.copyfile(f"/{name}", directory / name)
     return directory
+
+
+def copy_sources(tree):
+    """Replace everything in `tree` except build/ by the files that Git does not ignore. They keep their times."""
+    (tree / "build").mkdir(parents=True, exist_ok=True)
+    run(["find", tree, "-mindepth", "1", "-maxdepth", "1", "!", "-name", "build", "-exec", "rm", "-r", "{}", "+"])
+    for name in run(["git", "-C", ROOT, "ls-files", "--cached", "--others", "--exclude-standard"]).splitlines():
+        (tree / name).parent.mkdir(parents=True, exist_ok=True)
+        with contextlib.suppress(FileNotFoundError):  # The file has been deleted since the last commit.
+            shutil.copy2(ROOT / name, tree / name, follow_symlinks=False)
+
+
+class Builder:
+    """A root of a Debian release with a copy of the source tree, in which `./dev` builds for one architecture.
+
+    The root itself has this machine's architecture. The builds are kept, and so are the installed packages unless `is_bare`.
+    Use it in a `with` statement, which waits for any other user of the same root.
+    """
+
+    def __init__(self, suite, architecture, is_bare=False):
+        check(os.geteuid() == 0, "a Debian root needs the user root, to mount file systems")
+        os.umask(0o022)
+        directory = KEPT / f"{suite}-{architecture}"
+        self.tree = directory / "tree"
+        self.interrupted = directory / "interrupted"  # If this file remains, a package may be half installed.
+        for each in (directory, KEPT / "ccache"):
+            each.mkdir(parents=True, exist_ok=True)
+        self.lock = os.open(directory, os.O_RDONLY)
+        fcntl.flock(self.lock, fcntl.LOCK_EX)
+        if is_bare or self.interrupted.exists():
+            shutil.rmtree(directory / "layer", ignore_errors=True)
+        self.root = Root(directory / "layer", [bare_debian(KEPT / suite, suite)])
+        copy_sources(self.tree)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        os.close(self.lock)
+
+    def execute(self, text):
+        """Run a shell script in the source tree, with its output on standard error. Each line must succeed."""
+        mounts = ["mkdir -p ringfort root/.cache/ccache", f"mount --bind {self.tree} ringfort",
+                  f"mount --bind {KEPT}/ccache root/.cache/ccache"]
+        script = self.root.script(["sh", "-ec", f"export HOME=/root; cd /ringfort\n{text}"], mounts)
+        self.interrupted.touch()
+        status = subprocess.call([*ISOLATED, script], stdin=subprocess.DEVNULL, stdout=sys.stderr)
+        self.interrupted.unlink()
+        check(status == 0, f"exit status {status}")
+
+
+def build_package(suite, architecture):
+    """Build the package for a Debian release and an architecture. Return its path, which is valid until the next such build."""
+    with Builder(suite, architecture) as builder:
+        builder.execute(f"./dev package --arch {architecture}")
+        return next(builder.tree.glob("build/release/*.deb"))
+
+
+if __name__ == "__main__":
+    main(lambda: print(build_package(sys.argv[1], sys.argv[2] or NATIVE)))
