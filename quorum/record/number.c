@@ -2,6 +2,8 @@
 #include "quorum/record/number.h"
 
 #include <errno.h>
+#include <fenv.h>
+#include <float.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -148,6 +150,49 @@ struct bytes number_subtract(struct bytes a, struct bytes b, struct arena *arena
 
 /* -- Floats. */
 
+enum { FLOAT_BITS = 64 }; /* Of the significand. */
+
+_Static_assert(LDBL_MANT_DIG >= FLOAT_BITS && LDBL_MAX_EXP == 16384, "see number.h");
+
+long double number_round_float(long double value, long double remainder)
+{
+    int exponent;
+
+    if (LDBL_MANT_DIG == FLOAT_BITS || !isfinite(value)) {
+        return value;
+    }
+    (void)frexpl(value, &exponent);
+    int shift = FLOAT_BITS - MAX(exponent, LDBL_MIN_EXP); /* A subnormal number has fewer bits. */
+    long double scaled = ldexpl(value, shift);
+    if (remainder != 0 && scaled - floorl(scaled) == 0.5L) {
+        scaled += copysignl(0.5L, remainder);
+    }
+    return ldexpl(rintl(scaled), -shift);
+}
+
+/* `value` is the result of strtold for `text`. Return the sign of what it has rounded off, or 0 if
+ * number_round_float does not need it. */
+static int parsed_remainder(const char *text, long double value)
+{
+    if (number_round_float(value, -1) == number_round_float(value, 1)) {
+        return 0;
+    }
+    (void)fesetround(FE_DOWNWARD);
+    long double below = strtold(text, NULL);
+    (void)fesetround(FE_UPWARD);
+    long double above = strtold(text, NULL);
+    (void)fesetround(FE_TONEAREST);
+    return (above > value) - (below < value);
+}
+
+/* The remainder of a sum is exact if the larger operand is subtracted first (Dekker, 1971). */
+static long double float_add(long double a, long double b)
+{
+    long double sum = a + b;
+
+    return number_round_float(sum, fabsl(a) >= fabsl(b) ? b - (sum - a) : a - (sum - b));
+}
+
 bool number_parse_float(struct bytes text, struct arena *arena, long double *out)
 {
     char *end;
@@ -161,8 +206,10 @@ bool number_parse_float(struct bytes text, struct arena *arena, long double *out
         return false;
     }
     errno = 0;
-    long double value = strtold(copy, &end);
-    bool out_of_range = errno == ERANGE && (isinf(value) || fpclassify(value) == FP_ZERO);
+    long double parsed = strtold(copy, &end);
+    bool has_range_error = errno == ERANGE;
+    long double value = number_round_float(parsed, parsed_remainder(copy, parsed));
+    bool out_of_range = (has_range_error || value != parsed) && (isinf(value) || value == 0);
     if ((size_t)(end - copy) != text.size || out_of_range || isnan(value)) {
         return false;
     }
@@ -225,9 +272,10 @@ enum number_error number_increment_float(struct bytes value, struct bytes amount
     if (!number_parse_float(value, arena, &old) || !number_parse_float(amount, arena, &add)) {
         return NUMBER_NOT_FLOAT;
     }
-    if (isnan(old + add) || isinf(old + add)) {
+    long double sum = float_add(old, add);
+    if (!isfinite(sum)) {
         return NUMBER_NOT_FINITE;
     }
-    *out = float_text(old + add, arena);
+    *out = float_text(sum, arena);
     return NUMBER_OK;
 }

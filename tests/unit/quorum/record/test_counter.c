@@ -62,6 +62,14 @@ TEST(a_value_is_incremented_as_redis_does)
             {" 1", "1", NUMBER_NOT_FLOAT, NULL},
             {"1", "1 ", NUMBER_NOT_FLOAT, NULL},
             {"", "1", NUMBER_NOT_FLOAT, NULL},
+            /* With 113 bits, or with two roundings, these have other results. */
+            {"1.0001e3", "0.1", NUMBER_OK, "1000.19999999999999996"},
+            {"0x1p64", "1", NUMBER_OK, "18446744073709551616"},
+            {"0x1p64", "0x1.000000000000001p0", NUMBER_OK, "18446744073709551618"},
+            {"18446744073709551617.000000000000000001", "0", NUMBER_OK, "18446744073709551618"},
+            {"-18446744073709551618.999999999999999999", "0", NUMBER_OK, "-18446744073709551618"},
+            {"0x1p-16446", "1", NUMBER_NOT_FLOAT, NULL},
+            {"0x1.ffffffffffffffffp16383", "0", NUMBER_NOT_FLOAT, NULL},
         },
       INTEGERS[] = {
           {"-1", "1", NUMBER_OK, "0"},
