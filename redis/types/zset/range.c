@@ -212,16 +212,16 @@ static struct zset_range resolve_lex(struct data_call *call, struct collection *
     if (first.score != last.score && (min->infinity == 0 || max->infinity == 0)) {
         return scan_lex(zset, query);
     }
-    return ranks_between(lex_rank(call, zset, first.score, min, min->is_exclusive),
-                         lex_rank(call, zset, first.score, max, !max->is_exclusive));
+    uint64_t end = lex_rank(call, zset, first.score, max, !max->is_exclusive);
+    return ranks_between(lex_rank(call, zset, first.score, min, min->is_exclusive), end);
 }
 
 static struct zset_range resolve_scores(struct collection *zset, const struct query *query)
 {
     struct score_bound min = query->min.score, max = query->max.score;
+    uint64_t end = zset_count_below(zset, max.score, !max.is_exclusive);
 
-    return ranks_between(zset_count_below(zset, min.score, min.is_exclusive),
-                         zset_count_below(zset, max.score, !max.is_exclusive));
+    return ranks_between(zset_count_below(zset, min.score, min.is_exclusive), end);
 }
 
 static struct zset_range resolve(struct data_call *call, struct collection *zset,

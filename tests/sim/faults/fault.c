@@ -200,7 +200,8 @@ static void inject(struct sim *sim, enum fault_kind kind)
         break;
     case FAULT_PAUSE:
         if (may_stop_one) {
-            node_pause(sim, pick_victim(sim), outage_end(sim));
+            uint64_t end = outage_end(sim);
+            node_pause(sim, pick_victim(sim), end);
         }
         break;
     case FAULT_PARTITION:

@@ -196,7 +196,8 @@ static void write_script(struct scenario *scenario)
         } else if (dice == 5) {
             kill_or_start(scenario);
         } else if (dice == 6) {
-            buf_printf(script, "pause n%u %u\n", one_alive(scenario), 1 + below(scenario, 2000));
+            unsigned pause_ms = 1 + below(scenario, 2000);
+            buf_printf(script, "pause n%u %u\n", one_alive(scenario), pause_ms);
         } else if (dice < 9) {
             count_elsewhere(scenario);
         } else {
