@@ -336,19 +336,19 @@ static int name_call(const char *call, enum shim_type type, const char *from, co
     if (!shim_is_refused(SHIM_CLASS_NAME, call, -1, from)) {
         switch (type) {
         case SHIM_RENAME:
-            result = (int)syscall(SYS_rename, from, to);
+            result = (int)syscall(SYS_renameat, AT_FDCWD, from, AT_FDCWD, to);
             break;
         case SHIM_LINK:
-            result = (int)syscall(SYS_link, from, to);
+            result = (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
             break;
         case SHIM_UNLINK:
-            result = (int)syscall(SYS_unlink, from);
+            result = (int)syscall(SYS_unlinkat, AT_FDCWD, from, 0);
             break;
         case SHIM_MKDIR:
-            result = (int)syscall(SYS_mkdir, from, mode);
+            result = (int)syscall(SYS_mkdirat, AT_FDCWD, from, mode);
             break;
         default:
-            result = (int)syscall(SYS_rmdir, from);
+            result = (int)syscall(SYS_unlinkat, AT_FDCWD, from, AT_REMOVEDIR);
         }
         if (result == 0) {
             shim_record_paths(type, from, to);
@@ -366,7 +366,8 @@ int rename(const char *from, const char *to)
     char other[PATH_MAX];
     bool is_ours = shim_is_watched(AT_FDCWD, to, other);
     if (!shim_is_watched(AT_FDCWD, from, path)) {
-        return is_ours ? (errno = EXDEV, -1) : (int)syscall(SYS_rename, from, to);
+        return is_ours ? (errno = EXDEV, -1)
+                       : (int)syscall(SYS_renameat, AT_FDCWD, from, AT_FDCWD, to);
     }
     return is_ours ? name_call("rename", SHIM_RENAME, path, other, 0) : (errno = EXDEV, -1);
 }
@@ -388,28 +389,30 @@ int link(const char *from, const char *to)
     bool is_ours = shim_is_watched(AT_FDCWD, from, path);
     return shim_is_watched(AT_FDCWD, to, other) && is_ours
                ? name_call("link", SHIM_LINK, path, other, 0)
-               : (int)syscall(SYS_link, from, to);
+               : (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
 }
 
 int unlink(const char *given)
 {
     char path[PATH_MAX];
     return shim_is_watched(AT_FDCWD, given, path) ? name_call("unlink", SHIM_UNLINK, path, NULL, 0)
-                                                  : (int)syscall(SYS_unlink, given);
+                                                  : (int)syscall(SYS_unlinkat, AT_FDCWD, given, 0);
 }
 
 int mkdir(const char *given, mode_t mode)
 {
     char path[PATH_MAX];
-    return shim_is_watched(AT_FDCWD, given, path) ? name_call("mkdir", SHIM_MKDIR, path, NULL, mode)
-                                                  : (int)syscall(SYS_mkdir, given, mode);
+    return shim_is_watched(AT_FDCWD, given, path)
+               ? name_call("mkdir", SHIM_MKDIR, path, NULL, mode)
+               : (int)syscall(SYS_mkdirat, AT_FDCWD, given, mode);
 }
 
 int rmdir(const char *given)
 {
     char path[PATH_MAX];
-    return shim_is_watched(AT_FDCWD, given, path) ? name_call("rmdir", SHIM_RMDIR, path, NULL, 0)
-                                                  : (int)syscall(SYS_rmdir, given);
+    return shim_is_watched(AT_FDCWD, given, path)
+               ? name_call("rmdir", SHIM_RMDIR, path, NULL, 0)
+               : (int)syscall(SYS_unlinkat, AT_FDCWD, given, AT_REMOVEDIR);
 }
 
 int truncate(const char *given, off_t size)
