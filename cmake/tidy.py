@@ -142,7 +142,7 @@ def read_symbols(build, sources):
         elif kind.isupper():
             own.defined.add(name)
         is_writable = re.match(r"\.data(?!\.rel\.ro)|\.bss|\*COM\*", section)
-        if is_writable and not re.match(r"\.|__odr_asan|_ZL|__asan", name):
+        if is_writable and not re.match(r"[.$]|__odr_asan|_ZL|__asan", name):  # $d marks data on Arm.
             own.variables.add(re.sub(r"\.\d+$", "", name))
     return symbols
 

@@ -1,8 +1,12 @@
 #!/usr/bin/python3 -B
-"""Runs a newcomer's commands and the crash campaign on another platform: `./dev platform NAME`.
+"""Builds and tests the program on another platform: `./dev platform NAME`.
 
 debian-13 is a bare root, into which every run installs the packages again. It needs root and a Debian mirror.
-rocksdb-11 is this machine with conda-forge's RocksDB. It needs micromamba. Both need the ports of `./dev run`.
+rocksdb-11 is this machine with conda-forge's RocksDB. It needs micromamba. Both run a newcomer's commands and the crash
+campaign, and need the ports of `./dev run`.
+
+arm64 is cross-compiled in a root of Debian 12, and runs under qemu-user. It needs root and a Debian mirror. Emulation shows
+neither the speed of an Arm processor nor its weaker memory order.
 
 The commands run in a copy of the source tree, in build/platform. Its builds are kept, so the next run compiles only
 what has changed, and resumes the crash campaign.
@@ -15,11 +19,14 @@ import os
 import pathlib
 import random
 import re
+import shlex
+import shutil
 import subprocess
 import time
 
-from roots import KEPT, NATIVE, Builder, copy_sources
-from cluster import END_WITH_PARENT, Cluster, Failed, check, check_equal, main, read_text, run
+from architectures import all_types_move, mixed_cluster_serves, simulators_agree
+from roots import KEPT, NATIVE, Builder, Root, copy_sources
+from cluster import END_WITH_PARENT, Cluster, Failed, check, check_equal, main, read_text, run, wait_until
 
 FIRST_CLUSTER = """
     : >build/demo.log
@@ -42,10 +49,7 @@ class Debian13(Builder):
         super().__init__("trixie", NATIVE, is_bare=True)
 
     def program(self):
-        """Return the command that runs this platform's program among this machine's files, with the root's libraries."""
-        layers = ":".join(f"{layer}/usr" for layer in (self.root.upper, *self.root.lower))
-        return ["unshare", "--mount", "sh", "-ec", f'mount -t overlay -o lowerdir={layers} overlay /usr; exec "$0" "$@"',
-                f"{self.tree}/build/demo/ringfort"]
+        return self.root.beside(f"{self.tree}/build/demo/ringfort")
 
 
 class RocksDB11(contextlib.ExitStack):
@@ -65,7 +69,43 @@ class RocksDB11(contextlib.ExitStack):
         return [f"{self.tree}/build/demo/ringfort"]
 
 
-PLATFORMS = {"debian-13": Debian13, "rocksdb-11": RocksDB11}
+class Arm64(Builder):
+    rocksdb_major = "7"
+    # The tests get a processor that is fast to emulate. The package gets one that authenticates return addresses, and the
+    # largest page size of arm64 kernels.
+    FOR_TESTS = ["QEMU_CPU=neoverse-n1"]
+    FOR_PACKAGE = ["QEMU_CPU=max,pauth-impdef=on,sve=off", "QEMU_PAGESIZE=65536"]
+
+    def __init__(self):
+        check(NATIVE == "amd64", "arm64 is compared with this machine, which must be amd64. On arm64, run ./dev test")
+        super().__init__("bookworm", "arm64")
+        self.ringfort = None  # The installed program.
+
+    def emulated(self, root, settings, program):
+        """Write a script that runs `program` under the emulator of `root`, and return its path."""
+        script = self.tree.with_name(os.path.basename(program))
+        script.write_text(f'#!/bin/sh\nexec {shlex.join(root.beside("env", *settings, "qemu-aarch64", program))} "$@"\n')
+        script.chmod(0o755)
+        return str(script)
+
+    def install(self):
+        """Install the package in a bare root, where the only libraries for arm64 are those on which it depends."""
+        package = self.package()
+        directory = self.tree.with_name("installed")
+        shutil.rmtree(directory, ignore_errors=True)
+        root = Root(directory, self.root.lower)
+        root.copy_in(package, "/tmp/ringfort.deb")
+        root.run("""dpkg --add-architecture arm64
+                    apt-get update
+                    apt-get install -y --no-install-recommends qemu-user /tmp/ringfort.deb""")
+        self.ringfort = self.emulated(root, self.FOR_PACKAGE, "/usr/bin/ringfort")
+
+    def simulator(self):
+        self.execute("./dev build --arch arm64 demo ringfort-sim")
+        return self.emulated(self.root, self.FOR_TESTS, f"{self.tree}/build/demo/ringfort-sim")
+
+    def program(self):
+        return [self.ringfort]
 
 
 def rocksdb_version(node):
@@ -85,16 +125,22 @@ def write_some(node, expected):
             check(set(connection.pipeline(commands[first:first + 1000])) <= {"OK", 0, 1}, "the writes succeed")
 
 
+def compact(ours, node):
+    """Move the data to the last level, which has another kind of filter. Return whether the store then has blob files."""
+    run([ours, "compact", "-p", str(node.port)], 300)
+    return any(pathlib.Path(node.directory, "store").glob("*.blob"))
+
+
 def store_moves_both_ways(platform, ours):
-    """Each build reads the other's table files, MANIFEST and write-ahead log, after a kill and after a clean stop. There is one
+    """Each build reads the other's table and blob files, MANIFEST and write-ahead log, after a kill and after a clean stop. There is one
     node, so that no replica can make up for a loss."""
     expected = [None] * KEYS
     with Cluster(ours, nodes=1, options={"write-buffer-bytes": "1mb", "request-timeout-ms": 30000}) as cluster:
         node = cluster[0]
-        for stop, program in [(stop, program) for stop in (node.kill, node.terminate) for program in (platform.program(), [ours])]:
+        for stop, program in [(stop, program) for stop in (node.terminate, node.kill) for program in (platform.program(), [ours])]:
             write_some(node, expected)
             if stop == node.terminate:
-                run([ours, "compact", "-p", str(node.port)], 300)  # The last level has another kind of filter.
+                wait_until(lambda: compact(ours, node), "the store has blob files", 300)
             before = rocksdb_version(node)
             stop()
             node.launch([*program, "server", "-c", node.configuration])
@@ -107,8 +153,7 @@ def store_moves_both_ways(platform, ours):
                                 expected[first:first + 1000], f"the values from key:{first} on")
 
 
-def steps_of(platform, given):
-    """Return {name: (title, function)}, in the order in which they run."""
+def native_steps(platform, given):
     def step(subcommand, arguments="", script="{run}"):
         command = f"./dev {subcommand}{platform.flag} {arguments}".strip()
         return command, functools.partial(platform.execute, script.format(run=command))
@@ -118,17 +163,44 @@ def steps_of(platform, given):
             "move": ("a store moves between the builds", functools.partial(store_moves_both_ways, platform, given.ringfort))}
 
 
+def emulated_steps(platform, given):
+    ours, build = given.ringfort, os.path.dirname(given.ringfort)
+    test = " ".join([*platform.FOR_TESTS, "./dev test --arch arm64"])
+    return {
+        "package": ("the package is built and installed", platform.install),
+        "test": (test, lambda: platform.execute(test)),
+        "sim": (f"the simulator has the same events, with --seed {given.seed} --runs {given.runs}",
+                lambda: simulators_agree([f"{build}/ringfort-sim", platform.simulator()], given.seed, given.runs)),
+        "cluster": ("members of both architectures serve a checked load",
+                    lambda: mixed_cluster_serves(ours, platform.ringfort, f"{build}/tests/chaos/check_history", given.seed)),
+        "move": ("a store moves between the builds", lambda: store_moves_both_ways(platform, ours)),
+        "to": ("a cluster and its backup move to arm64", lambda: all_types_move(ours, platform.ringfort)),
+        "from": ("a cluster and its backup move from arm64", lambda: all_types_move(platform.ringfort, ours))}
+
+
+# The function returns the steps in their order, as {name: (title, function)}. The first builds the program for the others.
+PLATFORMS = {"debian-13": (Debian13, native_steps), "rocksdb-11": (RocksDB11, native_steps), "arm64": (Arm64, emulated_steps)}
+
+
 def body():
     parser = argparse.ArgumentParser(prog="./dev platform", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
     parser.add_argument("name", choices=PLATFORMS)
     parser.add_argument("--minutes", type=float, default=2, help="the length of the crash campaign (default 2)")
-    parser.add_argument("--only", nargs="+", choices=("test", "crash", "campaign", "move"), help="the steps after ./dev run")
+    parser.add_argument("--seed", type=int, default=1, help="for arm64: the first seed (default 1)")
+    parser.add_argument("--runs", type=int, default=100, help="for arm64: the number of the simulator's seeds (default 100)")
+    parser.add_argument("--only", nargs="+", metavar="STEP", default=[],
+                        help="the steps after the build: test, crash, campaign, move; for arm64: test, sim, cluster, move, to, from")
     given = parser.parse_args()
     passed = failed = 0
-    with PLATFORMS[given.name]() as platform:
-        for name, (title, function) in steps_of(platform, given).items():
-            if given.only and name not in ("run", *given.only):
+    kind, steps_of = PLATFORMS[given.name]
+    with kind() as platform:
+        steps = steps_of(platform, given)
+        first = next(iter(steps))
+        if given.runs < 1 or not set(given.only) <= set(steps):
+            parser.error(f"--runs must be positive, and the steps of {given.name} are: {', '.join(steps)}")
+        for name, (title, function) in steps.items():
+            if given.only and name not in (first, *given.only):
                 continue
             print(f"== {given.name}: {title}", flush=True)
             begin = time.monotonic()
@@ -139,7 +211,7 @@ def body():
             except (Failed, OSError, subprocess.SubprocessError) as problem:
                 failed += 1
                 print(f"FAILED {given.name}: {title}: {problem}", flush=True)
-                if name == "run":
+                if name == first:
                     break  # The other steps need the program.
     print(f"{passed} passed, {failed} failed")
     raise SystemExit(failed > 0)

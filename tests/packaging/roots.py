@@ -52,6 +52,11 @@ class Root:
             "pivot_root . mnt", "cd /", "/mnt/bin/umount -l /mnt",
             f"exec env -i PATH={SYSTEM_PATH} LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive {shlex.join(command)}"])
 
+    def beside(self, *command):
+        """Return the command line that runs `command` among this machine's files, but with the /usr of this root."""
+        layers = ":".join(f"{layer}/usr" for layer in (self.upper, *self.lower))
+        return ["unshare", "--mount", "sh", "-ec", f'mount -t overlay -o lowerdir={layers} overlay /usr; exec "$0" "$@"', *command]
+
     def run(self, text):
         """Run a shell script in this root, with the host's network, and return its output. Each line must succeed."""
         result = subprocess.run([*ISOLATED, self.script(["sh", "-ec", text])], stdin=subprocess.DEVNULL, text=True,
@@ -95,6 +100,7 @@ class Builder:
         check(os.geteuid() == 0, "a Debian root needs the user root, to mount file systems")
         os.umask(0o022)
         directory = KEPT / f"{suite}-{architecture}"
+        self.architecture = architecture
         self.tree = directory / "tree"
         self.interrupted = directory / "interrupted"  # If this file remains, a package may be half installed.
         for each in (directory, KEPT / "ccache"):
@@ -119,15 +125,20 @@ class Builder:
         script = self.root.script(["sh", "-ec", f"export HOME=/root; cd /ringfort\n{text}"], mounts)
         self.interrupted.touch()
         status = subprocess.call([*ISOLATED, script], stdin=subprocess.DEVNULL, stdout=sys.stderr)
-        self.interrupted.unlink()
+        if status >= 0:
+            self.interrupted.unlink()
         check(status == 0, f"exit status {status}")
+
+    def package(self):
+        """Build the package, and return its path."""
+        self.execute(f"./dev package --arch {self.architecture}")
+        return next(self.tree.glob("build/release/*.deb"))
 
 
 def build_package(suite, architecture):
     """Build the package for a Debian release and an architecture. Return its path, which is valid until the next such build."""
     with Builder(suite, architecture) as builder:
-        builder.execute(f"./dev package --arch {architecture}")
-        return next(builder.tree.glob("build/release/*.deb"))
+        return builder.package()
 
 
 if __name__ == "__main__":

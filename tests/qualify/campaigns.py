@@ -100,6 +100,8 @@ STEPS = [
     Step("platform/debian-13", "The build, the short suite and the crash tests on Debian 13", "./dev platform debian-13", 10,
          summary=TOTALS),
     Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 7, summary=TOTALS),
+    Step("platform/arm64", "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
+         "./dev platform arm64", 14, summary=TOTALS),
     Step("package", "The Debian package under systemd, and the container files", "./dev package --test", 5, counts=CASES),
     Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
     Step("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 5, summary=TOTALS),

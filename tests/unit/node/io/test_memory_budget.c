@@ -22,10 +22,13 @@ TEST(the_default_cache_follows_rlimits_and_a_given_size_stays)
     struct rlimit before, low;
     getrlimit(RLIMIT_DATA, &before);
     low = (struct rlimit){.rlim_cur = 96 * MB, .rlim_max = before.rlim_max};
-    setrlimit(RLIMIT_DATA, &low);
+    ck_assert_int_eq(setrlimit(RLIMIT_DATA, &low), 0);
+    getrlimit(RLIMIT_DATA, &low);
     uint64_t each = memory_budget_cache_bytes(3);
     setrlimit(RLIMIT_DATA, &before);
-    ck_assert_uint_eq(each, 4 * MB);
+    if (low.rlim_cur == 96 * MB) { /* qemu-user reports success, but sets no limit on memory. */
+        ck_assert_uint_eq(each, 4 * MB);
+    }
 #endif
 }
 
