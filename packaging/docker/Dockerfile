@@ -1,16 +1,25 @@
-# Build from the root of the source tree:  docker build -f packaging/docker/Dockerfile -t ringfort .
-FROM debian:12-slim AS build
+# Build from the root of the source tree:  docker build -f packaging/docker/Dockerfile -t localhost/ringfort .
+ARG BASE=docker.io/library/debian:12-slim
+
+FROM $BASE AS build
 COPY . /src
 RUN /src/dev package
 
-FROM debian:12-slim
-COPY --from=build /src/build/release/ringfort_*.deb /tmp/
+# With `--build-context package=DIRECTORY`, the package in that directory replaces this stage, and nothing is compiled.
+FROM scratch AS package
+COPY --from=build /src/build/release/ringfort_*.deb /
+
+FROM $BASE
+COPY --from=package /ringfort_*.deb /tmp/
 # The user has a fixed id, which volumes and security contexts can refer to.
 RUN groupadd --gid 10001 ringfort \
  && useradd --uid 10001 --gid 10001 --home-dir /var/lib/ringfort --shell /usr/sbin/nologin ringfort \
+ && export DEBIAN_FRONTEND=noninteractive \
  && apt-get update \
+ && apt-get upgrade -y \
  && apt-get install -y --no-install-recommends /tmp/ringfort_*.deb redis-tools rclone age ca-certificates \
  && install -d -m 700 -o ringfort -g ringfort /etc/ringfort/secrets \
+ && apt-get clean \
  && rm -rf /tmp/ringfort_*.deb /var/lib/apt/lists/*
 USER 10001:10001
 VOLUME /var/lib/ringfort

@@ -25,12 +25,12 @@ import traceback
 import yaml
 
 from machines import ROOT
-import containers
 from cluster import LOG_ALARMS, Connection, Failed, check, check_equal, read_text, run, served, tail, wait_until
 from control_plane import ControlPlane
+from images import Image, build_image
 from kubelet import SWITCH, ZONE, Kubelet
 from lab import Lab
-from roots import Root, bare_debian
+from roots import bare_debian
 
 sys.path.append(str(ROOT / "tests/upgrade"))
 from programs import built  # noqa: E402
@@ -666,8 +666,8 @@ def run_group(kubelet, group, passed):
 def make_image(program, bare, scratch):
     """A package gives the image of the Dockerfile. A bare program is added to this machine's files, which have its libraries."""
     if program.suffix == ".deb":
-        return containers.build_image(Root(scratch / "image", [bare_debian(bare)]), program)
-    image = Root(scratch / "image", [pathlib.Path("/")])
+        return build_image(scratch / "image", bare_debian(bare), program)
+    image = Image(scratch / "image", [pathlib.Path("/")], {"User": "10001:10001", "Entrypoint": ["ringfort"]})
     image.copy_in(program, "/usr/bin/ringfort")
     return image
 

@@ -1,15 +1,13 @@
-"""Runs the Dockerfile and the Compose file without a container runtime.
+"""Runs an image of images.py, alone and as the Compose file describes, without a container runtime.
 
-The last stage of the Dockerfile runs in a bare Debian root. Each container is then the file's own command in a read-only
-copy of that root, with the file's user, host names and volumes, and without capabilities. This tests everything that these
-files ask of Ringfort, but not how Docker interprets them. kubelet.py runs the pods of the chart in the same way.
+Each container is a command in a read-only copy of the image, with its own host name and volumes, and without
+capabilities. This tests everything that the Compose file asks of the image, but not how Docker interprets that file.
+kubelet.py runs the pods of the chart in the same way.
 """
 
 import contextlib
-import json
 import os
 import pathlib
-import re
 import shlex
 import signal
 import subprocess
@@ -21,34 +19,22 @@ from machines import ROOT, Machine
 from cluster import check_equal, read_text, run
 from lab import Lab
 
-DOCKERFILE = (ROOT / "packaging/docker/Dockerfile").read_text().replace("\\\n", "").rpartition("\nFROM ")[2]
-USER, GROUP = map(int, re.search(r"^USER (\d+):(\d+)", DOCKERFILE, re.MULTILINE).groups())
 PASSWORD_FILE = "/etc/ringfort/secrets/password"
-# A change of the user clears the signal by which a container ends with its parent.
-UNPRIVILEGED = ["setpriv", f"--reuid={USER}", f"--regid={GROUP}", "--clear-groups", "--bounding-set=-all", "--no-new-privs",
-                "--pdeathsig=keep"]
-
-
-def instruction(name):
-    return re.search(rf"^{name} (.*)", DOCKERFILE, re.MULTILINE)[1]
-
-
-def build_image(root, package):
-    root.copy_in(package, instruction("COPY").split()[-1] + package.name)
-    root.run(instruction("RUN"))
-    return root
 
 
 class Container(Machine):
-    """A command in the read-only `root`. `volumes` is a list of (directory, mount point, "ro" or "rw"), and `files` maps paths in
-    the root to their text."""
+    """A command in the read-only `image`, as its user. `volumes` is a list of (directory, mount point, "ro" or "rw"), and
+    `files` maps paths in the image to their text."""
 
-    def __init__(self, root, space, log, hostname, command, environment, volumes, files):
-        self.prefix = [*UNPRIVILEGED, "env", *(f"{name}={value}" for name, value in environment.items())]
+    def __init__(self, image, space, log, hostname, command, environment, volumes, files):
+        uid, gid = image.config["User"].split(":")
+        # A change of the user clears the signal by which a container ends with its parent.
+        self.prefix = ["setpriv", f"--reuid={uid}", f"--regid={gid}", "--clear-groups", "--bounding-set=-all", "--no-new-privs",
+                       "--pdeathsig=keep", "env", *(f"{name}={value}" for name, value in environment.items())]
         mounts = [f"hostname {hostname}", *(f"rm -f {path}; printf %s {shlex.quote(text)} >{path}" for path, text in files.items()),
                   *(f"mkdir -p .{target}; mount --bind -o {mode} {source} .{target}" for source, target, mode in volumes),
                   "mount -o remount,bind,ro ."]
-        super().__init__(space, root.script([*self.prefix, *command], mounts), log)
+        super().__init__(space, image.script([*self.prefix, *command], mounts), log)
 
     def command(self, *words):
         return super().command(*self.prefix, *words)
@@ -64,17 +50,17 @@ class Host:
         directory.mkdir()
         self.hosts = "".join(f"{self.lab.address(i)} {name}\n" for i, name in enumerate(names))
 
-    def volume(self, name, user, mode):
+    def volume(self, name, target, mode="rw"):
+        """Return a volume for Container. As in Docker, a new one is a copy of the image's directory, with its owner."""
         path = self.directory / name
-        path.mkdir(exist_ok=True)
-        os.chown(path, user, GROUP)
-        path.chmod(mode)
-        return path
+        if not path.exists():
+            run(["cp", "-a", f"{self.image.lower[-1]}{target}", path])
+        return path, target, mode
 
-    def start(self, index, hostname, command, volumes, environment=None):
-        directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
-        self.containers.append(Container(self.image.child(directory), self.lab.spaces[index], directory / "log", hostname, command,
-                                         environment or {}, volumes, {"etc/hosts": self.hosts}))
+    def start(self, index, hostname, arguments, volumes, environment=None):
+        directory, config = pathlib.Path(tempfile.mkdtemp(dir=self.directory)), self.image.config
+        self.containers.append(Container(self.image.child(directory), self.lab.spaces[index], directory / "log", hostname,
+                                         config["Entrypoint"] + arguments, environment or {}, volumes, {"etc/hosts": self.hosts}))
         return self.containers[-1]
 
     def close(self):
@@ -98,8 +84,7 @@ def stop(container):
 
 def image_serves_with_its_default_command(image, directory):
     with contextlib.closing(Host(image, directory / "docker", ["single"])) as host:
-        container = host.start(0, "single", json.loads(instruction("ENTRYPOINT")) + json.loads(instruction("CMD")),
-                               [(host.volume("data", USER, 0o700), instruction("VOLUME"), "rw")])
+        container = host.start(0, "single", image.config["Cmd"], [host.volume("data", *image.config["Volumes"])])
         container.wait(lambda: succeeds(container, "ringfort", "status"), "the node is ready")
         stop(container)
 
@@ -110,10 +95,8 @@ def compose_file_forms_a_cluster_that_survives_a_restart(image, directory):
 
     def start(index, name):
         service = services[name]
-        volumes = [(host.volume(source, USER, 0o700), target, mode)
-                   for source, target, mode, *_ in (f"{volume}:rw".split(":") for volume in service["volumes"])]
-        return host.start(index, service.get("hostname", name), json.loads(instruction("ENTRYPOINT")) + service["command"], volumes,
-                          service.get("environment"))
+        volumes = [host.volume(*volume.split(":")) for volume in service["volumes"]]
+        return host.start(index, service.get("hostname", name), service["command"], volumes, service.get("environment"))
 
     with contextlib.closing(Host(image, directory / "compose", names)) as host:
         for command, reply in (("set greeting hello", "OK\n"), ("get greeting", "hello\n")):

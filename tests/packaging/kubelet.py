@@ -21,7 +21,7 @@ import threading
 import time
 import traceback
 
-from containers import GROUP, USER, Container
+from containers import Container
 from cluster import check, check_equal
 from lab import NETWORK, SWITCH_HOST, Namespace
 
@@ -86,7 +86,7 @@ class Pod:
         else:
             path = self.kubelet.scratch / self.uid / volume["name"]
         path.mkdir(parents=True, exist_ok=True)
-        os.chown(path, 0, GROUP)
+        os.chown(path, 0, self.spec["securityContext"]["fsGroup"])
         path.chmod(0o2775)
         if "secret" in volume:
             for key, text in self.decode("secrets", volume["secret"]["secretName"]).items():
@@ -95,8 +95,9 @@ class Pod:
         return path
 
     def start(self, space):
-        check_equal([self.spec["securityContext"][key] for key in ("runAsUser", "fsGroup")], [USER, GROUP], "the pod's user")
-        command = [*self.template.get("command", ["ringfort"]), *self.template.get("args", [])]
+        config = self.kubelet.image.config
+        check_equal("{runAsUser}:{fsGroup}".format(**self.spec["securityContext"]), config["User"], "the pod's user")
+        command = [*self.template.get("command", config["Entrypoint"]), *self.template.get("args", [])]
         environment = self.environment()
         sources = {volume["name"]: self.volume(volume) for volume in self.spec.get("volumes", [])}
         volumes = [(sources[mount["name"]], mount["mountPath"], "ro" if mount.get("readOnly") else "rw")

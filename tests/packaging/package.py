@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Tests the Debian package in bare Debian roots: `./dev package --test`.
+"""Tests the Debian package in bare Debian roots, and the container image: `./dev package --test`.
 
     package.py PACKAGE BARE_ROOT [TEST ...]
 
@@ -19,6 +19,7 @@ from machines import SYSTEM_PATH, Machine
 import containers
 from cluster import check, check_equal, main, run, run_claims, wait_until
 from guide import guide_completed
+from images import build_image
 from lab import Lab
 from nodes import FREEZERS
 from roots import Root, bare_debian
@@ -197,14 +198,13 @@ def backup_unit_works_with_systemd(roots):
             machine.power_off()
 
 
-def container_files_work(roots):
-    image = containers.build_image(Root(roots.directory / "image", roots.bare.lower), roots.package)
-    run_claims(containers.CLAIMS, image, roots.directory)
+def dockerfile_builds_a_working_image_from_the_source_tree(roots):
+    run_claims(containers.CLAIMS, build_image(roots.directory / "image", roots.bare.lower[0]), roots.directory)
 
 
 CLAIMS = [package_installs_serves_upgrades_and_purges_in_a_bare_root, unit_manual_and_completion_pass_the_checks_of_their_tools,
           chaos_scripts_run_without_the_source_tree, deployment_guide_works_with_apt_and_systemd, backup_unit_works_with_systemd,
-          container_files_work]
+          dockerfile_builds_a_working_image_from_the_source_tree]
 
 
 def body():
