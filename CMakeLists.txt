@@ -1,5 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 project(ringfort VERSION 2.1.0 LANGUAGES C CXX)
+set(RINGFORT_VERSION "${PROJECT_VERSION}-dev")
 
 # The program is C. C++ is enabled only to link RocksDB statically.
 set(CMAKE_C_STANDARD 11)
@@ -33,7 +34,7 @@ find_program(GOLD ${CMAKE_LIBRARY_ARCHITECTURE}-ld.gold)
 if(GOLD AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
   add_link_options(-fuse-ld=gold)
 endif()
-add_compile_definitions(RINGFORT_VERSION="${PROJECT_VERSION}-dev" _GNU_SOURCE)
+add_compile_definitions(RINGFORT_VERSION="${RINGFORT_VERSION}" _GNU_SOURCE)
 include_directories(${CMAKE_SOURCE_DIR})
 
 include(libraries)

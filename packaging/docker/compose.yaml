@@ -2,7 +2,7 @@
 name: ringfort
 
 x-node: &node
-  image: ringfort
+  image: &image localhost/ringfort:2.1.0-dev
   pull_policy: never
   depends_on:
     secrets: {condition: service_completed_successfully}
@@ -32,7 +32,8 @@ x-options: &options
 services:
   # This service builds the image, and creates the cluster secret and the client password on the first start.
   secrets:
-    image: ringfort
+    image: *image
+    pull_policy: never
     build: {context: ../.., dockerfile: packaging/docker/Dockerfile}
     command: [create-secret, /etc/ringfort/secrets/secret, /etc/ringfort/secrets/password]
     volumes: ["secrets:/etc/ringfort/secrets"]

@@ -6,9 +6,9 @@ replicas: 3
 instances: 1
 
 image:
-  # Build the image from packaging/docker/Dockerfile, and push it to your registry.
-  repository: ringfort
-  tag: latest
+  # The image of packaging/docker/Dockerfile. Replace a name on localhost by that in your registry.
+  repository: localhost/ringfort
+  tag: ""  # The default is the version of the chart.
   pullPolicy: IfNotPresent
   pullSecrets: []
 

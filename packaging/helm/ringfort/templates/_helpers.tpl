@@ -84,7 +84,7 @@ tolerations: {{ toJson . }}
 
 {{/* The fields that all containers have. */}}
 {{- define "ringfort.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
