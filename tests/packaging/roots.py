@@ -65,14 +65,15 @@ class Root:
         return result.stdout
 
 
-def bare_debian(directory, release=None):
+def bare_debian(directory, release=None, architecture=NATIVE):
     """Create a Debian root with only APT and the essential packages, unless it exists. Return its path. The default release is
-    this machine's, whose libraries a package built here needs."""
+    this machine's, whose libraries a package built here needs. The caller must be able to run programs of `architecture`."""
     if not directory.exists():
         release = release or platform.freedesktop_os_release()["VERSION_CODENAME"]
         partial = directory.with_suffix(".partial")
         shutil.rmtree(partial, ignore_errors=True)
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=apt", release, partial], check=True)
+        subprocess.run([*ISOLATED, 'mmdebstrap "$@"', "sh", "--quiet", "--variant=apt", f"--architectures={architecture}",
+                        "--skip=check/qemu", "--skip=chroot/mount/sys", release, partial], check=True)
         partial.rename(directory)
     for name in ("etc/hosts", "etc/resolv.conf"):
         shutil.copyfile(f"/{name}", directory / name)

@@ -102,7 +102,7 @@ STEPS = [
     Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 7, summary=TOTALS),
     Step("platform/arm64", "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
          "./dev platform arm64", 14, summary=TOTALS),
-    Step("package", "The Debian package under systemd, and the container files", "./dev package --test", 5, counts=CASES),
+    Step("package", "The Debian package under systemd, and a cluster from the image that buildah builds", "./dev package --test", 8, counts=CASES),
     Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
     Step("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 5, summary=TOTALS),
     Step("clients", "The latest clients from npm, through a restart", "./dev clients", 1,
