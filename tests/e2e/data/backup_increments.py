@@ -212,7 +212,9 @@ def retention_frees_a_full_disk(cluster, directory):
     for _ in range(2):
         run(tool(cluster, "backup", "--full", directory))
     latest = snapshots(cluster, directory)[-1]
-    output = run(tool(cluster, "backup", "--retain", "1ms", directory), check_status=False, preexec_fn=refuse_writes)
+    # ThreadSanitizer maps a temporary file if it can create one, and crashes if that file has stayed empty.
+    output = run(tool(cluster, "backup", "--retain", "1ms", directory), check_status=False, preexec_fn=refuse_writes,
+                 env={**os.environ, "TMPDIR": "/nonexistent"})
     check("cannot write" in output, output)
     check_equal(snapshots(cluster, directory), [latest], "the snapshots that remain")
     check("is intact" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies")
