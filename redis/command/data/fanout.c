@@ -77,6 +77,7 @@ static void start_part(struct call *call, uint32_t index)
         operation_omit_value(call, &op, fanout->omitted_size_min);
     }
     fanout->in_flight++;
+    fanout->fetch_bytes += part->omitted_size;
     operation_start(call, index, &op);
 }
 
@@ -89,6 +90,9 @@ static bool may_start(const struct call *call)
     uint32_t in_flight = fanout->in_flight;
     uint32_t stalled = fanout->try_all ? admission_stalled_count(call->clients) : 0;
 
+    if (fanout->fetch_bytes >= VALUE_RECORD_MAX) {
+        return false; /* The memory budget counts a value only after it has arrived. */
+    }
     return in_flight < FANOUT_CONCURRENCY + MIN(stalled, (uint32_t)FANOUT_STALLED_MAX) ||
            (in_flight < FANOUT_CONCURRENCY_MAX && admission_has_spare(call));
 }
@@ -183,6 +187,7 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     ASSERT(index < fanout->parts_count);
     ASSERT(fanout->in_flight > 0);
     fanout->in_flight--;
+    fanout->fetch_bytes -= part->omitted_size;
     part->outcome = result->outcome;
     part->written = call->writes && result->dot.counter != 0 ? result->timestamp : 0;
     part->found = result->found;

@@ -36,6 +36,7 @@ struct fanout {
     uint32_t timeouts;              /* The number of parts that timed out. */
     enum op_kind kind;              /* The operation of every part. */
     uint32_t omitted_size_min;      /* OP_GET: see operation_omit_value. */
+    uint32_t fetch_bytes;           /* The omitted sizes of the parts in flight. */
     bool pumping;                   /* fanout_pump is running. */
     bool failed;                    /* `first_failure` is set. */
     bool try_all;                   /* Start every part, regardless of timeouts. */

@@ -77,6 +77,8 @@ struct fake {
     bool later;       /* Operations stay pending until fake_answer. */
     bool stopped;
     bool counted; /* Reads report that the value has been incremented. */
+    /* If not 0: a read that may omit its value does so, and reports this size. */
+    uint32_t omitted_size;
     unsigned started, logged;
     struct arena kept;
     unsigned pushed, published;
@@ -291,7 +293,8 @@ static inline void fake_do(struct fake *fake, const struct op *op, struct callba
         result.type = value->type;
         result.removed = 1;
         old = fake_copy((struct bytes){value->value, value->value_size});
-        result.value = old;
+        result.omitted_size = op->omitted_size_min > 0 ? fake->omitted_size : 0;
+        result.value = result.omitted_size == 0 ? old : result.value;
     }
     if (key_is_range_tombstone(op->key) && !fails) {
         fake_clear(fake, op->key);

@@ -1,0 +1,36 @@
+/* tests/unit/redis/command/data/test_large_read.c - reads that fetch omitted values. */
+#include "base/time_units.h"
+#include "tests/lib/fakes/clients_fake.h"
+
+/* Return a node without transactions, on which the value of `k` counts as half a full record. */
+static struct fake *fake_with_large_value(void)
+{
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
+
+    expect(fake, "SET k v", "+OK\r\n");
+    fake->omitted_size = VALUE_RECORD_MAX / 2;
+    return fake;
+}
+
+static void pass_time(struct fake *fake, uint64_t ms)
+{
+    fake->now.ns += ms * NS_PER_MS;
+    timers_run(fake->clients->timers, fake->now);
+}
+
+TEST(mget_fetches_few_large_values_at_a_time)
+{
+    struct fake *fake = fake_with_large_value();
+
+    expect(fake, "MGET k k absent k k k", "");
+    fake->later = true;
+    pass_time(fake, 1);
+    fake_answer_all(fake);
+    ck_assert_uint_eq(fake->pending_peak, 2);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     "*6\r\n$1\r\nv\r\n$1\r\nv\r\n$-1\r\n$1\r\nv\r\n$1\r\nv\r\n$1\r\nv\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(mget_fetches_few_large_values_at_a_time)
