@@ -1,6 +1,7 @@
 #include "redis/session/call.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "redis/session/hold.h"
 #include "redis/session/key_order.h"
 #include "redis/session/lifecycle.h"
@@ -292,6 +293,9 @@ static bool holds_large_reply(struct session *session)
 static void on_room(struct call *call)
 {
     if (call->session != NULL) {
+        /* Without this, each queued fetch would wait a full timeout for silent replicas in turn. */
+        call->consistency.waited_ms =
+            (uint32_t)((call->clients->now.ns - call->arrived_ns) / NS_PER_MS);
         call->on_fetch(call);
     } else {
         call_finish(call);

@@ -33,4 +33,24 @@ TEST(mget_fetches_few_large_values_at_a_time)
 }
 END_TEST
 
-UNIT_MAIN(mget_fetches_few_large_values_at_a_time)
+TEST(a_fetch_reports_how_long_it_has_waited_for_room)
+{
+    struct fake *fake = fake_with_large_value();
+
+    for (uint64_t client = 2; client < 10; client++) {
+        fake_open(fake, client, LISTENER_STANDALONE);
+        expect_of(fake, client, "GET k", "");
+    }
+    fake->later = true;
+    pass_time(fake, 1);
+    ck_assert_uint_eq(fake->pending_count, 4);
+    pass_time(fake, 998);
+    fake_answer(fake, 0);
+    pass_time(fake, 1);
+    ck_assert_uint_eq(fake->pending_count, 4);
+    ck_assert_uint_eq(fake->last.waited_ms, 1000);
+    fake_free(fake); /* Three calls still await room. */
+}
+END_TEST
+
+UNIT_MAIN(mget_fetches_few_large_values_at_a_time, a_fetch_reports_how_long_it_has_waited_for_room)
