@@ -173,19 +173,23 @@ static void print_waiting(const redisReply *reply, struct progress *progress)
     progress->waits = waits;
 }
 
-/* An older node takes an option that it does not know for a malformed argument. Its error then does
- * not name the cause. */
+/* The reply of an older node can mislead. Such a node takes an option that it does not know for a
+ * malformed argument, and regards an upgrade as finalized before any node has been restarted. */
 static void print_other_version(const struct request *request, struct bytes status)
 {
     char text[64];
     const char *version = json_get_text(status, "version", text, sizeof(text));
+    const char *advice = request->subcommand->left == MEMBERS
+                             ? "if it has yet to be upgraded, restart all nodes with the new "
+                               "version, one at a time, and run this command again"
+                             : "a newer option works only after all nodes are upgraded, and "
+                               "`ringfort finalize-upgrade` has run";
 
     if (version[0] != '\0' && strcmp(version, RINGFORT_VERSION) != 0) {
         (void)flags_refuse(request->subcommand->name,
                            "that node runs version %s, and this program is " RINGFORT_VERSION
-                           "; a newer option works only after all nodes are upgraded, and "
-                           "`ringfort finalize-upgrade` has run",
-                           version);
+                           "; %s",
+                           version, advice);
     }
 }
 
@@ -223,9 +227,11 @@ static int on_reply(const struct request *request, const redisReply *reply,
         }
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
         if (request->subcommand->left == MEMBERS) { /* Perhaps no node has been restarted. */
-            struct bytes level = json_get(read_status(progress), "feature_level");
+            const struct bytes status = read_status(progress);
+            struct bytes level = json_get(status, "feature_level");
             level = level.size > 0 ? level : BYTES_LITERAL("unknown");
             printf("the cluster has feature level %.*s\n", (int)level.size, level.data);
+            print_other_version(request, status);
         }
         if (request->subcommand->left == COPIES || request->force) {
             (void)print_alerts(read_status(progress), "too_few_members too_few_copies");

@@ -121,6 +121,8 @@ def release_script(old, new, replace_program, outages):
         operator.clients.wait_steps(STEPS)
         chaos.wait_increments(1)
         expect(new, first, ("rebalance", "--reshape", "--plan"), *((1, "finalize-upgrade") if level == 0 else (0,)))
+        if level == 0:
+            expect(new, first, ("finalize-upgrade",), 0, "has feature level 0", "restart all nodes with the new version")
         operator.roll(order[:1], new, "upgraded")
         operator.join(chaos.nodes[3], new)
         operator.roll(order[1:], new, "upgraded")
