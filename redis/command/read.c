@@ -124,7 +124,7 @@ enum run run_read_metadata(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_GET);
 
-    operation_omit_value(in->call, &op, 1);
+    operation_omit_value(in->call, &op, large_read_prepare_metadata(in));
     return start_read(in, &op, in->argc > 2);
 }
 

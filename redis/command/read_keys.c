@@ -6,8 +6,27 @@
 #include "redis/session/invocation.h"
 #include "redis/types/string/lcs.h"
 
+/* If values were omitted that no transaction can load, read them again and return true. */
+static bool fetches_again(struct call *call)
+{
+    const struct fanout *fanout = call->state;
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; call->fetches_omitted && !fanout->failed && i < fanout->parts_count; i++) {
+        size += fanout->parts[i].omitted_size;
+    }
+    if (size > 0) {
+        /* The parts take turns, so a long request leaves room for the fetches of others. */
+        call_await_fetch(call, MIN(size, (uint64_t)VALUE_RECORD_MAX), fanout_fetch_omitted);
+    }
+    return size > 0;
+}
+
 static void on_end_exists(struct call *call)
 {
+    if (fetches_again(call)) {
+        return;
+    }
     struct fanout *fanout = call->state;
     struct reply reply = call_reply(call);
 
@@ -27,7 +46,7 @@ enum run run_exists(struct invocation *in)
         return run_read_metadata(in);
     }
     struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
-    fanout->omitted_size_min = 1;
+    fanout->omitted_size_min = large_read_prepare_metadata(in);
     fanout->on_end = on_end_exists;
     fanout_pump(in->call);
     return RUN_STARTED;
@@ -38,20 +57,20 @@ static bool reads_again(struct call *call)
 {
     const struct fanout *fanout = call->state;
     uint32_t hits = 0;
-    uint64_t omitted_size = 0;
-    bool has_pages = false;
+    bool lacks_value = false;
 
+    if (fetches_again(call)) {
+        return true;
+    }
     for (uint32_t i = 0; i < fanout->parts_count && !fanout->failed; i++) {
         hits += fanout->parts[i].found;
-        omitted_size += fanout->parts[i].omitted_size;
-        has_pages |= fanout->parts[i].type == VALUE_PAGED_STRING;
+        lacks_value |=
+            fanout->parts[i].type == VALUE_PAGED_STRING || fanout->parts[i].omitted_size > 0;
     }
-    if (omitted_size > 0 && call->fetches_omitted) {
-        call_await_fetch(call, omitted_size, fanout_fetch_omitted);
-    } else if (omitted_size > 0 || has_pages) {
+    if (lacks_value) {
         read_again_as_transaction(call, hits, fanout->parts_count - hits);
     }
-    return omitted_size > 0 || has_pages;
+    return lacks_value;
 }
 
 static void on_end_mget(struct call *call)

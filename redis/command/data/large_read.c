@@ -14,6 +14,11 @@ uint32_t large_read_prepare(const struct invocation *in, enum op_kind kind)
     return (uint32_t)options->large_value_bytes;
 }
 
+uint32_t large_read_prepare_metadata(const struct invocation *in)
+{
+    return in->session->guarantees != NULL ? large_read_prepare(in, OP_GET) : 1;
+}
+
 struct op large_read_operation(const struct invocation *in, enum op_kind kind)
 {
     struct op op = operation_for_request(in, kind);

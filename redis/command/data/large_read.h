@@ -16,3 +16,5 @@ struct op large_read_operation(const struct invocation *in, enum op_kind kind);
 /* If that operation has omitted a value which no transaction can load, repeat it with the same
  * callback, and return true. The arguments of the call must have been kept. */
 bool large_read_fetch_omitted(struct call *call, enum op_kind kind, const struct op_result *result);
+/* Like large_read_prepare, for a request such as TTL. Only session guarantees need its value. */
+uint32_t large_read_prepare_metadata(const struct invocation *in);

@@ -53,4 +53,22 @@ TEST(a_fetch_reports_how_long_it_has_waited_for_room)
 }
 END_TEST
 
-UNIT_MAIN(mget_fetches_few_large_values_at_a_time, a_fetch_reports_how_long_it_has_waited_for_room)
+TEST(metadata_needs_a_fetch_only_with_session_guarantees)
+{
+    static const char *const CASES[][2] = {{"TTL k", ":-1\r\n"}, {"EXISTS k absent k", ":2\r\n"}};
+
+    for (size_t i = 0; i < 2; i++) {
+        struct fake *fake = fake_with_large_value();
+        expect(fake, CASES[i][0], CASES[i][1]);
+        expect_prefix(fake, "RF.SESSION", "$");
+        expect(fake, CASES[i][0], "");
+        pass_time(fake, 1);
+        ck_assert_uint_eq(fake->last.omitted_size_min, 0);
+        ck_assert_str_eq(fake_read(fake, 1), CASES[i][1]);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+UNIT_MAIN(metadata_needs_a_fetch_only_with_session_guarantees,
+          mget_fetches_few_large_values_at_a_time, a_fetch_reports_how_long_it_has_waited_for_room)
