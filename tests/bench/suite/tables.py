@@ -115,9 +115,9 @@ def spread(name, run):
 def growth_with_nodes(run):
     count = scaling.sizes(run, RINGFORT)[-1]
     direct, forwarded = (scaling.multiple(run, f"SET, {clients}", count) for clients in scaling.CLIENTS)
-    return (f"**[With more nodes](docs/benchmarks.md#cost-against-the-number-of-nodes):** among {count} nodes on one machine, a `SET` "
-            f"takes {direct:.1f} times the CPU time that it takes among three if the client uses cluster mode, and {forwarded:.1f} times "
-            "if the nodes must forward it.")
+    return (f"**[With more nodes](docs/benchmarks.md#cost-against-the-number-of-nodes):** from 3 to {count} nodes on one machine, the CPU "
+            f"time of a `SET` changes by a factor of {direct:.1f} with cluster-mode clients, and of {forwarded:.1f} with ordinary clients, "
+            "whose requests are forwarded.")
 
 
 def growth_beyond_memory(run):
