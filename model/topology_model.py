@@ -278,7 +278,11 @@ class Run:
         is_pair = len(voters) == 2 and not any(self.nodes[n].gone for n, _ in voters)
         lost_pair = any(len(node.conf[1]) == 2 and all(self.nodes[n].epoch != e for n, e in node.conf[1])
                         for node in self.nodes.values())
-        if lost_pair or len(self.kept(self.newest())) < (1 if is_pair else majority(len(voters))):
+        # A sole voter has admitted a second one, and has lost its disk before any other node learned of that.
+        earlier = self.learned.get(self.newest()[0] - 1, (0, ()))[1]
+        lost_sole = (len(earlier) == 1 and all(self.nodes[n].epoch != e for n, e in earlier) and
+                     all(self.nodes[n].conf != self.newest() for n in self.alive()))
+        if lost_pair or lost_sole or len(self.kept(self.newest())) < (1 if is_pair else majority(len(voters))):
             return                         # too many disks are lost, so an operator must intervene
         for _ in range(12):
             before = max(n.conf[0] for n in self.nodes.values() if not n.gone)
