@@ -473,6 +473,20 @@ bool consumer_count_keys(struct consumer *consumer, unsigned database, uint64_t 
     return is_done;
 }
 
+bool consumer_check_merged(struct consumer *consumer, unsigned database, struct bytes key,
+                           bool *is_merged)
+{
+    struct pipeline pipeline = pipeline_new();
+
+    pipeline_add_read(&pipeline, &consumer->nodes,
+                      (struct key_read){"RF.GET", NULL, (int)database, key});
+    bool is_done = pipeline_run(consumer, &pipeline);
+    const redisReply *reply = is_done ? pipeline_reply(&pipeline, 0) : NULL;
+    *is_merged = is_done && reply->elements == 4 && reply->element[3]->elements <= 1;
+    pipeline_release(&pipeline);
+    return is_done;
+}
+
 bool consumer_read_expiries(struct consumer *consumer, unsigned database, const struct bytes *keys,
                             size_t count, int64_t *times)
 {

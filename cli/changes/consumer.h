@@ -95,6 +95,10 @@ MUST_CHECK bool consumer_read(struct consumer *consumer, unsigned block_ms,
 /* Move the cursor past the last batch. Until then, the next read delivers its keys again. That
  * also happens if a node fails meanwhile, which is no error. */
 MUST_CHECK bool consumer_acknowledge(struct consumer *consumer);
+/* Set `*is_merged` to whether the key is known to have no siblings. A user without RF.GET cannot
+ * know that. */
+MUST_CHECK bool consumer_check_merged(struct consumer *consumer, unsigned database,
+                                      struct bytes key, bool *is_merged);
 /* Read what PEXPIRETIME returns for `count` keys into `times`. */
 MUST_CHECK bool consumer_read_expiries(struct consumer *consumer, unsigned database,
                                        const struct bytes *keys, size_t count, int64_t *times);

@@ -620,6 +620,31 @@ static bool verify(struct follower *follower)
     return is_running && loader_tick(loader);
 }
 
+static void visit_work_lists(struct follower *follower,
+                             void (*on_entry)(void *context, struct work_list_entry entry))
+{
+    for (unsigned database = 0; database < QUORUM_DATABASES && !follower->has_failed; database++) {
+        if ((follower->used_databases >> database & 1) != 0) {
+            work_list_read(&follower->work_list, database, on_entry, follower);
+        }
+    }
+}
+
+/* A run of version 2.0 may have copied the merge of siblings, and has then left their entry. */
+static void forget_if_merged(void *context, struct work_list_entry entry)
+{
+    struct follower *follower = context;
+    bool is_merged = false;
+
+    if (entry.kind == WORK_LIST_SIBLINGS && !follower->has_failed) {
+        follower->has_failed =
+            !consumer_check_merged(follower->consumer, entry.database, entry.key, &is_merged);
+    }
+    if (is_merged) {
+        work_list_remove(&follower->work_list, entry);
+    }
+}
+
 /* A key that has expired or was flushed has caused no change of its own. */
 static void report_siblings(void *context, struct work_list_entry entry)
 {
@@ -647,11 +672,7 @@ static void report_gaps(struct follower *follower)
     const struct bytes marker = BYTES_LITERAL(RESTORE_MARKER_KEY);
     int64_t expiry;
 
-    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
-        if ((follower->used_databases >> database & 1) != 0) {
-            work_list_read(&follower->work_list, database, report_siblings, follower);
-        }
-    }
+    visit_work_lists(follower, report_siblings);
     if (follower->has_failed || !loader_tick(follower->loader) ||
         !consumer_read_expiries(follower->consumer, 0, &marker, 1, &expiry)) {
         follower->has_failed = true;
@@ -673,6 +694,7 @@ static enum follower_result run(struct follower *follower)
     key_file_init(&follower->file, follower->loader, directory);
     follower->last = (struct consumer_batch){.changes_count = 1};
     follower->has_failed = !open_stream(follower);
+    visit_work_lists(follower, forget_if_merged);
     follow(follower);
     follower->has_failed = follower->has_failed || !verify(follower);
     if (!follower->has_failed) {

@@ -321,6 +321,11 @@ def siblings_are_reported_until_they_are_merged(source, target):
             write(source[0], change)
             follower.finish(3)
         check_equal(re.findall(r'key "(\w+)"', read_text(follower.log)), ["cart"], f"the keys in: {read_text(follower.log)}")
+    with Follower(source, target[0].port) as follower, target[0].connect() as client:
+        follower.wait_for("has caught up")
+        # A follower of version 2.0 would have left this entry. It must not prevent the cut-over below.
+        served(client, "SADD", *served(client, "KEYS", "ringfort:work-list:*"), "mmerged")
+        follower.finish(3)
     write(source[0], ("SET", "cart", 3), ("SET", "ringfort:restore-in-progress", 1))
     with Follower(source, target[0].port) as follower:
         follower.finish(3)
