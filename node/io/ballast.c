@@ -98,6 +98,15 @@ void ballast_note_full(void)
     atomic_store(&was_full, true);
 }
 
+/* A failed flush or compaction deletes its output, so no check may ever find the disk completely
+ * full. It therefore counts as full whenever it lacks its reserve. */
+static void note_free_bytes(const struct options *options, uint64_t free_bytes)
+{
+    if (free_bytes < options->disk_reserve_bytes) {
+        ballast_note_full();
+    }
+}
+
 /* Return true if creating the ballast file would leave disk-reserve free. */
 static bool fits(const struct options *options, uint64_t free_bytes)
 {
@@ -117,9 +126,7 @@ void ballast_ensure(const struct options *options, uint64_t free_bytes)
     char path[PATH_SIZE];
     off_t size = (off_t)ballast_size(options);
 
-    if (free_bytes < (uint64_t)START_SIZE_MIN) {
-        ballast_note_full();
-    }
+    note_free_bytes(options, free_bytes);
     path_of(options, path);
     if (size == 0 || !fits(options, free_bytes) || access(path, F_OK) == 0) {
         return;
@@ -239,8 +246,10 @@ void ballast_exit(const struct log *log, const struct options *options, const ch
                   const char *format, ...)
 {
     char text[LOG_LINE_MAX];
-    bool is_full = strstr(why, NO_SPACE) != NULL ||
-                   ballast_free_bytes(options) < (uint64_t)START_SIZE_MIN ||
+    uint64_t free_bytes = ballast_free_bytes(options);
+
+    note_free_bytes(options, free_bytes);
+    bool is_full = strstr(why, NO_SPACE) != NULL || free_bytes < (uint64_t)START_SIZE_MIN ||
                    (strstr(why, ROCKS_CAUSE_UNKNOWN) != NULL && atomic_load(&was_full));
     bool restarts = is_full && options->disk_reserve_bytes > 0 && !atomic_load(&is_stopping);
     va_list arguments;

@@ -23,8 +23,11 @@ int execv(const char *path, char *const arguments[])
     _exit(RESTARTED);
 }
 
-/* Return how a process ends after the failure `why`. Its disk has free space at that time. */
-static int ending(bool was_full, const char *why)
+/* When the free space is below disk-reserve. No check ever finds the disk completely full. */
+enum shortage { NEVER, EARLIER, NOW };
+
+/* Return how a process ends after the failure `why`. */
+static int ending(enum shortage shortage, const char *why)
 {
     static struct options options;
     static struct log log_out;
@@ -33,11 +36,12 @@ static int ending(bool was_full, const char *why)
 
     if (child == 0) {
         options_init(&options);
-        (void)snprintf(options.data_dir, sizeof(options.data_dir), "/proc");
+        (void)snprintf(options.data_dir, sizeof(options.data_dir), shortage == NOW ? "." : "/proc");
+        options.disk_reserve_bytes = UINT64_MAX / 2;
         log_init(&log_out, &options);
         log_out.fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
-        if (was_full) {
-            ballast_ensure(&options, 0);
+        if (shortage == EARLIER) {
+            ballast_ensure(&options, options.disk_reserve_bytes - 1);
         }
         ballast_exit(&log_out, &options, why, "a write failed");
     }
@@ -47,15 +51,17 @@ static int ending(bool was_full, const char *why)
 
 TEST(only_a_full_disk_restarts_the_process)
 {
-    ck_assert_int_eq(ending(false, "No space left on device"), RESTARTED);
-    ck_assert_int_eq(ending(false, "Input/output error"), STOPPED);
-    ck_assert_int_eq(ending(true, "Input/output error"), STOPPED);
-    ck_assert_int_eq(ending(false, NO_CAUSE), STOPPED);
+    ck_assert_int_eq(ending(NEVER, "No space left on device"), RESTARTED);
+    ck_assert_int_eq(ending(NEVER, "Input/output error"), STOPPED);
+    ck_assert_int_eq(ending(EARLIER, "Input/output error"), STOPPED);
+    ck_assert_int_eq(ending(NOW, "Input/output error"), STOPPED);
+    ck_assert_int_eq(ending(NEVER, NO_CAUSE), STOPPED);
 }
 
-TEST(a_failure_without_a_cause_after_a_full_disk_restarts_the_process)
+TEST(a_failure_without_a_cause_on_a_nearly_full_disk_restarts_the_process)
 {
-    ck_assert_int_eq(ending(true, NO_CAUSE), RESTARTED);
+    ck_assert_int_eq(ending(EARLIER, NO_CAUSE), RESTARTED);
+    ck_assert_int_eq(ending(NOW, NO_CAUSE), RESTARTED);
 }
 
 TEST(the_file_is_created_as_soon_as_it_fits_beside_the_reserve)
@@ -80,4 +86,4 @@ TEST(the_file_is_created_as_soon_as_it_fits_beside_the_reserve)
 
 UNIT_MAIN(the_file_is_created_as_soon_as_it_fits_beside_the_reserve,
           only_a_full_disk_restarts_the_process,
-          a_failure_without_a_cause_after_a_full_disk_restarts_the_process)
+          a_failure_without_a_cause_on_a_nearly_full_disk_restarts_the_process)
