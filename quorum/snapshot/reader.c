@@ -32,6 +32,16 @@ void snapshot_reader_release(struct snapshot_reader *reader)
     snapshot_commits_release(&reader->commits);
 }
 
+bool snapshot_reader_has_lost_source(const struct snapshot_reader *reader)
+{
+    for (unsigned i = 0; i < reader->sources->count; i++) {
+        if (snapshot_calls_have_failed(&reader->calls, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return the usable copies of a partition, without those of sources that have failed. */
 static struct snapshot_copies live_copies(const struct snapshot_reader *reader, uint16_t partition)
 {

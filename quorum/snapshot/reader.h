@@ -60,6 +60,9 @@ void snapshot_reader_init(struct snapshot_reader *reader, struct snapshot_source
                           struct snapshot_io io);
 /* Free the reader's memory. After a call that has returned false, requests may be unanswered. */
 void snapshot_reader_release(struct snapshot_reader *reader);
+/* Return true if a source has failed since snapshot_reader_init. A write that was in flight may be
+ * only in that source's snapshot, so two reads of a key may then differ. */
+bool snapshot_reader_has_lost_source(const struct snapshot_reader *reader);
 /* Visit what has changed since `cursors`, which has one for each partition, from earlier snapshots
  * of the same cluster. A partition comes whole if `cursors` is NULL, if its cursor is empty, or if
  * its changes cannot be listed. Return false if the visitor did, or with reader->failure set. */

@@ -2,6 +2,7 @@
 """Increments, points in time, restores of a part, verification, interruptions and retention."""
 
 import glob
+import itertools
 import os
 import random
 import re
@@ -251,6 +252,32 @@ def an_increment_notices_that_the_volumes_have_gone_back(cluster, directory):
     check_equal(contents_of(f"{directory}.backup.rdb"), contents_of(f"{directory}.cluster.rdb"), "the contents of the increment")
 
 
+def the_export_equals_the_snapshot_although_a_member_fails(single, directory):
+    """A write reaches only the snapshot of the third member, which fails after the backup has read it."""
+    def write_late():
+        with cluster[2].connect(60) as connection:
+            connection.pipeline([("RF.CONSISTENCY", "SET", "W", 1, "quorum"), ("SET", "late", 1)])
+
+    def fail_during_export():
+        if glob.glob(export + "?*") and next(failures, False):
+            raise OSError
+
+    def back_up():
+        port = proxy(proxy(cluster[2].port, dict.fromkeys(range(10000), fail_during_export)), {1: write_late}, b"CREATE")
+        nodes = ",".join(f"127.0.0.1:{one}" for one in (cluster[0].port, cluster[1].port, port))
+        return run(tool(cluster, "backup", "--nodes", nodes, "--export", export, directory))
+    directory, export = directory + ".failing", directory + ".direct.rdb"
+    with Cluster(single.binary, 3, {**OPTIONS, "partitions": 16}) as cluster:
+        cluster.wait_all_live()
+        failures = iter([True])
+        output = back_up()
+        run([cluster.binary, "export", "--from", directory, directory + ".rdb"])
+        check_equal(contents_of(directory + ".rdb"), contents_of(export), "the contents of the snapshot")
+        check("starting again" in output, output)
+        failures = itertools.repeat(True)
+        check("the export may differ" in back_up(), "a member that always fails does not prevent the backup")
+
+
 def another_cluster_is_refused(cluster, directory):
     with Cluster(cluster.binary, 1, {"partitions": 16}) as other:
         check_fails(tool(other, "backup", "--every", "1s", directory), "another cluster")
@@ -263,7 +290,8 @@ def body():
                     an_interrupted_backup_is_resumed, a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
                     siblings_do_not_hide_a_write_during_the_restore, retention_frees_a_full_disk,
                     a_snapshot_from_the_future_is_reported, an_increment_notices_that_the_volumes_have_gone_back,
-                    another_cluster_is_refused], cluster, os.path.join(cluster.root, "backup"))
+                    the_export_equals_the_snapshot_although_a_member_fails, another_cluster_is_refused],
+                   cluster, os.path.join(cluster.root, "backup"))
 
 
 if __name__ == "__main__":
