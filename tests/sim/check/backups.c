@@ -290,9 +290,8 @@ static struct object object_of(struct sim_backups *backups, const struct image *
 }
 
 /* Return a hash of what a restore makes of a key, or 0 if the key does not exist. */
-static uint64_t digest_of(struct sim_backups *backups, const struct image *image, struct bytes key)
+static uint64_t digest_of(struct sim_backups *backups, struct object object)
 {
-    const struct object object = object_of(backups, image, key);
     int64_t wall_ms = latest_wall_ms(backups->sim);
     struct version shown;
 
@@ -368,6 +367,33 @@ static void note_transferred(struct sim_backups *backups, unsigned holder, struc
     }
 }
 
+/* A write that only one replica has applied may have replaced a sibling. A read shows that sibling
+ * if two holders outvote the replica, and not otherwise. Return `whole` without such siblings that
+ * the backup lacks, as lacks_only_replaced in model/increment_model.py allows. */
+static struct object without_replaced(struct sim_backups *backups, struct bytes key,
+                                      const struct object *whole, const struct object *stored)
+{
+    struct sim *sim = backups->sim;
+    uint16_t partition = (uint16_t)invariants_partition(sim, key);
+    struct object rest = object_clone(whole, &backups->arena), copy;
+
+    for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+        if (backups->sources[node].records.size == 0 || !read_stored(backups, node, key, &copy)) {
+            continue;
+        }
+        const struct dotset *vector = quorum_dotset(node_quorum(sim->nodes[node].core), partition);
+        for (uint32_t i = 0; i < whole->versions_count; i++) {
+            struct dot dot = whole->versions[i].dot;
+            if ((whole->versions[i].flags & VERSION_CAUSAL) != 0 &&
+                object_find(stored, dot) == NULL && copy.versions_count > 0 &&
+                object_find(&copy, dot) == NULL && object_covers(&copy, vector, dot)) {
+                object_drop(&rest, dot, &backups->arena);
+            }
+        }
+    }
+    return rest;
+}
+
 void backups_on_difference(struct sim *sim, struct subject subject, const char *what)
 {
     if (!excuses_allow(
@@ -383,10 +409,12 @@ static void compare(struct sim_backups *backups, const struct image *whole)
     for (unsigned side = 0; side < ARRAY_COUNT(images); side++) {
         MAP_FOR (i, &images[side]->items) {
             const struct bytes key = key_of(images[side]->items.slots[i].value);
-            uint64_t have = digest_of(backups, &backups->image, key);
-            uint64_t expected = digest_of(backups, whole, key);
+            const struct object stored = object_of(backups, &backups->image, key);
+            const struct object read = object_of(backups, whole, key);
+            uint64_t have = digest_of(backups, stored), expected = digest_of(backups, read);
             struct key_parts parts = {0};
             if (have != expected && key_decode(key, &parts) == OK && !is_unreadable(backups, key) &&
+                have != digest_of(backups, without_replaced(backups, key, &read, &stored)) &&
                 !excuses_allow_ever(backups->sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
                                     subject_of_record(backups->sim, key))) {
                 for (unsigned node = 0; node < backups->sim->swarm.shape.nodes; node++) {
