@@ -390,10 +390,14 @@ static void on_writes_timer(void *context, struct timer *timer)
     expire_writes(context);
 }
 
+/* A value can expire before it has reached a read quorum. A replica that has missed it serves an
+ * older one until it gets the tombstone, and its report is then not final. That report therefore
+ * counts as another write than the expiry. */
 static struct write *write_of(struct feed_consumer *consumer, const struct message_feed *change)
 {
     const struct key_state *state = &change->state;
     const uint64_t words[] = {change->hash,
+                              change->is_final,
                               state->kind,
                               state->rank.timestamp,
                               state->rank.origin.actor,
@@ -410,6 +414,7 @@ static struct write *write_of(struct feed_consumer *consumer, const struct messa
             .identity = identity,
             .deadline_ns = consumer->env->now.ns + WAITING_MS * NS_PER_MS,
             .state = *state,
+            .is_final = change->is_final,
             .key = {memcpy(write + 1, change->key.data, change->key.size), change->key.size},
         };
         (void)map_set(&consumer->writes, identity, write);
@@ -439,7 +444,6 @@ static void on_prefix_change(struct feed_consumer *consumer, const struct messag
     uint16_t partition = partition_of_key(consumer->env, change->key);
     struct write *write = write_of(consumer, change);
 
-    write->is_final = write->is_final || change->is_final;
     bool is_last = ++write->reports_count >= consumer->env->replicas[partition].count;
     bool announces = !write->is_announced && (is_last || is_visible(consumer, write, partition));
     struct feed_event event = announces ? announcement(consumer, write) : (struct feed_event){0};

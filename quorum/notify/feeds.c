@@ -442,8 +442,8 @@ static bool is_in_service(const struct feeds *feeds, uint16_t partition)
            !vnode_is_excluded(feeds->vnodes, partition);
 }
 
-/* Return true if every quorum read sees the change as soon as one replica has it: a transaction has
- * committed, or a value has expired. */
+/* Return true if reads see the change without waiting for other replicas to make it: a transaction
+ * has committed, or a value has expired. */
 static bool is_final(const struct key_state *was, const struct key_state *is,
                      const struct object *after)
 {
