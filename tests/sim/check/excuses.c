@@ -58,6 +58,8 @@ struct sim_excuses {
     struct causes corrupt_keys;
     /* Per key of the workload: when EXCUSE_EXPIRY_DISPUTED has last applied to a command on it. */
     uint64_t disputed_ns[WORKLOAD_KEYS_MAX];
+    /* The same per client. The writes of a pipeline share a job, and time out together. */
+    uint64_t client_disputed_ns[CLIENTS_MAX];
 };
 
 /* -- Symptoms. */
@@ -105,15 +107,26 @@ static bool is_unrepeatable_write(const struct sim *sim, const struct anomaly *a
     return is_unrepeatable && is_uncertain(sim, anomaly);
 }
 
-static bool is_timeout_of_expiring_key(const struct sim *sim, const struct anomaly *anomaly)
+static bool has_expiring_key(const struct sim *sim, const struct command *command)
 {
-    const struct command *command = anomaly->command;
     bool expires = command->kind >= COMMAND_COLLECTION && command->kind <= COMMAND_COLLECTION_AUDIT;
 
     for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
-        expires |= sim->workload.keys[command->keys[i]].class == KEY_EXPIRY ||
-                   sim->excuses->disputed_ns[command->keys[i]] > command->sent_ns;
+        expires |= sim->workload.keys[command->keys[i]].class == KEY_EXPIRY;
     }
+    return expires;
+}
+
+static bool is_timeout_of_expiring_key(const struct sim *sim, const struct anomaly *anomaly)
+{
+    const struct command *command = anomaly->command;
+    bool expires = has_expiring_key(sim, command);
+
+    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
+        expires |= sim->excuses->disputed_ns[command->keys[i]] > command->sent_ns;
+    }
+    expires |= anomaly->client != NULL &&
+               sim->excuses->client_disputed_ns[anomaly->client->index] > command->sent_ns;
     return expires && replies(anomaly, "TRYAGAIN the transaction did not commit within");
 }
 
@@ -243,10 +256,11 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                            "If the clocks differ by more than two seconds, writes can end with "
                            "`-UNCERTAIN`"},
     /* The times that the nodes use differ by more than DRIFT_MAX_MS, so no majority agrees. */
-    [EXCUSE_EXPIRY_DISPUTED] = {"expiry_disputed", ANOMALY_ERROR, SCOPE_CLUSTER, false,
-                                is_timeout_of_expiring_key, FAILURE_MODES,
-                                "a transaction on a key that has expired on only some nodes can "
-                                "time out, like those that wait for its other keys."},
+    [EXCUSE_EXPIRY_DISPUTED] =
+        {"expiry_disputed", ANOMALY_ERROR, SCOPE_CLUSTER, false, is_timeout_of_expiring_key,
+         FAILURE_MODES,
+         "a transaction on a key that has expired on only some nodes can "
+         "time out, like those that wait for its other keys or follow it in a pipeline."},
     /* The wall clocks have differed by more than CONTEXT_AHEAD_MS. */
     [EXCUSE_CONTEXT_AHEAD] = {"context_ahead", ANOMALY_CONTEXT_REFUSED, SCOPE_CLUSTER, false, NULL,
                               "internals/storage-format.md",
@@ -728,14 +742,17 @@ static const struct cause *find_cause(const struct sim *sim, enum excuse excuse,
 
 /* A command that has only waited extends the excuse to no others, or a stuck lock could renew it.
  */
-static void note_disputed(struct sim *sim, const struct command *command)
+static void note_disputed(struct sim *sim, const struct anomaly *anomaly)
 {
-    bool expires = false;
+    const struct command *command = anomaly->command;
 
-    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
-        expires |= sim->workload.keys[command->keys[i]].class == KEY_EXPIRY;
+    if (!has_expiring_key(sim, command)) {
+        return;
     }
-    for (unsigned i = 0; expires && i < command->keys_count; i++) {
+    if (anomaly->client != NULL) {
+        sim->excuses->client_disputed_ns[anomaly->client->index] = sim->now_ns;
+    }
+    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
         sim->excuses->disputed_ns[command->keys[i]] = sim->now_ns;
     }
 }
@@ -748,7 +765,7 @@ bool excuses_allow(struct sim *sim, const struct anomaly *anomaly)
         if (find_cause(sim, excuse, anomaly) != NULL) {
             sim->marks.excuses[excuse] = 1;
             if (excuse == EXCUSE_EXPIRY_DISPUTED) {
-                note_disputed(sim, anomaly->command);
+                note_disputed(sim, anomaly);
             }
             return true;
         }

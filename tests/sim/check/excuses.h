@@ -88,7 +88,8 @@ struct anomaly {
     /* The command and its reply, for the first four kinds. `reply` is NULL if there was none. */
     const struct command *command;
     const struct resp_value *reply;
-    int64_t expiry_ms; /* ANOMALY_EXPIRED_COPY: in Unix ms. */
+    const struct sim_client *client; /* The sender of the command, or NULL. */
+    int64_t expiry_ms;               /* ANOMALY_EXPIRED_COPY: in Unix ms. */
 };
 
 struct period {

@@ -78,7 +78,8 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
                                     .subject = subject_of_command(sim, command, client->node),
                                     .from_ns = command->sent_ns,
                                     .command = command,
-                                    .reply = reply};
+                                    .reply = reply,
+                                    .client = client};
     if (excuses_allow(sim, &anomaly)) {
         return;
     }
