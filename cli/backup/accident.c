@@ -162,19 +162,35 @@ static bool refuse(struct location *location, const struct counted *last,
     return offer_latest(location);
 }
 
+/* Return the databases that were flushed just before `snapshot`. A flush in a script deletes key by
+ * key and leaves no mark, so a database counts too if it shows a drop. */
+static uint16_t emptied_databases(const struct counted *snapshot)
+{
+    uint16_t emptied = snapshot->flushed;
+
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        uint16_t database = (uint16_t)(1U << i);
+        if (precedes_drop(snapshot - 1, snapshot, database, DROP_KEYS_MIN)) {
+            emptied |= database;
+        }
+    }
+    return emptied;
+}
+
 static void note_flush(struct location *location, const struct counted *first,
                        const struct counted *last, uint16_t databases)
 {
-    char time[LAYER_TIME_SIZE];
+    char before[LAYER_TIME_SIZE], after[LAYER_TIME_SIZE];
 
     for (const struct counted *snapshot = last; snapshot > first; snapshot--) {
-        uint64_t keys = keys_of(snapshot - 1, snapshot->flushed & databases);
+        uint64_t keys = keys_of(snapshot - 1, emptied_databases(snapshot) & databases);
         if (keys > 0) {
             (void)location_report(location,
-                                  "note: %" PRIu64
-                                  " keys were flushed before this snapshot; the one that --at %s "
-                                  "selects still has them",
-                                  keys, layer_format_time(snapshot[-1].time_ms, time));
+                                  "note: up to %" PRIu64
+                                  " keys were flushed or deleted at once before %s; the snapshot "
+                                  "that --at %s selects still has them",
+                                  keys, layer_format_time(snapshot->time_ms, after),
+                                  layer_format_time(snapshot[-1].time_ms, before));
             return;
         }
     }
@@ -197,11 +213,13 @@ static bool judge(struct location *location, const struct counted *first,
             affected = databases;
         }
     }
-    if (affected != 0) {
-        return refuse(location, last, good, affected);
+    bool is_good = affected == 0 || refuse(location, last, good, affected);
+    /* An unfinished restore was meant to undo some earlier accident, which `good` may still show.
+     */
+    if (is_good || last->summary->is_restoring) {
+        note_flush(location, first, good, scope.databases);
     }
-    note_flush(location, first, last, scope.databases);
-    return true;
+    return is_good;
 }
 
 bool accident_check(const struct layers *layers, struct inventory *inventory,

@@ -19,6 +19,7 @@ struct accident_scope {
 };
 
 /* Return true if the latest snapshot in `layers` shows no accident or has no alternative, and print
- * a note if a flush precedes it. Otherwise print the option that selects the last good snapshot. */
+ * a note if a flush, or a drop in one database, precedes it. Otherwise print the option that
+ * selects the last good snapshot. */
 MUST_CHECK bool accident_check(const struct layers *layers, struct inventory *inventory,
                                struct accident_scope scope);

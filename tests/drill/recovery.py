@@ -25,6 +25,7 @@ class Operator:
         self.database = None          # The only database that has lost keys, or None.
         self.revoked = []             # The users that were deleted after the accident.
         self.announced = set()        # The users that some restore has named as created.
+        self.noted = set()            # The snapshots that were advised together with a note on the lost keys.
         self.remedy = None            # A word for the resource that the target lacks, and a function that provides it.
         self.interlude = None         # A function to call with the state after a restore was killed.
         self.state = None             # The result of the latest read.
@@ -144,13 +145,18 @@ class Operator:
             self.compare("`restore --plan` has changed the cluster", [before])
         return with_options(command, scope)
 
+    def has_note(self, result):
+        """A snapshot after the accident is acceptable only with a note that tells where the lost keys are."""
+        return re.search(f"were flushed .* --at {self.good.time}", result.text)
+
     def snapshot_of(self, result):
         """Return the snapshot that the operator may expect from a restore."""
         at = option(result.words, "--at")
-        if at is None:  # A later snapshot is acceptable only with a note that tells where the lost keys are.
-            return self.scene.snapshots[-1] if re.search(f"flushed after .*{self.good.time}", result.text) else self.good
+        if at is None:
+            return self.scene.snapshots[-1] if self.has_note(result) else self.good
         snapshot = [each for each in self.scene.snapshots if each.time <= at][-1]
-        self.scene.expect(snapshot.time <= self.good.time, f"the operator was advised to restore {at}, which follows the accident")
+        self.scene.expect(snapshot.time <= self.good.time or at in self.noted,
+                          f"the operator was advised to restore {at}, which follows the accident")
         return snapshot
 
     def expected(self, result, own):
@@ -186,6 +192,8 @@ class Operator:
             before, troubles_count = self.state, len(troubles)
             result = self.run(words, lambda process: troubles and troubles[0](process) and troubles.pop(0))
             tried.append(words)
+            if self.has_note(result):
+                self.noted.update(option(advice, "--at") for advice in advice_in(result.text))
             self.announced.update(re.findall(r"^The user (\S+) was created", result.text, re.M))
             if result.status is None:
                 self.after_kill()
