@@ -164,6 +164,17 @@ class Copies:
         return {time: bool(increment) and int(keys) > 0 and not whole
                 for increment, keys, whole, time in SUMMARY.findall(read_text(self.backup.log))}
 
+    def read_unevenly(self):
+        """Return the times of the snapshots that were finished although a member was lost. Their exports can differ by the
+        writes in flight. Release 2.0 does that, whereas later ones start again."""
+        times, has_lost = set(), False
+        for line in read_text(self.backup.log).splitlines():
+            summary = SUMMARY.search(line)
+            if summary and has_lost:
+                times.add(summary[4])
+            has_lost = "warning: lost " in line or has_lost and not summary and not re.search("starting again|cannot be finished", line)
+        return times
+
     def increments_count(self):
         """Return the number of true increments whose export was kept."""
         return sum(is_true and os.path.exists(self.export_of(time)) for time, is_true in self.summaries().items())

@@ -235,10 +235,10 @@ class CopyAudit:
         accounts = copies.load.transactions.accounts if copies.load.transactions else []
         for when in summaries.keys() - set(times):
             equal.object(f"the snapshot of {when} was reported, but is not listed")
-        began_ns, seen = 0, set()
+        began_ns, seen, uneven = 0, set(), copies.read_unevenly()
         for when in times:
             what, contents = f"the snapshot of {when}", read_rdb(self.export(when))
-            if os.path.exists(copies.export_of(when)):
+            if os.path.exists(copies.export_of(when)) and when not in uneven:
                 check_equal_contents(what, unexpired(contents, when), unexpired(read_rdb(copies.export_of(when)), when), equal)
                 increments.looked += summaries.get(when, False)
                 seen |= {(kind, expiry_ms > 0) for kind, expiry_ms, _ in contents.values()}
@@ -266,6 +266,7 @@ class CopyAudit:
             "a restore of the last snapshot equals the source"))
         finding = self.finding("a restore of an earlier increment equals its export in a Redis server")
         increments = [when for when, is_true in copies.summaries().items() if is_true and os.path.exists(copies.export_of(when))]
+        increments = sorted(set(increments) - copies.read_unevenly())
         for when in self.random.sample(increments, min(len(increments), 1)):
             redis, port = start_redis(copies.directory, "--dbfilename", os.path.basename(copies.export_of(when)))
             try:
