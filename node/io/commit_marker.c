@@ -121,7 +121,9 @@ int commit_marker_open(struct commit_marker_file *file, const char *directory,
             file->slot = 1 - i;
         }
     }
-    return 0;
+    /* A process that was killed may not have synced its last write. The other slot, which the next
+     * write replaces, would then be the only durable one. */
+    return *is_found && fdatasync(file->fd) != 0 ? errno : 0;
 }
 
 int commit_marker_write(struct commit_marker_file *file, const struct commit_marker *commit_marker)

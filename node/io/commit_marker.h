@@ -26,8 +26,8 @@ void commit_marker_encode(const struct commit_marker *commit_marker, uint64_t se
 MUST_CHECK enum err commit_marker_decode(const uint8_t in[COMMIT_MARKER_SLOT_SIZE],
                                          struct commit_marker *commit_marker, uint64_t *serial);
 
-/* Open or create the file in `directory`. If it has a valid slot, store the current marker in
- * `found` and set `*is_found`. Return 0 or an errno value. */
+/* Open or create the file in `directory`. If it has a valid slot, make the current marker durable,
+ * store it in `found` and set `*is_found`. Return 0 or an errno value. */
 int commit_marker_open(struct commit_marker_file *file, const char *directory,
                        struct commit_marker *found, bool *is_found);
 /* Write a marker without syncing: it survives a crash of the process, but not of the machine.

@@ -12,6 +12,13 @@ static char directory[64];
 static struct commit_marker_file file;
 static struct commit_marker found;
 static bool is_found;
+static unsigned syncs_count;
+
+int fdatasync(int fd)
+{
+    syncs_count++;
+    return fsync(fd);
+}
 
 static void begin(void)
 {
@@ -92,6 +99,19 @@ TEST(the_synced_slot_is_never_overwritten)
     end();
 }
 
+TEST(a_slot_that_a_killed_process_has_left_is_synced_before_the_other_is_written)
+{
+    begin();
+    reopen();
+    write_commit(1, true);
+    write_commit(2, false);
+    syncs_count = 0;
+    reopen();
+    ck_assert_uint_eq(found.commit, 2);
+    ck_assert_uint_eq(syncs_count, 1);
+    end();
+}
+
 TEST(two_corrupt_slots_yield_no_marker)
 {
     begin();
@@ -136,4 +156,5 @@ TEST(all_fields_round_trip_and_any_changed_byte_is_detected)
 }
 
 UNIT_MAIN(the_last_write_is_found_again, the_synced_slot_is_never_overwritten,
+          a_slot_that_a_killed_process_has_left_is_synced_before_the_other_is_written,
           two_corrupt_slots_yield_no_marker, all_fields_round_trip_and_any_changed_byte_is_detected)
