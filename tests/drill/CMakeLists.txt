@@ -6,7 +6,7 @@ if(TARGET ringfort)
             flushall flush-discarded backups-go-on users-revoked flip-data target-evicts hurry)
   add_test(NAME drill_one_database
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/drill.py --program $<TARGET_FILE:ringfort> --seed 1 --rounds 1
-            flushdb flush-in-script backups-go-on kill-restore-and-back-up hurry)
+            flushdb flush-in-script backups-go-on target-refuses hurry)
   add_test(NAME drill_negative
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/negative.py $<TARGET_FILE:ringfort>)
   set_tests_properties(drill_smoke drill_one_database drill_negative PROPERTIES TIMEOUT 420)

@@ -12,7 +12,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Error, check, fields, served
+from cluster import Error, Failed, check, fields, served
 
 LIBRARIES, USERS = -1, -2
 QUORUM = 5                     # This database has `consistency = quorum`.
@@ -206,8 +206,14 @@ def read_value(connection, kind, key):
                  for at in served(connection, "HPEXPIRETIME", key, "FIELDS", len(part), *part)]
         return dict(zip(names, zip(flat[1::2], times)))
     check(kind == "stream", f"{key!r} has the type {kind}")
-    groups = map(fields, served(connection, "XINFO", "GROUPS", key))
-    return served(connection, "XRANGE", key, "-", "+"), {group["name"]: group["last-delivered-id"] for group in groups}
+    entries = served(connection, "XRANGE", key, "-", "+")
+    try:
+        groups = map(fields, served(connection, "XINFO", "GROUPS", key))
+    except Failed as failure:
+        if "no such key" in str(failure):  # It has just expired or been evicted.
+            return None
+        raise
+    return entries, {group["name"]: group["last-delivered-id"] for group in groups}
 
 
 def read_keys(connection, database):

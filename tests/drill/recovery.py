@@ -197,6 +197,9 @@ class Operator:
             self.announced.update(re.findall(r"^The user (\S+) was created", result.text, re.M))
             if result.status is None:
                 self.after_kill()
+                if "target-evicts" in scene.played and (0, MARKER) not in self.state:
+                    # The marker was evicted, so a restore of only keys follows. The libraries and users so far stay.
+                    own = {**own, **{name: entry for name, entry in self.state.items() if name[0] < 0}}
                 continue
             if result.status == 0 or result.status == 3 and not re.search(AGAIN, result.text):
                 self.judge(result, self.expected(result, own))
