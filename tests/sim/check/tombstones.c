@@ -225,7 +225,13 @@ static void check_kept(struct sim *sim, unsigned node, struct bytes key, uint64_
                      (epoch != state->value_epoch ||
                       state_env(sim, node)->replicas[invariants_partition(sim, key)].self < 0);
     const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(key));
-    bool kept = !state->shows || (has_moved && object->versions_count == 0);
+    /* The rebuild of a stale store deletes the records with dots outside its vector, and then
+     * fetches again what its sources hold. */
+    uint16_t partition = (uint16_t)invariants_partition(sim, key);
+    bool is_discarded =
+        state->shows && state_rebuilds_stale(sim, node, partition) &&
+        !dotset_has(quorum_dotset(node_quorum(sim->nodes[node].core), partition), state->value);
+    bool kept = !state->shows || ((has_moved || is_discarded) && object->versions_count == 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         kept = kept || dot_equal(object->versions[i].dot, state->value);
     }

@@ -77,6 +77,17 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
     return true;
 }
 
+bool state_rebuilds_stale(const struct sim *sim, unsigned i, uint16_t partition)
+{
+    const struct quorum *quorum = node_quorum(sim->nodes[i].core);
+    const struct transfers *transfers = &quorum->transfers;
+
+    return quorum_transfer_reason(quorum, partition) == TRANSFER_DATA_LOSS &&
+           transfers->rebuild_epoch != 0 &&
+           transfers->rebuild_epoch <
+               store_epoch_of(transfers->epochs, transfers->env->options.self);
+}
+
 const struct env *state_env(const struct sim *sim, unsigned i)
 {
     const struct node *core = sim->nodes[i].core;

@@ -17,6 +17,9 @@ void state_print(const struct sim *sim, FILE *out);
 /* Set `*damaged` to whether node `i` needs or is running a rebuild of `partition`. Return false if
  * the node is down or has not loaded the partition. */
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged);
+/* Return whether running node `i` rebuilds `partition` in a stale store
+ * (model/stale_store_model.py). */
+bool state_rebuilds_stale(const struct sim *sim, unsigned i, uint16_t partition);
 /* Return the environment of the replication layer of node `i`, or NULL if it has none now. */
 const struct env *state_env(const struct sim *sim, unsigned i);
 /* Return true if the transaction scheduler of a running member has a job. */
