@@ -656,8 +656,9 @@ static bool logs_are_empty(const struct sim *sim, char *detail, size_t detail_si
 }
 
 /* Return whether each node that has rebuilt a replica has found damage on its own disk. Only a
- * silent loss may need the other replicas to be found. */
-static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t detail_size)
+ * silent loss may need the other replicas to be found, or a replaced sibling that the node has
+ * accepted while too many of them were damaged. */
+static bool nothing_was_rebuilt(struct sim *sim, char *detail, size_t detail_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         struct quorum_stats stats;
@@ -666,7 +667,10 @@ static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t deta
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
         bool noticed = stats.corrupt_records > 0 || stats.scrub_slots_lost > 0;
-        if (stats.scrub_corrupt_vnodes > 0 && !noticed && !damage_has_rebuilt_loss(sim, i)) {
+        const struct subject rebuilt = {.key = UINT64_MAX /* none */,
+                                        .partitions = sim->damage.rebuilt[i]};
+        if (stats.scrub_corrupt_vnodes > 0 && !noticed && !damage_has_rebuilt_loss(sim, i) &&
+            !excuses_allow_ever(sim, ANOMALY_SIBLING_ACCEPTED, rebuilt)) {
             (void)snprintf(detail, detail_size,
                            "the replica comparison on n%u found a difference without a fault",
                            i + 1);
