@@ -545,7 +545,9 @@ static void observe_partitions(struct sim *sim, unsigned node)
         const struct subject subject = {.partitions = 1U << p, .nodes = 1U << node};
         bool cleans = (view->cleanups >> p & 1) != 0, is_damaged = false;
 
-        set_cause(sim, EXCUSE_CLEANUP, subject, &cleans, awaits_cleanup(sim, node, p));
+        /* The other nodes learn of the end of a cleanup from the next report. */
+        set_cause(sim, EXCUSE_CLEANUP, subject, &cleans,
+                  awaits_cleanup(sim, node, p) || (cleans && state_is_left_out(sim, node, p)));
         view->cleanups = (view->cleanups & ~(1U << p)) | (uint32_t)cleans << p;
         if (has_siblings && (view->rebuilds >> p & 1) == 0 &&
             state_knows(sim, node, p, &is_damaged) && is_damaged) {

@@ -88,6 +88,19 @@ bool state_rebuilds_stale(const struct sim *sim, unsigned i, uint16_t partition)
                store_epoch_of(transfers->epochs, transfers->env->options.self);
 }
 
+bool state_is_left_out(const struct sim *sim, unsigned i, uint16_t partition)
+{
+    for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+        const struct env *env = state_env(sim, node);
+        int replica = env != NULL && env->serving ? replica_index(env, partition, (uint16_t)i) : -1;
+        if (replica >= 0 && !replica_is_ready(&node_quorum(sim->nodes[node].core)->vnode.vnodes,
+                                              partition, (unsigned)replica)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const struct env *state_env(const struct sim *sim, unsigned i)
 {
     const struct node *core = sim->nodes[i].core;

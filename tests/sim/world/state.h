@@ -20,6 +20,8 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
 /* Return whether running node `i` rebuilds `partition` in a stale store
  * (model/stale_store_model.py). */
 bool state_rebuilds_stale(const struct sim *sim, unsigned i, uint16_t partition);
+/* Return whether some node leaves replica `i` out of the quorums of `partition`. */
+bool state_is_left_out(const struct sim *sim, unsigned i, uint16_t partition);
 /* Return the environment of the replication layer of node `i`, or NULL if it has none now. */
 const struct env *state_env(const struct sim *sim, unsigned i);
 /* Return true if the transaction scheduler of a running member has a job. */
