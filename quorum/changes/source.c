@@ -393,6 +393,20 @@ static void take_closing(struct changes_response *response)
     }
 }
 
+/* A replica on which the hold has expired lacks even the log entry of the cursor's own last write.
+ * It would ask for a renewal for ever, and never make it. The writes of cursors have nothing to
+ * report, so a page without keys passes them without their entries. */
+static void take_cursor_writes(struct changes_response *response)
+{
+    struct dotset applied = {0};
+
+    dotset_copy(&applied, &vnode_of(response)->cursor_dots);
+    dotset_intersect(&applied, &vnode_of(response)->vector);
+    dotset_join(&response->listed, &applied);
+    dotset_join(&response->cursor.dots, &applied);
+    dotset_release(&applied);
+}
+
 static void read_log(struct changes_response *response, uint64_t block);
 
 static void on_log(void *context, uint64_t token, const void *answer)
@@ -404,8 +418,11 @@ static void on_log(void *context, uint64_t token, const void *answer)
                     response->arena.used < 2 * PAGE_BYTES;
 
     (void)token;
-    take_closing(response);
     response->is_last = has_taken_all && log->is_last;
+    if (response->is_last && response->keys_count == 0) {
+        take_cursor_writes(response);
+    }
+    take_closing(response);
     /* The log has ended without some writes that the cursor lacks. Going on would skip them, so
      * another replica must be asked (rule 1). */
     bool has_gap = response->is_last &&
