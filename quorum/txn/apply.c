@@ -222,9 +222,10 @@ static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
     }
     bool is_readable = !store_is_unreadable(store, it->key);
     bool applies = is_readable && still_replicates(voter, group);
-    /* A node that has left the partition still has its kept flushes, which count toward a quorum.
-     */
-    bool informs_undo = applies || voter->env->replicas[group->partition].self < 0;
+    /* A node that has left the partition still has its kept flushes, which count toward a quorum,
+     * even while it is joining again. */
+    const struct replica_set *holders = placement_authoritative_set(voter->env, group->partition);
+    bool informs_undo = applies || replica_set_index(holders, voter->env->options.self) < 0;
     bool takes_value = it->version.payload_absent && informs_undo && is_readable;
     enum load_need need = takes_value ? kept_value_need(store, part, it) : LOAD_TO_CHANGE;
     if ((applies || takes_value) &&
