@@ -58,7 +58,8 @@ struct sim_excuses {
     struct causes corrupt_keys;
     /* Per key of the workload: when EXCUSE_EXPIRY_DISPUTED has last applied to a command on it. */
     uint64_t disputed_ns[WORKLOAD_KEYS_MAX];
-    /* The same per client. The writes of a pipeline share a job, and time out together. */
+    /* The writes of a pipeline share a job and time out together, so each client has such a time
+     * too. */
     uint64_t client_disputed_ns[CLIENTS_MAX];
 };
 
