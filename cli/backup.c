@@ -21,7 +21,7 @@ struct request {
     const char *path; /* The operand. */
     const char *key_path, *at;
     int64_t at_ms;
-    bool allows_unauthenticated, salvages;
+    bool allows_unauthenticated, salvages, verifies;
     struct selection selection;
     bool has_losses; /* A salvage has missed data. */
     struct location *location;
@@ -90,6 +90,7 @@ static bool request_load(struct request *request, const char *name)
         return false;
     }
     request->layers.uses_copies = true;
+    request->layers.uses_orphans = !request->verifies;
     if (!layers_load(&request->layers)) {
         return false;
     }
@@ -213,14 +214,14 @@ int backup_main(int count, char **arguments)
     struct dump_result result = {0};
     struct backup_options options = {.result = &result};
     const char *every = NULL, *retain = NULL;
-    bool verifies = false, lists = false, shows_users = false;
+    bool lists = false, shows_users = false;
     const struct flag flags[] = {
         {"--every", .text = &every},
         {"--retain", .text = &retain},
         {"--full", .is_set = &options.is_full},
         {"--last", .is_set = &options.is_last},
         {"--export", .text = &options.export_path},
-        {"--verify", .is_set = &verifies},
+        {"--verify", .is_set = &request.verifies},
         {"--list", .is_set = &lists},
         {"--users", .is_set = &shows_users},
         {"--at", .text = &request.at},
@@ -235,13 +236,13 @@ int backup_main(int count, char **arguments)
     if (!request_parse(&request, &syntax, count, arguments)) {
         return EXIT_USAGE;
     }
-    bool reads = verifies || lists || shows_users;
+    bool reads = request.verifies || lists || shows_users;
     bool writes = every != NULL || retain != NULL || options.is_full || options.is_last ||
                   options.export_path != NULL;
     const char *problem =
-        verifies + lists + shows_users + writes > 1
+        request.verifies + lists + shows_users + writes > 1
             ? "--verify, --list and --users exclude each other and the options of a new snapshot"
-        : request.at != NULL && !verifies && !shows_users ? "--at needs --verify or --users"
+        : request.at != NULL && !request.verifies && !shows_users ? "--at needs --verify or --users"
         : request.allows_unauthenticated && !reads
             ? "--allow-unauthenticated needs --verify, --list or --users"
         : every != NULL && options.is_last ? "--every and --last exclude each other"

@@ -177,13 +177,15 @@ static uint16_t emptied_databases(const struct counted *snapshot)
     return emptied;
 }
 
+/* Print a note on the latest flush of each of the databases. */
 static void note_flush(struct location *location, const struct counted *first,
                        const struct counted *last, uint16_t databases)
 {
     char before[LAYER_TIME_SIZE], after[LAYER_TIME_SIZE];
 
     for (const struct counted *snapshot = last; snapshot > first; snapshot--) {
-        uint64_t keys = keys_of(snapshot - 1, emptied_databases(snapshot) & databases);
+        uint16_t emptied = emptied_databases(snapshot) & databases;
+        uint64_t keys = keys_of(snapshot - 1, emptied);
         if (keys > 0) {
             (void)location_report(location,
                                   "note: up to %" PRIu64
@@ -191,7 +193,7 @@ static void note_flush(struct location *location, const struct counted *first,
                                   "that --at %s selects still has them",
                                   keys, layer_format_time(snapshot->time_ms, after),
                                   layer_format_time(snapshot[-1].time_ms, before));
-            return;
+            databases &= (uint16_t)~emptied;
         }
     }
 }

@@ -349,10 +349,12 @@ static void judge_candidates(const struct layers *layers, struct candidate *cand
     }
     for (size_t i = count; layers->uses_copies && i-- > 0;) {
         const struct layer_name *name = &candidates[i].layer.name;
+        bool is_last = layers->has_latest && !has_last && name->time_ms == layers->last_ms;
+        bool may_be_lost =
+            candidates[i].layer.lacks_file &&
+            (!layers->has_latest || (layers->uses_orphans && name->time_ms < layers->last_ms));
         bool is_wanted = map_get(&wanted_ids, name->id) != NULL ||
-                         (name->is_complete &&
-                          (layers->has_latest ? !has_last && name->time_ms == layers->last_ms
-                                              : candidates[i].layer.lacks_file));
+                         (name->is_complete && (is_last || may_be_lost));
         candidates[i].counts |= is_wanted && map_get(&found_ids, name->id) == NULL &&
                                 (name->is_encrypted || !is_strict);
         if (candidates[i].counts) {
@@ -531,7 +533,7 @@ bool layers_create(struct layers *layers)
 bool layers_confirm(struct layers *layers, const struct layer_name *name, int64_t base_ms,
                     uint64_t files_count)
 {
-    char file[LAYER_NAME_SIZE];
+    char file[LAYER_NAME_SIZE], copy[LAYER_NAME_SIZE];
 
     if (!layers_load(layers)) {
         return false;
@@ -543,8 +545,9 @@ bool layers_confirm(struct layers *layers, const struct layer_name *name, int64_
                               "files that this snapshot needs are being deleted from %s; only one "
                               "backup may write to a location",
                               location_options(layers->location)->name);
-        (void)!location_delete(layers->location, &(const char *){layer_manifest_name(name, file)},
-                               1);
+        const char *names[] = {layer_manifest_name(name, file),
+                               layer_copy_name(layers->location, name, copy)};
+        (void)!location_delete(layers->location, names, ARRAY_COUNT(names));
         return false;
     }
     layers->last_ms = MAX(layers->last_ms, name->time_ms);

@@ -64,6 +64,9 @@ struct layers {
     /* A reader sets this before loading. A layer that lacks one of its two files then counts, if a
      * later layer or LATEST refers to it. A writer builds only on layers that have both. */
     bool uses_copies;
+    /* With this too, a snapshot before LAST counts if it has only its copy, even if nothing refers
+     * to it. It can be restored, but it proves no damage: a killed writer leaves the same files. */
+    bool uses_orphans;
     size_t ignored_count; /* The layers that the key does not authenticate. */
     struct layer_name last_ignored;
     struct layer *items; /* Oldest first, without those that have expired. */

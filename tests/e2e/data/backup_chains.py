@@ -87,6 +87,18 @@ def chains_that_latest_hides_can_be_read(cluster, root):
     run(command)
 
 
+def the_copy_of_a_manifest_outlasts_later_snapshots(cluster, root):
+    directory = root + "/copied"
+    manifests = [name for name in two_chains(cluster, directory) if name.endswith(".snapshot")]
+    time = rows(cluster, directory)[-1][0]
+    os.remove(manifests[-1])
+    for words in [], ["--full"]:
+        run(tool(cluster, "backup", *words, directory))
+        check(time in [row[0] for row in rows(cluster, directory)], "the snapshot is listed")
+        check(f"is from {time}" in run(tool(cluster, "restore", "--replace", "--at", time, directory)), "that snapshot is restored")
+    run(tool(cluster, "backup", "--verify", directory))  # A killed backup can leave the same files.
+
+
 def damage_in_the_only_chain_is_found(cluster, root):
     directory = root + "/only"
     run(tool(cluster, "backup", directory))
@@ -161,6 +173,18 @@ def the_snapshot_of_an_accident_is_refused(cluster, root):
         check_equal((exit_of(tool(cluster, "restore", "--at", at, directory), 120)[0], write(cluster, (0, "DBSIZE"))), (status, count), at)
 
 
+def a_drained_queue_hides_no_flush(cluster, root):
+    directory = root + "/notes"
+    write(cluster, (0, "FLUSHALL"))
+    for database, count in (0, 300), (1, 100), (2, 30):
+        fill(cluster, database, count)
+    for command in (0, "PING"), (1, "FLUSHDB"), (2, "DEL", *range(20)):
+        write(cluster, command)
+        run(tool(cluster, "backup", directory))
+    output = run([cluster.binary, "export", "--from", directory, root + "/dump.rdb"])
+    check_equal(re.findall(r"--at (\S+)", output), [row[0] for row in rows(cluster, directory)[1::-1]], "the snapshots in the notes")
+
+
 def ever_new_locations_leave_holds_for_others(cluster, root):
     def holds():
         return {row[0].decode() for row in write(cluster, (0, "RF.CHANGES", "LIST"))}
@@ -208,6 +232,7 @@ def body():
     with Cluster(arguments("skew").ringfort, 1, {"partitions": 4, "request-timeout-ms": 8000}) as cluster:
         run_claims([no_snapshot_builds_on_a_file_of_another_size, a_damaged_chain_replaces_no_other, damage_in_the_only_chain_is_found,
                     chains_that_latest_hides_can_be_read, a_failed_verification_reaches_the_next_snapshot, a_full_snapshot_waits_for_the_lock,
+                    the_copy_of_a_manifest_outlasts_later_snapshots, a_drained_queue_hides_no_flush,
                     the_snapshot_of_an_accident_is_refused, ever_new_locations_leave_holds_for_others,
                     a_jump_of_all_clocks_deletes_and_misdates_nothing], cluster, cluster.root)
 
