@@ -157,6 +157,13 @@ void quorum_correct_initial_replicas(struct quorum *quorum, struct now now, uint
     env_leave(&quorum->env);
 }
 
+void quorum_save_initial_replicas(struct quorum *quorum, uint16_t partition)
+{
+    if (placement_replica_sets(&quorum->env, partition)->epoch == 1) {
+        handoff_state_save(&quorum->vnode.vnodes, partition);
+    }
+}
+
 void quorum_set_replicas(struct quorum *quorum, struct now now, uint16_t partition,
                          const struct replica_sets *replicas)
 {

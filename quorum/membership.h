@@ -32,6 +32,9 @@ void quorum_correct_initial_replicas(struct quorum *quorum, struct now now, uint
  * partitions have moved, options.place cannot supply them. */
 void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,
                                  const struct replica_sets *replicas);
+/* Write the replicas of a partition into the open batch, if they are still those of the first
+ * epoch. The replicas of later epochs are stored when they are applied. */
+void quorum_save_initial_replicas(struct quorum *quorum, uint16_t partition);
 /* Apply a committed configuration to a partition. An older epoch is ignored; the current epoch can
  * only shrink `leaving` and change the fallbacks. The applied epoch survives a restart, so calls
  * may repeat in any order. All members in `replicas` must exist. */

@@ -600,6 +600,17 @@ static bool reject_if_forced(struct topology *topology, const struct configurati
     return true;
 }
 
+/* A start takes the replicas of the first epoch from the stored configuration. If the latest one no
+ * longer has them, a restart before it is applied would forget which data this node holds. */
+static void save_initial_replicas(struct topology *topology)
+{
+    for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
+        if (topology->latest.partitions[p].epoch > 1) {
+            quorum_save_initial_replicas(topology->env->quorum, (uint16_t)p);
+        }
+    }
+}
+
 /* `from` is the connection that has delivered the configuration, or NULL. It may be closed. */
 static bool learn(struct topology *topology, struct bytes encoded, struct connection *from)
 {
@@ -643,6 +654,8 @@ static bool learn(struct topology *topology, struct bytes encoded, struct connec
         topology_apply(topology);
     } else if (has_reused) {
         topology_apply(topology); /* The replica sets in use may still mean the former member. */
+    } else {
+        save_initial_replicas(topology);
     }
     feature_levels_require(topology->levels, topology->latest.required_level);
     forward(topology, from == NULL /* has_decided */);
