@@ -191,13 +191,18 @@ static struct command_keys fixed_keys(const struct command *command, uint32_t ar
     return key_range(first, last < first ? 0 : (last - first) / step + 1, step);
 }
 
-/* Find the keys that follow their number, which is argument `at`. Each takes `step` arguments. */
+/* Find the keys that follow their number, which is argument `at`. Each takes `step` arguments.
+ * As in Redis, the leading digits of a malformed number count here, and the command rejects it. */
 static struct command_keys counted_keys(const struct bytes *argv, uint32_t argc, uint32_t at,
                                         uint32_t step)
 {
-    int64_t count = 0;
-    bool is_valid =
-        at < argc && bytes_to_i64(argv[at], &count) && count > 0 && count <= (argc - at - 1) / step;
+    char text[24] = "";
+
+    if (at < argc && argv[at].size > 0) {
+        memcpy(text, argv[at].data, MIN(argv[at].size, sizeof(text) - 1));
+    }
+    int64_t count = strtoll(text, NULL, 10);
+    bool is_valid = count > 0 && count <= (argc - at - 1) / step;
 
     return key_range(at + 1, is_valid ? (uint32_t)count : 0, step);
 }

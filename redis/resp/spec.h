@@ -215,8 +215,9 @@ bool command_accesses_data(const struct command *command);
 /* Return true if the command belongs to a type that converges: a hash, set or sorted set. */
 bool command_has_convergent_type(const struct command *command);
 
-/* Find the keys of a request whose arity fits. A request with an invalid number of keys, or without
- * STREAMS, has none. Of a repeated STORE option, the last one counts, as it does for the command.
+/* Find the keys of a request whose arity fits. A request with too few keys for their number, or
+ * without STREAMS, has none. Of a repeated STORE option, the last one counts, as it does for the
+ * command.
  */
 struct command_keys command_keys(const struct command *command, const struct bytes *argv,
                                  uint32_t argc);
