@@ -9,7 +9,8 @@ the TTLs in `h` that end next, or creates or deletes `x`, or writes nothing.
      nothing. The lock on `h` is exclusive even if `h` is only read.
   3. If fields keep expiring, rule 2 fails every attempt whose T is the present. After two such failures, T has a lead
      over the clock, which doubles with each further failure.
-  4. An attempt with a lead that writes nothing has its second round, if `x` is absent, before it waits.
+  4. An attempt that writes nothing has a second round if `x` is absent or a field has expired. The expiry may take effect
+     only with the vote on `h`, when `x` has changed since its own vote. With a lead, that round precedes the wait.
   5. An attempt with a lead waits until T. If it writes, it then commits, and the message that ends its locks tells T.
      Otherwise a last round tells T, and validates its reads without rule 2.
 
@@ -17,7 +18,7 @@ The checker requires an order of the committed transactions that agrees with rea
 in which no transaction finds a field that an earlier one has found expired.
 
 Mutants: retry_unchecked (rule 2 only in the first attempt), shared_lock, no_lead, no_recheck, lead_not_awaited,
-time_not_told.
+time_not_told, expired_field_not_rechecked.
 
 Usage: field_expiry_model.py [RUNS [SEED]], or --mutants to check that every mutant is caught.
 """
@@ -27,7 +28,8 @@ import random
 import seeds
 
 MUTANTS = set()
-CAUGHT_BY = {"retry_unchecked": 9, "shared_lock": 6, "no_lead": 83, "no_recheck": 1322, "lead_not_awaited": 2, "time_not_told": 5}
+CAUGHT_BY = {"retry_unchecked": 9, "shared_lock": 6, "no_lead": 83, "no_recheck": 1322, "lead_not_awaited": 2, "time_not_told": 5,
+             "expired_field_not_rechecked": 952076309}
 NEVER, NODES, ATTEMPTS_MAX = 10**9, 3, 12
 
 
@@ -96,7 +98,8 @@ class Sim:
         if is_retry and "retry_unchecked" in MUTANTS:
             stale = NEVER
         yield from self.vote(txn, node, target, read, stale)
-        for name in "hx" if not target and read["is_absent"] and not (lead and "no_recheck" in MUTANTS) else "":
+        has_expired = len(found) < len(fields) and "expired_field_not_rechecked" not in MUTANTS
+        for name in "hx" if not target and (read["is_absent"] or has_expired) and not (lead and "no_recheck" in MUTANTS) else "":
             yield from self.check(node, name, read, stale)
         yield from self.wait_until(node, time)
         for name in ("x" if "time_not_told" in MUTANTS else "hx") if lead and not target else "":

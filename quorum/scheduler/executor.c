@@ -676,14 +676,17 @@ static bool may_propose(void *context)
     return true;
 }
 
-static struct txn_access access_of(const struct txn_view_entry *entry)
+static struct txn_access access_of(const struct txn_view_entry *entry, int64_t now_ms)
 {
+    int64_t first_ms = page_head_ttls(entry->base.type, entry->base.value).first_ms;
+
     ASSERT(entry->read || entry->written);
     ASSERT(!entry->read || entry->loaded);
     return (struct txn_access){
         .read = entry->base,
         .blind = !entry->read,
         .writes = entry->written,
+        .has_expired_fields = first_ms != 0 && first_ms <= now_ms,
         .stale_ms = entry->read ? entry->stale_ms : 0,
         .stored_size = MAX((uint32_t)entry->base.value.size, entry->expected_size),
         .write = {.live = entry->live,
@@ -746,7 +749,7 @@ static void commit(struct txn_executor *executor)
         const struct txn_view_entry *entry = txn_view_entry(executor->view, i);
         if (entry->read || entry->written) {
             executor->accessed[count] = i;
-            accesses[count++] = access_of(entry);
+            accesses[count++] = access_of(entry, txn_view_now_ms(executor->view));
             written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
         }
     }

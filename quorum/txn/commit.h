@@ -36,6 +36,7 @@ struct txn_access {
     /* The key was not read, so only `read.key` and `read.siblings` are used. Needs `writes`. */
     bool blind;
     bool writes;
+    bool has_expired_fields; /* The value that was read is a hash that still stores such fields. */
     enum txn_role role;
     int64_t stale_ms;     /* Unix ms; 0: never. From this time on, what was read no longer holds. */
     uint32_t stored_size; /* For pacing: the size of the value that the voters load, if known. */

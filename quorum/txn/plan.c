@@ -192,7 +192,7 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
 /* The voters check each key at another time. A live, committed value that passes has held since
  * before the round, so all such values held when it began. That is not so for an absent key, which
  * may have existed in between, or for a plain version, which may have reached its quorum only
- * during the round. */
+ * during the round. The same goes for the expiry of a field (model/field_expiry_model.py). */
 bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
 {
     uint32_t reads_count = 0;
@@ -202,7 +202,8 @@ bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
         const struct txn_record *read = &accesses[i].read;
         if (!accesses[i].blind) {
             reads_count++;
-            are_committed &= read->live && !rank_is_plain(read->rank) && read->stamp.others == 0;
+            are_committed &= read->live && !rank_is_plain(read->rank) && read->stamp.others == 0 &&
+                             !accesses[i].has_expired_fields;
         }
     }
     return reads_count > 1 && !are_committed && !MUTANT(txn_no_recheck);
