@@ -103,7 +103,7 @@ static int on_value(void *context, const char *section, const char *name, const 
         return 1; /* reader_check_line() reports sections. */
     }
     if (reader->is_continuation) {
-        if (!reader->is_fragment) {
+        if (!reader->is_fragment && reader->value.size > 0 && value[0] != '\0') {
             buf_put_u8(&reader->value, ' ');
         }
     } else {

@@ -100,8 +100,11 @@ TEST(an_indented_line_continues_the_value)
     ck_assert_str_eq(read_text("initial-members = n1@h:1 rack=a,\n"
                                "\tn2@h:2\n"
                                "    weight=2\n"
+                               "data-dir =\n"
+                               "    /data\n"
                                "r = 1\n"),
                      "");
+    ck_assert_str_eq(get("data-dir"), "/data");
     ck_assert_str_eq(get("initial-members"), "n1@h:1 rack=a weight=1,n2@h:2 weight=2");
     ck_assert_str_eq(get("r"), "1");
     released();
