@@ -227,7 +227,7 @@ static void check_pieces(struct bytes stream, unsigned options, const struct fuz
 struct probed {
     struct arena *arena;
     struct bytes keys[PROBED_KEYS_MAX];
-    bool dots_may_change[PROBED_KEYS_MAX];
+    bool dots_may_change[PROBED_KEYS_MAX], is_collection[PROBED_KEYS_MAX];
     unsigned count;
 };
 
@@ -253,6 +253,8 @@ static void probe_visit(void *context, struct bytes key, struct bytes value)
     ASSERT(object_decode(value, key, probed->arena, &object) == OK);
     if (parts.tag == KEY_TAG_STRING && !key_is_internal(key) && probed->count < PROBED_KEYS_MAX &&
         parts.user.size <= PROBED_NAME_MAX) {
+        const struct version *top = object_top(&object);
+        probed->is_collection[probed->count] = top != NULL && top->type != VALUE_STRING;
         probed->dots_may_change[probed->count] = dots_may_change(&object);
         probed->keys[probed->count++] = arena_copy_bytes(probed->arena, key);
     }
@@ -270,6 +272,8 @@ static void probe(struct fuzz_node *node, const struct probed *probed, struct bu
 {
     static const char *const READS[] = {"GET",  "STRLEN", "TYPE", "EXISTS",
                                         "PTTL", "RF.GET", "MGET"};
+    static const char *const COLLECTION_READS[ARRAY_COUNT(READS)] = {
+        "DUMP", "TTL", "TYPE", "EXISTS", "PTTL", "PEXPIRETIME", "MGET"};
     struct buf commands;
 
     buf_init(&commands, SIZE_MAX);
@@ -279,8 +283,9 @@ static void probe(struct fuzz_node *node, const struct probed *probed, struct bu
         fuzz_mark(MARK_KEY);
         buf_printf(&commands, "SELECT %u\r\n", parts.database);
         for (unsigned j = 0; j < ARRAY_COUNT(READS); j++) {
-            bool may_change = probed->dots_may_change[i] && strcmp(READS[j], "RF.GET") == 0;
-            put_command(&commands, may_change ? "GET" : READS[j], parts.user);
+            const char *name = probed->is_collection[i] ? COLLECTION_READS[j] : READS[j];
+            bool may_change = probed->dots_may_change[i] && strcmp(name, "RF.GET") == 0;
+            put_command(&commands, may_change ? "GET" : name, parts.user);
         }
     }
     fuzz_client_open(node, PROBE, LISTENER_STANDALONE);
