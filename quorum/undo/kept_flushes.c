@@ -132,6 +132,7 @@ void kept_flushes_release(struct kept_flushes *kept)
     }
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         mem_free(kept->written[d]);
+        mem_free(kept->implied[d]);
     }
     mem_free(kept->partitions);
     mem_free(kept->ended);
@@ -487,6 +488,36 @@ static bool has_arrived(const struct kept_flushes *kept, struct bytes key, uint6
     return false;
 }
 
+/* Raise the timestamp for the database and the partition of `key` in `table`. */
+static void raise_timestamp(const struct env *env, uint64_t *table[QUORUM_DATABASES],
+                            struct bytes key, uint64_t timestamp)
+{
+    uint8_t database = key_database(key);
+
+    if (database >= QUORUM_DATABASES || key_is_range_tombstone(key)) {
+        return;
+    }
+    if (table[database] == NULL) {
+        table[database] = mem_alloc_zero(env->options.partitions_count, sizeof(uint64_t));
+    }
+    uint64_t *highest = &table[database][partition_of_key(env, key)];
+    *highest = MAX(*highest, timestamp);
+}
+
+/* Return a timestamp of `table`, or for KEY_DATABASE_ALL the highest one of the partition. */
+static uint64_t highest_timestamp(uint64_t *const table[QUORUM_DATABASES], uint8_t database,
+                                  uint16_t partition)
+{
+    uint64_t highest = 0;
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        if (table[d] != NULL && (database_bits(database) >> d & 1) != 0) {
+            highest = MAX(highest, table[d][partition]);
+        }
+    }
+    return highest;
+}
+
 static bool is_trusted(const struct kept_flushes *kept, uint16_t partition)
 {
     const struct env *env = kept->env;
@@ -507,6 +538,7 @@ static struct kept_entry *begin(struct kept_flushes *kept, struct bytes key,
     int64_t wall_ms = MAX(MIN((int64_t)(version->timestamp >> 16), env->now.wall_ms), (int64_t)0);
 
     if (has_arrived(kept, key, version->timestamp, KEPT_IMPLIED) ||
+        version->timestamp <= highest_timestamp(kept->implied, key_database(key), partition) ||
         version->timestamp < kept->given_up_before ||
         is_too_old(env, version->timestamp, wall_ms) || !is_trusted(kept, partition) ||
         is_disk_short(kept) || kept->given_up_count > GIVEN_UP_MAX) {
@@ -545,32 +577,19 @@ static struct kept_entry *begin(struct kept_flushes *kept, struct bytes key,
 
 static void note_written(struct kept_flushes *kept, struct bytes key, const struct object *object)
 {
-    uint8_t database = key_database(key);
-
-    if (database >= QUORUM_DATABASES || key_is_range_tombstone(key)) {
-        return;
-    }
-    if (kept->written[database] == NULL) {
-        kept->written[database] =
-            mem_alloc_zero(kept->env->options.partitions_count, sizeof(uint64_t));
-    }
-    uint64_t *highest = &kept->written[database][partition_of_key(kept->env, key)];
     for (uint32_t i = 0; i < object->versions_count; i++) {
         /* A transaction that follows a flush can share its timestamp. */
         const struct version *version = &object->versions[i];
-        *highest = MAX(*highest, version->timestamp + ((version->flags & VERSION_IMPLIED) == 0));
+        raise_timestamp(kept->env, kept->written, key,
+                        version->timestamp + ((version->flags & VERSION_IMPLIED) == 0));
     }
 }
 
 static bool is_overtaken(const struct kept_flushes *kept, const struct kept_flush *flush)
 {
-    uint64_t highest = kept->written_before_start;
+    uint64_t highest = highest_timestamp(kept->written, flush->range.database, flush->partition);
 
-    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
-        if (kept->written[d] != NULL && kept_flush_covers(flush, d)) {
-            highest = MAX(highest, kept->written[d][flush->partition]);
-        }
-    }
+    highest = MAX(highest, kept->written_before_start);
     return highest > flush->range.timestamp && !MUTANT(undo_ignores_overtaking);
 }
 
@@ -650,6 +669,7 @@ void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
             if (entry != NULL) {
                 save(kept, entry);
             }
+            raise_timestamp(kept->env, kept->implied, key, version->timestamp);
         }
     }
 }

@@ -8,7 +8,8 @@
  *     replica then saves its version vector, before that gains the dots of any flushed write. If a
  *     later write has arrived before the range tombstone, the flush is marked as overtaken.
  *  2. A replica keeps no flush that reaches it after a later one, or whose range tombstone does,
- *     or while its copy is not trusted.
+ *     or while its copy is not trusted. If it has let the first sign of a flush pass, it does not
+ *     begin with a later one.
  *  3. A transaction that commits below a flush still changes its pages, so its versions get entries
  *     although they are never stored.
  *  4. A page gets an entry when it is deleted, if a flush may have ended its collection.
@@ -47,6 +48,8 @@ struct kept_flushes {
     struct buf scratch;
     struct timer timer;
 
+    /* By database and partition: the latest implied tombstone since the start. NULL: none. */
+    uint64_t *implied[QUORUM_DATABASES];
     /* By database and partition: the writes since the start have overtaken any flush with a lower
      * timestamp. A database without writes has NULL. */
     uint64_t *written[QUORUM_DATABASES];
