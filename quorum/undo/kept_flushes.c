@@ -12,6 +12,7 @@
 #include "quorum/undo/rules.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
@@ -38,9 +39,10 @@ enum {
 
 struct kept_entry {
     struct kept_flush flush;
-    struct list link;    /* In its partition, by arrival, or given up. */
-    uint64_t sequence;   /* The batch of the last change of the state. */
-    uint64_t saved_size; /* The `stored_size` in the meta record. */
+    struct list link;     /* In its partition, by arrival, or given up. */
+    uint64_t sequence;    /* The batch of the last change of the state. */
+    uint64_t saved_size;  /* The `stored_size` in the meta record. */
+    uint64_t lock_serial; /* Locks from this one on follow the flush. 0 after a start. */
     bool may_have_entries;
 };
 
@@ -80,13 +82,14 @@ static void wake(struct kept_flushes *kept, uint64_t delay_ms)
     timer_set_by(kept->env->background, &kept->timer, kept->env->now.ns + delay_ms * NS_PER_MS);
 }
 
-void kept_flushes_init(struct kept_flushes *kept, struct store *store)
+void kept_flushes_init(struct kept_flushes *kept, struct store *store, const struct locks *locks)
 {
     uint32_t partitions_count = store->env->options.partitions_count;
 
     *kept = (struct kept_flushes){
         .env = store->env,
         .health = store->health,
+        .locks = locks,
         .partitions = mem_alloc_zero(partitions_count, sizeof(*kept->partitions)),
         .free_bytes = UINT64_MAX,
         .timer = {.fire = on_timer, .context = kept, .rank = TIMER_RANK_SWEEP},
@@ -599,6 +602,7 @@ static void describe(struct kept_flushes *kept, struct kept_entry *entry,
 {
     struct key_counts counts;
 
+    entry->lock_serial = kept->locks->serial + 1;
     entry->flush.range = *range;
     dotset_init(&range->gone);
     entry->flush.has_foreign_pages =
@@ -862,6 +866,15 @@ static void reply(struct callback waiter, struct buf *body)
     buf_release(body);
 }
 
+/* Rule 3. Return true if a transaction may yet commit below the flush. */
+static bool awaits_commit(const struct kept_flushes *kept, struct kept_entry *entry)
+{
+    if (entry->lock_serial == 0) { /* The start has taken the locks again. */
+        entry->lock_serial = kept->locks->serial + 1;
+    }
+    return locks_have_older(kept->locks, entry->flush.partition, entry->lock_serial);
+}
+
 static void list(const struct kept_flushes *kept, uint32_t partition, struct buf *out)
 {
     uint32_t partitions_count = kept->env->options.partitions_count;
@@ -874,8 +887,9 @@ static void list(const struct kept_flushes *kept, uint32_t partition, struct buf
             if (shown.state == KEPT_IMPLIED) {
                 continue;
             }
-            if (entry_at(link)->sequence > kept->health->commit->durable) {
-                shown.state = KEPT_SWEEPING; /* A crash could still lose entries. */
+            if (entry_at(link)->sequence > kept->health->commit->durable ||
+                awaits_commit(kept, entry_at(link))) {
+                shown.state = KEPT_SWEEPING; /* Entries can still be lost or added. */
             }
             kept_flush_encode(&shown, &descriptions);
         }

@@ -11,7 +11,7 @@
  *     or while its copy is not trusted. If it has let the first sign of a flush pass, it does not
  *     begin with a later one.
  *  3. A transaction that commits below a flush still changes its pages, so its versions get entries
- *     although they are never stored.
+ *     although they are never stored. A copy is not offered while an older lock remains.
  *  4. A page gets an entry when it is deleted, if a flush may have ended its collection.
  *  5. After RENAME, pages can be in a partition without keys. Such a partition is flushed too.
  *
@@ -29,12 +29,14 @@
 
 struct env;
 struct health;
+struct locks;
 struct store;
 
 /* The struct must not move after kept_flushes_init. */
 struct kept_flushes {
     struct env *env;
     struct health *health;
+    const struct locks *locks;
 
     struct kept_partition *partitions;
     uint32_t count;                 /* The flushes in all partitions. */
@@ -68,7 +70,7 @@ struct kept_flushes {
 };
 
 /* Initialize without flushes, on the modules that `store` uses, and set its hooks. */
-void kept_flushes_init(struct kept_flushes *kept, struct store *store);
+void kept_flushes_init(struct kept_flushes *kept, struct store *store, const struct locks *locks);
 /* Free all memory. Requests are dropped without a callback. */
 void kept_flushes_release(struct kept_flushes *kept);
 /* Return true if `name` is that of a meta record of this module. */
