@@ -1235,15 +1235,17 @@ static uint64_t copy_score(const struct transfers *transfers, const struct trans
 
     if (replica >= 0 && (transfer->repeats >> replica & 1) != 0) {
         unsigned copies = transfer->merged_count + replica_count(transfer->repeats);
-        return transfer->merges_all || copies >= transfer_sources_needed(transfers, transfer)
-                   ? UINT64_MAX
-                   : 0;
+        if (!transfer->merges_all && copies < transfer_sources_needed(transfers, transfer)) {
+            return 0;
+        }
+        /* Corrupt copies come without dots. If all so far were corrupt, any other is better. */
+        return transfer->merges_all || transfer->merged_count > 0 ? UINT64_MAX : 1;
     }
     if (!is_required && !transfer->merges_all && transfer->merged_count > 0 &&
         transfer->merged_count >= transfer_sources_needed(transfers, transfer)) {
         return 0;
     }
-    return (env->members[member].is_remote ? 1U : 3U) + is_required;
+    return (env->members[member].is_remote ? 2U : 4U) + is_required;
 }
 
 /* Return how much a source can contribute; 0 means nothing. */
