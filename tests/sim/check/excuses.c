@@ -743,6 +743,14 @@ static const struct cause *find_cause(const struct sim *sim, enum excuse excuse,
     return NULL;
 }
 
+static void dispute_keys(struct sim *sim, const struct command *command, uint64_t until_ns)
+{
+    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
+        uint64_t *disputed_ns = &sim->excuses->disputed_ns[command->keys[i]];
+        *disputed_ns = MAX(*disputed_ns, until_ns);
+    }
+}
+
 /* A command that has only waited extends the excuse to no others, or a stuck lock could renew it.
  */
 static void note_disputed(struct sim *sim, const struct anomaly *anomaly)
@@ -755,8 +763,13 @@ static void note_disputed(struct sim *sim, const struct anomaly *anomaly)
     if (anomaly->client != NULL) {
         sim->excuses->client_disputed_ns[anomaly->client->index] = sim->now_ns;
     }
-    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
-        sim->excuses->disputed_ns[command->keys[i]] = sim->now_ns;
+    dispute_keys(sim, command, sim->now_ns);
+}
+
+void excuses_on_abandoned(struct sim *sim, const struct command *command)
+{
+    if (has_expiring_key(sim, command)) {
+        dispute_keys(sim, command, sim->now_ns + sim->options->txn_time_max_ms * NS_PER_MS);
     }
 }
 

@@ -146,5 +146,7 @@ void excuses_observe(struct sim *sim, unsigned node);
 void excuses_on_corruption(struct sim *sim, unsigned node, struct bytes stored);
 /* Record that a node has lost synced data, or has failed permanently. */
 void excuses_on_data_loss(struct sim *sim);
+/* Record that a client has left before the reply to `command`, which can still time out unseen. */
+void excuses_on_abandoned(struct sim *sim, const struct command *command);
 /* Return the partitions for which the cause of a row is in effect now, as a bit mask. */
 uint32_t excuses_partitions(const struct sim *sim, enum excuse excuse);

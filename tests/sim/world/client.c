@@ -279,6 +279,10 @@ static void reset_client(struct sim *sim, struct sim_client *client)
     if (client->count > 0) {
         latency_check(sim, client, &client->commands[client->first], NULL);
     }
+    for (unsigned i = 0; i < client->count; i++) {
+        excuses_on_abandoned(
+            sim, &client->commands[(client->first + i) % ARRAY_COUNT(client->commands)]);
+    }
     client->open = client->connecting = false;
     client->first = client->count = 0;
     watch(sim, client);
