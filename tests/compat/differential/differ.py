@@ -47,7 +47,8 @@ REFUSED = 0.1
 LANE_COMMANDS = 4000           # Commands after which a lane restarts with an empty database.
 PROGRESS_EVERY = 100000         # Commands between progress reports.
 DIFFERENCES_MAX = 15  # The run stops after this many differences.
-ENOUGH = 500000       # After this many commands, every command should have worked. Some do once in 40,000.
+ENOUGH = 500000       # After this many commands, every command should have worked.
+NOT_DONE = 0.1        # Random arguments rarely suit some commands, so those that have not yet worked get this share of the draws.
 ANSWER_S = 300        # Reply timeout, long enough for a stalled machine.
 STILL_S = 5           # A pause of the tester this long means that the whole machine stalled.
 SHOWN_MAX = 40        # Maximum commands printed per difference.
@@ -292,7 +293,7 @@ class World:
         batch = []
         size = random.randint(1, BATCH_MAX)
         while len(batch) < size:
-            name, words = self.grammar.draw()
+            name, words = self.grammar.draw(self.not_done if random.random() < NOT_DONE else ())
             refused = self.accepted.may_be_refused(name, words)
             if refused and random.random() > REFUSED:
                 continue

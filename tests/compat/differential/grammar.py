@@ -197,9 +197,9 @@ class Grammar:
         self.names = list(weights)
         self.weights = [sum(list(weights.values())[:i + 1]) for i in range(len(weights))]
 
-    def draw(self):
-        """One command: (its name, its words)."""
-        name = random.choices(self.names, cum_weights=self.weights)[0]
+    def draw(self, among=()):
+        """One command: (its name, its words). The names in `among`, if any, are tried first."""
+        name = random.choice(sorted(among)) if among else random.choices(self.names, cum_weights=self.weights)[0]
         words = [any_case(word) for word in name.upper().encode().split(b"|")]
         if name in self.FOLLOWED and self.inner is not None:
             words += [random.choice(NAMED["username"])] if name == "acl|dryrun" else []
