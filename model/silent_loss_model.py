@@ -13,9 +13,10 @@ Likewise, anti-entropy keeps a plain version whose absence at the sender is unex
 
 In half of the runs, the scrub reveals at once that something was lost, but not what. Until the replica has
 been compared with another at equal version vectors, and rebuilt if necessary:
-  - It counts in no quorum for a key that it does not hold, and forwards such requests.
+  - It counts in no quorum, and forwards requests. Even a single plain value proves nothing, because it may have
+    arrived after the loss of the version that had replaced it.
   - It is not a source for partition transfer, because its version vector would imply deletions. Anti-entropy takes
-    no dot from it for an unexplained empty key, or for siblings or counters, which may be incomplete.
+    no dot of the key from it.
 
 A replica may answer a GET from the digest of the key's slot, without reading its record. The digest is a sum that each
 write updates, so it still includes what the disk has lost. The coordinator offers its digest only for a single plain
@@ -44,9 +45,10 @@ once all replicas have it. The history must be linearizable, and the intact repl
 Mutants: gone (every denial counts), asked_once (doubtful denials count), held_explains (any held version explains a
 denial), later_proves (refuted without comparing vectors), state_believed, digest_not_compared,
 digest_for_absent, digest_for_counters, digest_for_writes, digest_when_cached (the rules for digests); with the
-scrub: unnoticed, lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors); with an
-earlier state: earlier_sum_explains, dispute_not_settled, outdated_holder_believed, outdated_sender_believed; for a write
-without a read: write_digest_not_compared, write_digest_unconfirmed, write_record_unconfirmed, write_ignores_residual.
+scrub: unnoticed, lost_counts, plain_value_trusted, lost_is_joined, dots_believed, content_alone (compared at unequal
+vectors); with an earlier state: earlier_sum_explains, dispute_not_settled, outdated_holder_believed,
+outdated_sender_believed; for a write without a read: write_digest_not_compared, write_digest_unconfirmed,
+write_record_unconfirmed, write_ignores_residual.
 
 Usage: NRW=3,2,2 silent_loss_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -84,13 +86,16 @@ def explained(store, d, v):
     return False
 
 
+def may_lack(r, store):
+    return r.lost and not ("plain_value_trusted" in MUTANTS and is_one_plain_value(store))
+
+
 class Response:
     """A replica's read response."""
 
     def __init__(self, r):
         self.store, self.clock, self.residual = dict(r.store.get(KEY, {})), set(r.clock), set(r.residual.get(KEY, ()))
-        alone = len(self.store) == 1 and not any(counts(v) or is_span(v) for v in self.store.values())
-        self.unsure = r.lost and not alone and "lost_counts" not in MUTANTS
+        self.unsure = may_lack(r, self.store) and "lost_counts" not in MUTANTS
         self.digest = not r.lost and digest(r)
 
     def confirm(self, store):
@@ -375,7 +380,7 @@ class Sim:
         gone = set(a.residual.get(KEY, ()))
         a.join(ans)
         held = ans[3].get(KEY, ({}, ()))[0]
-        lacks = b.lost and not (len(held) == 1 and not any(counts(v) or is_span(v) for v in held.values()))
+        lacks = may_lack(b, held)
         if self.noticed and (lacks or not any(ans[3].get(KEY, ())) and not any(v[0] is None for v in mine.values())):
             for d in [d for d, k in ans[1].items() if k == KEY and d not in known | gone]:
                 if "dots_believed" not in MUTANTS:
@@ -588,10 +593,10 @@ DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_p
           "digest_for_writes": False, "digest_when_cached": False, "earlier_sum_explains": False,
           "dispute_not_settled": False, "outdated_holder_believed": False, "outdated_sender_believed": False,
           "write_digest_not_compared": False, "write_digest_unconfirmed": False, "write_record_unconfirmed": False,
-          "write_ignores_residual": False}
+          "write_ignores_residual": False, "plain_value_trusted": True}
 # The first seed to try, for mutants that are rarely caught.
 FIRST_SEEDS = {"asked_once": 1340, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
-       "content_alone": 9930}
+       "content_alone": 9930, "plain_value_trusted": 335435482}
 
 if __name__ == "__main__":
     if CHECK_MUTANTS:

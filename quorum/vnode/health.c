@@ -236,19 +236,17 @@ bool health_is_sound(const struct health *health, uint16_t partition)
            !health_may_lack_siblings(health, partition);
 }
 
-/* A single plain value or tombstone has replaced all earlier versions, so it lacks nothing. */
+/* After a mismatch, even a single plain value may be outdated: the disk may have returned it, or it
+ * may have arrived after the loss of its successor (model/silent_loss_model.py). */
 bool health_may_lack(const struct health *health, uint16_t partition, const struct object *object)
 {
-    const struct version *only = object->versions;
-
     ASSERT(partition < health->env->options.partitions_count);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         if ((object->versions[i].flags & VERSION_CAUSAL) != 0) {
             return health_may_lack_siblings(health, partition);
         }
     }
-    return health_is_unverified(health, partition) &&
-           (object->versions_count != 1 || only->kind > VERSION_VALUE);
+    return health_is_unverified(health, partition);
 }
 
 /* Return the replica index of `member`, or -1 unless this node is a replica too. Only replicas are
