@@ -61,6 +61,8 @@ def long_cases(name, subject, script, counts):
 STEPS = [
     Step("build/release", "The release build, with its test programs",
          "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt", 2),
+    Step("models", "The randomised models", "./dev models --minutes {minutes} --seed {seed}", 2,
+         counts={"seeds": counted("model_seeds")}),
     Step("differ", "Random commands, compared with Redis and Valkey",
          "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}", 3, parts=2 * DIFFER_MODES,
          counts={"commands": counted("commands_compared_with_redis")}, failure=r"^.*\n  redis: .*\n  ours: .*"),
@@ -76,8 +78,6 @@ STEPS = [
          counts={"damaged disks": counted("damage_rounds")}),
     Step("crash", "Power failures and failing system calls", "./dev crash --minutes {minutes}", 2,
          counts={"power failures": counted("crash_power_cuts"), "failed calls": counted("crash_injections")}),
-    Step("models", "The randomised models", "./dev models --minutes {minutes} --seed {seed}", 2,
-         counts={"seeds": counted("model_seeds")}),
     Step("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 7,
          summary=r"^killed \d+ of [1-9]\d*", failure=r"^\w+ .*SURVIVED.*"),
     chaos("chaos", "Real nodes under partitions, pauses and kills", "", 5),
