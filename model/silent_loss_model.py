@@ -16,7 +16,7 @@ been compared with another at equal version vectors, and rebuilt if necessary:
   - It counts in no quorum, and forwards requests. Even a single plain value proves nothing, because it may have
     arrived after the loss of the version that had replaced it.
   - It is not a source for partition transfer, because its version vector would imply deletions. Anti-entropy takes
-    no dot of the key from it.
+    no dot of the key from it, unless it holds one plain version, and the new dots are of that actor and not later.
 
 A replica may answer a GET from the digest of the key's slot, without reading its record. The digest is a sum that each
 write updates, so it still includes what the disk has lost. The coordinator offers its digest only for a single plain
@@ -380,9 +380,11 @@ class Sim:
         gone = set(a.residual.get(KEY, ()))
         a.join(ans)
         held = ans[3].get(KEY, ({}, ()))[0]
-        lacks = may_lack(b, held)
+        new = [d for d, k in ans[1].items() if k == KEY and d not in known]
+        lacks = may_lack(b, held) and not (len(held) == 1 and all(
+            not counts(v) and not is_span(v) and d[0] == x[0] and d[1] <= x[1] for x, v in held.items() for d in new))
         if self.noticed and (lacks or not any(ans[3].get(KEY, ())) and not any(v[0] is None for v in mine.values())):
-            for d in [d for d, k in ans[1].items() if k == KEY and d not in known | gone]:
+            for d in set(new) - gone:
                 if "dots_believed" not in MUTANTS:
                     a.clock.discard(d)
                     a.log.pop(d)

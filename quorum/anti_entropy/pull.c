@@ -375,19 +375,35 @@ static void add_dot(struct anti_entropy *anti_entropy, uint16_t index,
     }
 }
 
-/* Return true if the sender's disk may have lost versions (compare health_may_lack). */
-static bool may_lack(const struct message *response)
-{
-    return response->pull_response.may_lack && !MUTANT(suspect_replica_trusted);
-}
-
-/* Return true if those may be siblings of this key. A plain value or tombstone has none. */
-static bool may_lack_siblings(const struct message *response, const struct message_key *key)
+/* Return true if the sender's disk may have lost a part of this key (compare health_may_lack). */
+static bool may_lack(const struct message *response, const struct message_key *key)
 {
     const struct version *only = key->versions;
 
-    return may_lack(response) && (key->versions_count != 1 || only->kind > VERSION_VALUE ||
-                                  (only->flags & VERSION_CAUSAL) != 0);
+    return response->pull_response.may_lack && !MUTANT(suspect_replica_trusted) &&
+           (key->versions_count != 1 || only->kind > VERSION_VALUE ||
+            (only->flags & VERSION_CAUSAL) != 0);
+}
+
+/* Return true if the sender's disk may have lost a successor of the key's only version: its log has
+ * a new write to the key, other than that version and the earlier writes of the same actor. */
+static bool may_lack_successor(const struct vnode *partition, const struct message *response,
+                               const struct logged_index *index, uint32_t first,
+                               const struct message_key *key)
+{
+    if (!response->pull_response.may_lack || key->versions_count != 1 ||
+        MUTANT(suspect_replica_trusted)) {
+        return false;
+    }
+    struct dot held = key->versions[0].dot;
+    for (uint32_t i = first; i != 0; i = index->next[i - 1]) {
+        const struct message_logged *logged = &response->pull_response.logged[i - 1];
+        if (bytes_equal(logged->key, key->key) && !dotset_has(&partition->vector, logged->dot) &&
+            (logged->dot.actor != held.actor || logged->dot.counter > held.counter)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Return true if the sender has nothing for a key of which this node holds siblings. Either they
@@ -469,10 +485,14 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     struct env *env = anti_entropy->env;
     struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
     struct object object = object_clone(before, &env->step);
+    uint32_t first = index->first[bucket_of(env, key->key)];
     /* If the sender may have lost versions, add none of its dots. With those dots in the dot set,
      * no other replica would send the key. */
     bool omitted = !last_source && omits_siblings(key, before);
-    bool lacks = omitted || (!last_source && may_lack(response)), merged_all = !lacks;
+    bool lacks =
+        omitted || (!last_source && (may_lack(response, key) ||
+                                     may_lack_successor(partition, response, index, first, key)));
+    bool merged_all = !lacks;
 
     ASSERT(partition_of_key(env, key->key) == response->partition);
     for (uint32_t i = 0; i < key->versions_count; i++) {
@@ -480,14 +500,14 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     }
     lost_record_on_versions(anti_entropy->health, response->partition, before, key->versions,
                             key->versions_count);
-    const struct object held = effective_versions(anti_entropy, response, key, before,
-                                                  omitted || may_lack_siblings(response, key));
+    const struct object held =
+        effective_versions(anti_entropy, response, key, before, omitted || may_lack(response, key));
     vnode_join_key(partition, &object, &response->pull_response.vector->vector, held.versions,
                    held.versions_count, key->residual, key->residual_count, &env->step);
     if (!MUTANT(undo_vector_saved_late)) {
         kept_flushes_on_versions(anti_entropy->store->kept, key->key, &object);
     }
-    for (uint32_t i = index->first[bucket_of(env, key->key)]; i != 0; i = index->next[i - 1]) {
+    for (uint32_t i = first; i != 0; i = index->next[i - 1]) {
         const struct message_logged *logged = &response->pull_response.logged[i - 1];
         if (!bytes_equal(logged->key, key->key)) {
             continue;

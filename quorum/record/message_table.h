@@ -423,7 +423,7 @@ MESSAGE(24, PULL_RESPONSE, pull_response, NO_KEY, EPOCH_SAME,
     FIELD_POINTER(1, message_vector, vector, .min = 1)
     FIELD_LIST(2, message_logged, logged) /* Further dots of these keys, from the log. */
     FIELD_LIST(3, message_key, keys)
-    FIELD_NUMBER(4, bool, may_lack)       /* The sender may have silently lost siblings. */
+    FIELD_NUMBER(4, bool, may_lack)       /* The sender may have silently lost versions. */
     FIELD_NUMBER(5, bool, complete)       /* No further key is lacking. */
     FIELD_NUMBER(6, bool, log_truncated)  /* The log lacks a write, so no key is sent. */)
 

@@ -80,7 +80,7 @@ bool health_is_intact(const struct health *health, uint16_t partition);
 void health_on_intact(struct health *health, uint16_t partition);
 /* Quarantine a record that a scan could not decode, and mark its partition for rebuild. */
 void health_on_unreadable(struct health *health, struct bytes key);
-/* Return true if any record of the partition may be missing, so that absence proves nothing. */
+/* Return true if any record of the partition may be missing or outdated. */
 bool health_is_unverified(const struct health *health, uint16_t partition);
 /* Return true if a record of the partition may lack a sibling that was silently lost. */
 bool health_may_lack_siblings(const struct health *health, uint16_t partition);
