@@ -288,9 +288,9 @@ uint64_t sim_copying_ms(const struct sim *sim)
 static void settle(struct sim *sim)
 {
     /* Only the periodic replica comparison finds a record that was silently lost before a
-     * restart. */
-    uint64_t max_ms =
-        (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS + sim_copying_ms(sim);
+     * restart. With slow disks, a consumer of changes passes only a few writes with each read. */
+    bool is_slow = sim->swarm.faults[FAULT_SILENT_LOSS] || scans_have_consumer(sim);
+    uint64_t max_ms = (is_slow ? 4ULL : 1ULL) * SETTLE_MAX_MS + sim_copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     unsigned damaged_min = damaged_replicas(sim);
     bool has_recovered = false;
