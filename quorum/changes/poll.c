@@ -102,6 +102,28 @@ static struct message_due examine(const struct vnode_layer *layer, uint16_t part
     return due;
 }
 
+struct orphaned_partitions {
+    const struct env *env;
+    bool *flags; /* By partition. */
+};
+
+/* An orphan is in no log until it is resolved, and after a rebuild it can be an acknowledged write.
+ * Resolution needs all replicas, so a consumer waits for it only while they are live. */
+static void note_orphan(void *context, struct dot dot, struct bytes key)
+{
+    const struct orphaned_partitions *orphaned = context;
+    uint16_t partition = partition_of_key(orphaned->env, key);
+    const struct replica_list *replicas = &orphaned->env->replicas[partition];
+
+    (void)dot;
+    for (int i = 0; i < replicas->count; i++) {
+        if (i != replicas->self && !member_is_live(orphaned->env, replicas->members[i])) {
+            return;
+        }
+    }
+    orphaned->flags[partition] = true;
+}
+
 /* Return this node's response, in the step's arena. */
 static struct message_poll_response answer(struct vnode_layer *layer, struct bytes name)
 {
@@ -113,7 +135,9 @@ static struct message_poll_response answer(struct vnode_layer *layer, struct byt
         ARENA_ARRAY(&env->step, struct cursor_summary, SUMMARIES_MAX);
     struct message_poll_response response = {
         .examined = examined, .due = due, .summaries = summaries};
+    struct orphaned_partitions orphaned = {env, arena_alloc_zero(&env->step, count * sizeof(bool))};
 
+    (void)orphan_set_for_each(&layer->orphans, note_orphan, &orphaned);
     for (uint32_t i = 0; i < count; i++) {
         uint16_t partition = (uint16_t)i;
         int self = env->replicas[partition].self;
@@ -130,6 +154,7 @@ static struct message_poll_response answer(struct vnode_layer *layer, struct byt
         if (name.size > 0) {
             struct message_due *next = &due[response.due_count];
             *next = examine(layer, partition, name);
+            next->is_locked |= orphaned.flags[partition];
             response.due_count += next->lag > 0 || next->is_locked;
         }
     }

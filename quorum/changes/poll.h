@@ -14,7 +14,7 @@ struct vnode_layer;
 /* What the replicas say of one consumer's cursor in one partition. */
 struct polled_partition {
     uint8_t replicas_count; /* Those that have answered. */
-    bool is_locked;         /* A transaction may have committed a write that has no dot yet. */
+    bool is_locked;         /* A write may be in no log yet: a transaction's, or an orphan. */
     bool is_due;            /* The cursor can move, and the following fields are valid. */
     uint16_t member;        /* A replica that can move it. */
     uint64_t sequence;      /* Of that replica's copy. */

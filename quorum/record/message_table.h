@@ -301,7 +301,7 @@ STRUCT(message_due, true,
     FIELD_NUMBER(1, uint16_t, partition)
     FIELD_NUMBER(2, uint64_t, sequence) /* Of the sender's copy of the cursor; 0: it has none. */
     FIELD_NUMBER(3, uint64_t, lag)      /* About the number of keys that follow the cursor. */
-    FIELD_NUMBER(4, bool, is_locked)    /* A transaction is writing in the partition. */)
+    FIELD_NUMBER(4, bool, is_locked)    /* A write may be in no log yet. */)
 
 /* The sum of the cursors of one consumer or backup. */
 FIELDS_OF(cursor_summary, true,
