@@ -57,6 +57,7 @@ class Chaos:
         self.nodes = cluster.nodes
         self.everyone = [node.index for node in cluster.members()]  # Current members.
         self.leaving = {}  # Node index -> its running `ringfort leave` process.
+        self.restarted = set()  # The leaving nodes that were restarted.
         self.random = random.Random(seed)
         self.phase_s = phase_s
         self.calm_s = phase_s  # Duration of fault-free phases.
@@ -219,6 +220,8 @@ class Chaos:
 
     def start(self, index):
         self.cluster.restart(self.nodes[index])
+        if index in self.leaving:
+            self.restarted.add(index)
         self.dead.discard(index)
         self.say(f"{self.name(index)} is restarted")
 
@@ -260,7 +263,11 @@ class Chaos:
                 leave = self._start_leave(index, self.nodes[self.others(index)[0]])
             self.everyone = self.others(index)
             self.nodes[index].is_member, self.nodes[index].has_left = False, True
-            self.nodes[index].wait_end(WHOLE_S)
+            node = self.nodes[index]
+            node.wait_end(WHOLE_S, status=None)
+            # If the node had already left when it was killed, it must refuse to start again.
+            has_refused = index in self.restarted and "has left this cluster or was removed" in tail(node.log)
+            node.wait_end(status=2 if has_refused else 0)
             self.say(f"{self.name(index)} has left")
         self.leaving = {}
 
