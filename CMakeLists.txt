@@ -30,8 +30,9 @@ endif()
 # compiler fuses a multiplication with an addition, which skips one rounding.
 add_compile_options(-fsigned-char -ffp-contract=off)
 # gold links the many test programs faster. It is optional, because Debian 13 no longer installs it.
+# On arm64, its workaround for Cortex-A53 erratum 843419 aborts with some code layouts, so only x86-64 uses it.
 find_program(GOLD ${CMAKE_LIBRARY_ARCHITECTURE}-ld.gold)
-if(GOLD AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
+if(GOLD AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
   add_link_options(-fuse-ld=gold)
 endif()
 add_compile_definitions(RINGFORT_VERSION="${RINGFORT_VERSION}" _GNU_SOURCE)
