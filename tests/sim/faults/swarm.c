@@ -25,8 +25,11 @@ static const struct shape LARGE[] = {
 
 uint8_t swarm_feature_level(const struct swarm *swarm)
 {
-    /* A quarter of the seeds run a cluster whose upgrade has not been finalized. */
-    return swarm->seed % 4 == 0 || swarm->reshapes ? 0 : feature_level_supported();
+    /* Three seeds in eight run a cluster whose upgrade has not been finalized. */
+    if (swarm->seed % 4 == 0 || swarm->reshapes) {
+        return 0;
+    }
+    return swarm->seed % 8 == 1 ? FEATURE_LEVEL_2_1 : feature_level_supported();
 }
 
 bool percent(struct prng *prng, unsigned percent)
