@@ -8,6 +8,8 @@ it has received.
   2. Each response carries the replica's time.
   3. The coordinator decides by the noted time. If the key expires after that time but before the coordinator's
      current time, another read may already have reported the expiry, so the coordinator retries with the later time.
+  4. It retries at most once. The first responses have told it the time of every read that ended before this one began.
+     Without this bound, a writer that keeps setting short TTLs would make a read retry for ever.
 
 A read that reports an expiry thus leaves R replicas that know of it, and every later read contacts one of them if 2R
 > N. With a smaller R, reads of keys close to expiry contact a majority.
@@ -17,7 +19,9 @@ one. No replica is therefore ever ahead of the fastest clock. Times more than DR
 this model are closer. A replica deletes its copy once the key has expired on every possible clock, and such a
 deletion does not count as a difference between replicas.
 
-Mutants: own_clock_only, request_without_time, decides_late (by the time at the end), no_retry, single_replica (R = 1
+A second key stands for that writer: some version of it expires at every instant.
+
+Mutants: retries_without_bound, own_clock_only, request_without_time, decides_late (by the time at the end), no_retry, single_replica (R = 1
 suffices), advances_early (from the previous clock reading).
 
 Usage: expiry_model.py [RUNS [SEED]], or --mutants to check that every mutant is caught.
@@ -27,7 +31,8 @@ import random
 import seeds
 
 MUTANTS = set()
-CAUGHT_BY = {"own_clock_only": 4, "request_without_time": 3889, "decides_late": 179, "no_retry": 1111, "single_replica": 6, "advances_early": 1}
+CAUGHT_BY = {"own_clock_only": 7, "request_without_time": 6146, "decides_late": 179, "no_retry": 1111, "single_replica": 6, "advances_early": 1,
+             "retries_without_bound": 4}
 DRIFT, END = 20, 100
 
 
@@ -56,14 +61,19 @@ class Sim:
         self.t, self.step, self.net, self.gone_at, self.failure = END - 2 * DRIFT, 0, [], None, None
         self.replicas = [Replica(self, self.rnd.randint(-DRIFT // 2, DRIFT // 2)) for _ in range(self.n)]
 
-    def read(self, by, begun):
+    def read(self, by, begun, is_busy, retries=0):
+        if retries > 1:
+            self.failure = "a read has retried %d times" % retries
         noted, answers = by.time(), [by.holds]
         asked = max(self.r, 1 if "single_replica" in MUTANTS else self.n // 2 + 1)
 
         def decide():
-            later = "no_retry" not in MUTANTS and noted < END <= by.time()
-            if later and "decides_late" not in MUTANTS:
-                return self.read(by, begun)
+            has_expired = noted < by.time() if is_busy else noted < END <= by.time()
+            may_retry = retries == 0 or "retries_without_bound" in MUTANTS
+            if has_expired and may_retry and not MUTANTS & {"no_retry", "decides_late"}:
+                return self.read(by, begun, is_busy, retries + 1)
+            if is_busy:
+                return
             time = by.time() if "decides_late" in MUTANTS else noted
             if time >= END or not any(answers):
                 self.gone_at = self.gone_at or self.step
@@ -99,7 +109,7 @@ class Sim:
                 if max(replica.time() for replica in self.replicas) > self.t + max(replica.offset for replica in self.replicas):
                     self.failure = "a replica is ahead of every wall clock"
             elif x < 0.45:
-                self.read(self.rnd.choice(self.replicas), self.step)
+                self.read(self.rnd.choice(self.replicas), self.step, is_busy=self.step % 8 == 0)
             elif self.net and self.rnd.random() < 0.95:
                 self.net.pop(self.rnd.randrange(len(self.net)))()
             elif self.net:

@@ -28,28 +28,34 @@ static bool reveals_existence(const struct request *request)
            !request_queries_all(request) && !key_is_range_tombstone(request->op.key);
 }
 
-static bool expired_during_query(const struct coordinator *coordinator,
-                                 const struct request *request, const struct version *versions,
-                                 uint32_t count)
+static bool any_ends_within(const struct version *versions, uint32_t count, int64_t after_ms,
+                            int64_t until_ms)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (version_ends_within(&versions[i], request->wall_ms, coordinator->env->now.wall_ms)) {
+        if (version_ends_within(&versions[i], after_ms, until_ms)) {
             return true;
         }
     }
     return false;
 }
 
-bool expiry_needs_restart(const struct coordinator *coordinator, const struct request *request,
+/* The first quorum of responses tells this node the time of every request that ended before this
+ * one began. A later expiry is concurrent with the request, which may take effect before it. */
+bool expiry_needs_restart(const struct coordinator *coordinator, struct request *request,
                           const struct object *object)
 {
-    bool over =
-        expired_during_query(coordinator, request, object->versions, object->versions_count) ||
-        expired_during_query(coordinator, request, request->round.known,
-                             request->round.known_count);
+    const struct round *round = &request->round;
+    int64_t now_ms = coordinator->env->now.wall_ms;
 
     ASSERT(request->state == REQUEST_DECIDING);
-    return over && reveals_existence(request) && !MUTANT(expiry_not_rechecked);
+    if (request->learned_ms == 0) {
+        request->learned_ms = now_ms;
+    }
+    int64_t until_ms = MIN(request->learned_ms, now_ms); /* The clock may have been set back. */
+    bool has_expired =
+        any_ends_within(object->versions, object->versions_count, request->wall_ms, until_ms) ||
+        any_ends_within(round->known, round->known_count, request->wall_ms, until_ms);
+    return has_expired && reveals_existence(request) && !MUTANT(expiry_not_rechecked);
 }
 
 /* -- Not-found confirmation: queries one more replica before a key is reported as absent.

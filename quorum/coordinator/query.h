@@ -15,9 +15,9 @@ void query_start(struct coordinator *coordinator, struct request *request,
  * if none differs and no more are needed. */
 bool query_without_differing(struct coordinator *coordinator, struct request *request,
                              const struct object *local);
-/* Return true if a version has expired since the query phase began. Other clients may already have
- * seen it expire, so the request must restart. */
-bool expiry_needs_restart(const struct coordinator *coordinator, const struct request *request,
+/* Return true if a version has expired during the request's first query round. Other clients may
+ * already have seen it expire, so the request must restart. This happens at most once. */
+bool expiry_needs_restart(const struct coordinator *coordinator, struct request *request,
                           const struct object *object);
 /* Return true if a causal write must first ask another replica for the key's siblings. If the key
  * is missing and no other replica is ready, the partition is marked for verification instead. */

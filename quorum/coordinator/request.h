@@ -64,6 +64,7 @@ struct request {
     uint16_t partition;
 
     int64_t wall_ms;        /* The start of the query phase. TTLs are compared with this time. */
+    int64_t learned_ms;     /* The wall clock when a read quorum first responded, or 0. */
     bool had_value;         /* The local record then had a version other than a tombstone. */
     uint64_t wait_sequence; /* The batch that must be durable before the request proceeds. */
 
