@@ -229,9 +229,18 @@ static struct evidence evidence_of(const struct merge_own *own, const struct res
     return (struct evidence){own, responses, count, copies};
 }
 
-static bool denies(const struct evidence *evidence, unsigned index, struct dot dot)
+/* Return true if every response must report on `version`. Counters and convergent collections are
+ * exempt, because a replica that has ended one returns the version that ended it. */
+static bool needs_reports(const struct version *version)
+{
+    return version->kind != VERSION_COUNTER && version->kind != VERSION_CONVERGENT &&
+           !MUTANT(pairwise);
+}
+
+static bool denies(const struct evidence *evidence, unsigned index, const struct version *version)
 {
     const struct merge_own *own = evidence->own;
+    struct dot dot = version->dot;
     bool reported = false;
 
     if (index == evidence->count) {
@@ -239,12 +248,17 @@ static bool denies(const struct evidence *evidence, unsigned index, struct dot d
                object_covers(own->object, own->vector, dot);
     }
     const struct response *response = &evidence->responses[index];
-    enum dot_status status =
-        response->answered ? response_status(response, dot, &reported) : DOT_HELD;
-    if (status == DOT_UNKNOWN && !reported && own->arbitrates && response->vector != NULL) {
-        return dotset_has(response->vector, dot);
+    if (!response->answered) {
+        return false;
     }
-    return status == DOT_OBSOLETE;
+    enum dot_status status = response_status(response, dot, &reported);
+    if (reported) {
+        return status == DOT_OBSOLETE;
+    }
+    if (response->covered != NULL && needs_reports(version)) {
+        return dotset_has(response->covered, dot);
+    }
+    return own->arbitrates && response->vector != NULL && dotset_has(response->vector, dot);
 }
 
 /* Return true if the replica has applied `version`, and version_may_be_lost holds for its copy. */
@@ -352,7 +366,7 @@ static struct votes count_votes(const struct evidence *evidence, const struct ve
     for (unsigned i = 0; i <= evidence->count && votes.denials[DENIAL_TRUSTED] == 0; i++) {
         const struct copy *copy = &evidence->copies[i];
         votes.holders += object_find(&copy->held, version->dot) != NULL;
-        if (denies(evidence, i, version->dot)) {
+        if (denies(evidence, i, version)) {
             votes.denials[weigh_denial(evidence, copy, version)] |= 1ULL << i;
             bool is_sound = !copy->may_lack && !denier_is_outdated(evidence->own, copy, version);
             votes.sound |= (uint64_t)is_sound << i;
@@ -430,22 +444,19 @@ static enum fate judge(const struct evidence *evidence, const struct version *ve
 
 /* -- The merge. */
 
-/* Return the mask of the responses that do not mention `version`. Counters and convergent
- * collections are exempt: a replica that has ended one returns the version that ended it, and a
- * busy key would otherwise be queried forever. */
+/* Return the mask of the responses that must report on `version`, and do not. */
 static uint32_t unreported_by(const struct response *responses, unsigned count,
                               const struct version *version)
 {
     struct dot dot = version->dot;
     uint32_t unreported = 0;
 
-    if (version->kind == VERSION_COUNTER || version->kind == VERSION_CONVERGENT) {
+    if (!needs_reports(version)) {
         return 0;
     }
-
     for (unsigned i = 0; i < count; i++) {
         bool reported = true;
-        if (responses[i].answered && !responses[i].left_out && !MUTANT(pairwise)) {
+        if (responses[i].answered && !responses[i].left_out && responses[i].covered == NULL) {
             (void)response_status(&responses[i], dot, &reported);
         }
         unreported |= (uint32_t)!reported << i;
@@ -546,7 +557,6 @@ void merge_read_responses(const struct merge_own *own, const struct response *re
     for (uint32_t i = 0; i < out->object.versions_count; i++) {
         unreported_shown |= unreported_by(responses, count, &out->object.versions[i]);
     }
-    /* The repeated request lists all dots, so a second round is enough. */
     out->requery = unreported_shown != 0 ? unreported_any : 0;
     for (uint32_t i = 0; i < out->object.residual_count; i++) {
         out->lost[out->lost_count++] = out->object.residual[i];

@@ -1,9 +1,12 @@
 /* quorum/record/merge.h - merges the read responses for one key into the versions that count.
  *
  * decide() in model/quorum_model.py is the specification: a version is obsolete if any replica
- * covers its dot and does not hold it. A response reports on the requested dots and on the other
- * versions that the replica holds. A dot outside both groups may be shown only after the replica
- * has been asked again, so comparing each response with the coordinator's copy is not enough.
+ * covers its dot and does not hold it. So comparing each response with the coordinator's copy is
+ * not enough: every response must report on every version that the merge shows.
+ *
+ * A short response only says that the replica holds exactly the requested dots. A complete response
+ * also names all dots that the replica covers, and so reports on any version, even on one that is
+ * written later. If a short response does not suffice, the replica is asked for a complete one.
  *
  * A replica that has silently lost a record, or whose disk returns an outdated one, looks like one
  * that has seen a delete. merge.c therefore checks each denial against the other responses
@@ -24,7 +27,9 @@ struct response {
     uint32_t versions_count;
     const struct version *earlier; /* The versions from all earlier responses. */
     uint32_t earlier_count;
-    const struct dotset *vector;        /* The replica's dot set; NULL if it was not sent. */
+    const struct dotset *vector; /* The replica's dot set; NULL if it was not sent. */
+    const struct dotset
+        *covered; /* All dots that it covers; NULL unless the response is complete. */
     const struct record_digest *digest; /* NULL if it was not sent. */
     bool empty;         /* The replica has no key that the range tombstone would delete. */
     bool left_out;      /* Not counted toward R, but its denial can confirm another one. */
@@ -41,7 +46,7 @@ struct merged {
     uint32_t lost_count;
     uint64_t timestamp_max; /* The highest timestamp of any held version. */
     bool same;              /* Every replica holds exactly the coordinator's versions. */
-    uint32_t requery;       /* These replicas must be asked again, about all held dots. */
+    uint32_t requery;       /* These responses are not complete, and omit a held dot. */
     /* These replicas may have lost a version, so another replica should be asked instead. */
     uint32_t unverified;
     /* Either the holder or the denier of a version has a wrong record, and further responses could

@@ -358,7 +358,12 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(6, bool, may_lack)        /* The replica may have silently lost versions. */
     FIELD_NUMBER(7, bool, contested) /* See locks_contest. */
     FIELD_NUMBER(8, bool, has_unapplied) /* The record names a write that `vector` lacks. */
-    FIELD_POINTER(9, record_digest, digest))
+    FIELD_POINTER(9, record_digest, digest)
+    /* The response names every dot that the replica covers for the key: those of `covered`, or of
+     * `vector` if that is absent. Releases before 2.2 never set it, and are asked dot by dot. */
+    FIELD_NUMBER(10, bool, is_complete)
+    /* `vector`, plus the residual dots and the dots that a flush or a transfer has removed. */
+    FIELD_POINTER(11, message_vector, covered))
 
 /* A replicated write of the key. */
 MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,

@@ -93,6 +93,31 @@ static bool lists(const struct message *read, struct dot dot)
     return false;
 }
 
+/* Add every dot that the replica covers for the key to a response that has its dot set. The
+ * coordinator can then judge a version that it learns of later, without asking again. `covered` is
+ * the result of vnode_covered_dots. */
+static void complete_response(struct replica *replica, const struct object *object,
+                              const struct dotset *covered, struct message_read_response *body)
+{
+    struct arena *step = &replica->env->step;
+
+    body->is_complete = !MUTANT(read_asks_again_without_bound);
+    if (object->residual_count == 0 && dotset_equal(covered, &body->vector->vector)) {
+        return;
+    }
+    struct dotset all;
+    dotset_init(&all);
+    dotset_copy(&all, covered);
+    for (uint32_t i = 0; i < object->residual_count; i++) {
+        (void)dotset_add(&all, object->residual[i]);
+    }
+    struct message_vector *sent = arena_copy(step, body->vector, sizeof(*sent));
+    sent->vector = all;
+    sent->vector.intervals = arena_copy(step, all.intervals, all.count * sizeof(all.intervals[0]));
+    body->covered = sent;
+    dotset_release(&all);
+}
+
 static void on_read(struct replica *replica, uint16_t from, const struct message *read,
                     const struct object *object, uint64_t sequence)
 {
@@ -115,7 +140,6 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
 
     ASSERT(read->type == MESSAGE_READ);
     ASSERT(sequence <= replica->commit->sequence);
-    dotset_release(&scratch);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         if (!lists(read, object->versions[i].dot)) {
             struct version *version = &versions[response.read_response.versions_count++];
@@ -147,6 +171,10 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
         response.read_response.vector = &known;
         response.read_response.has_unapplied = object_has_unapplied(object, &known.vector);
     }
+    if (response.read_response.vector != NULL) {
+        complete_response(replica, object, vector, &response.read_response);
+    }
+    dotset_release(&scratch);
     env->stats.replica_reads++;
     env->stats.replica_reads_matching +=
         response.read_response.statuses.size == 0 && response.read_response.versions_count == 0;

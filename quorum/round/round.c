@@ -683,9 +683,7 @@ static void prepare_reads(struct round *round, const struct object *local)
     round->dots = dots;
     round->dots_count = local->versions_count;
     round->known_count = round->listed_count = 0;
-    if (local->versions_count > 1) {
-        keep_listed(round, local);
-    }
+    keep_listed(round, local);
     round->digest = 0;
     round->is_contested = false;
     round->responses_count = round->replicas_count;
@@ -717,6 +715,9 @@ static bool start_query(struct round *round, const struct object *local,
         round->digest = digest_read_offer(&round->rounds->layer->store, round->options.key, local);
     }
     round->query = *query;
+    if (round->read_number != 0) {
+        round->query.want_vector = true; /* Only the owner's first query risks a second round. */
+    }
     round->counted = round_self_bit(round);
     if (query->preferred.sets[0] != 0 && can_reach(round, query->preferred)) {
         /* The wait leaves at least half of the remaining time to the owner. */
@@ -858,6 +859,15 @@ static const struct version *keep_versions(struct round *round, const struct ver
     return copy;
 }
 
+static const struct dotset *keep_dots(struct round *round, const struct dotset *dots)
+{
+    struct arena *arena = round->options.arena;
+    struct dotset *copy = arena_copy(arena, dots, sizeof(*dots));
+
+    copy->intervals = arena_copy(arena, dots->intervals, dots->count * sizeof(dots->intervals[0]));
+    return copy;
+}
+
 static void on_read_response(struct round *round, unsigned replica,
                              const struct message_read_response *body)
 {
@@ -877,13 +887,13 @@ static void on_read_response(struct round *round, unsigned replica,
         slot->digest = arena_copy(arena, body->digest, sizeof(*body->digest));
     }
     if (body->vector != NULL) {
-        const struct dotset *dots = &body->vector->vector;
-        struct dotset *copy = arena_copy(arena, dots, sizeof(*dots));
-        copy->intervals =
-            arena_copy(arena, dots->intervals, dots->count * sizeof(dots->intervals[0]));
-        slot->vector = copy;
+        slot->vector = keep_dots(round, &body->vector->vector);
         slot->has_unapplied = body->has_unapplied;
         slot->empty = body->nothing_to_flush;
+    }
+    if (body->is_complete) {
+        slot->covered =
+            body->covered != NULL ? keep_dots(round, &body->covered->vector) : slot->vector;
     }
     if (round->timed_ns != 0) {
         hedge_note(&env->members[round->replicas[replica]].times, env->now.ns - round->timed_ns);
@@ -1121,25 +1131,42 @@ bool round_replace_untrusted(struct round *round, const struct merged *merged)
     return true;
 }
 
+/* Discard the responses that are not complete, and the requests in flight, whose responses might
+ * not be either. Return the mask of the replicas that have to be asked again for that reason. */
+static uint32_t discard_incomplete(struct round *round)
+{
+    uint32_t discarded = 0;
+
+    for (unsigned i = 0; i < round->responses_count; i++) {
+        struct response *response = &round->responses[i];
+        if (i != round->self && response->covered == NULL && !response->left_out) {
+            *response = (struct response){0};
+            discarded |= 1U << i;
+        }
+    }
+    return discarded & (round->counted | round->sent);
+}
+
+/* All further responses are complete, so no third round follows, whatever is written meanwhile. The
+ * requests list the held dots, so that the replicas do not send those versions again. */
 bool round_ask_unreported(struct round *round, const struct merged *merged)
 {
     if (merged->requery == 0) {
         return false;
     }
     uint32_t ready = round_ready(round);
+    uint32_t again = discard_incomplete(round);
     round->dots =
         arena_copy(round->options.arena, merged->held, merged->held_count * sizeof(struct dot));
     round->dots_count = merged->held_count;
     round->digest = 0;
-    round->counted &= ~merged->requery;
-    round->failed &= ~merged->requery;
-    mark_failed(round, merged->requery & ~ready);
+    round->query.want_vector = true;
+    round->counted &= ~again;
+    round->failed &= ~again;
+    mark_failed(round, again & ~ready);
     reopen(round);
     for (unsigned i = 0; i < round->responses_count; i++) {
-        if ((merged->requery >> i & 1) != 0) {
-            round->responses[i] = (struct response){0};
-        }
-        if (((merged->requery & ready) >> i & 1) != 0) {
+        if (((again & ready) >> i & 1) != 0) {
             send_read(round, i);
         }
     }

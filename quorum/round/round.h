@@ -97,7 +97,7 @@ struct round_query {
     enum read_locks locks;
     bool all;            /* All ready replicas are asked and awaited, however few they are. */
     bool want_payloads;  /* Responses carry values, and not only dots and timestamps. */
-    bool want_vector;    /* Responses carry the replica's dot set. */
+    bool want_vector;    /* Responses carry the replica's dot set, and are complete. */
     bool want_digest;    /* Responses carry the digest of the record, for round_describe. */
     bool may_use_digest; /* Replicas may skip their disk read (replica/digest_read.h). */
 };
@@ -245,7 +245,8 @@ bool round_repair_local(struct round *round, const struct object *local,
  * on_restart, if they dispute a version on which a third replica can report. */
 bool round_replace_untrusted(struct round *round, const struct merged *merged);
 /* Return true if replicas have not reported on a dot that another response revealed. The round then
- * asks them again, and may call back. */
+ * asks them for complete responses (record/merge.h), and may call back. This happens at most once
+ * for an owner, unless a replica runs a release before 2.2. */
 bool round_ask_unreported(struct round *round, const struct merged *merged);
 /* Continue the round without the replicas in `mask`, until the others form `need`. May call back.
  * Return false, and change nothing, if the others are too few. */

@@ -11,6 +11,7 @@
     X(write_back_needs_only_r, 2,                                                                  \
       "a read needs W agreeing replicas, not R, to skip the write-back")                           \
     X(pairwise, 2, "a read queries a dot again if some replica did not report on it")              \
+    X(read_asks_again_without_bound, 0, "a replica's second response reports on every dot")        \
     X(ack_twice, 1, "a repeated acknowledgement from one replica counts once")                     \
     X(stale_response_accepted, 2, "a response to a finished request is dropped")                   \
     X(request_ids_restart, 2, "request ids start at a random value after a restart")               \
