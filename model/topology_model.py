@@ -9,6 +9,8 @@ The voters of configuration e choose configuration e + 1 by Paxos. Rules, with t
   - A voter is a name and a store epoch. A node that lost its disk does not vote until the others choose a
     configuration with its new store epoch (amnesiac_votes). One of two voters does vote, or its cluster would be stuck
     (pair_waits). That is safe only while the other has kept its disk, and so is part of every decision (pair_both_vote).
+  - A node that has lost only unsynced commits also has a new store epoch, but has kept its votes. It votes if the
+    voters with recorded store epochs are no majority (reboot_ends_votes).
   - A decision needs more than half of the voters of e (half_is_enough).
   - A departing node exits only after a majority of the new configuration's voters hold it durably (exit_early).
   - If a majority is lost, an operator forces a reconfiguration. Its number starts a new series above any number that
@@ -39,6 +41,7 @@ class Node:
 
     def __init__(self, name, conf, epoch=0):
         self.name, self.epoch, self.run_id = name, epoch, 0
+        self.first_epoch = epoch           # the store epoch in which this disk began
         self.conf, self.promised, self.accepted = conf, (0, ""), None
         self.gone, self.proposal, self.round = False, None, 0
         self.sync()
@@ -62,6 +65,7 @@ class Run:
     def __init__(self, seed):
         self.rnd = random.Random(seed)
         self.stays_pair = seed % 8 == 0
+        self.is_unsynced = seed % 10 == 5  # every crash raises the store epoch
         names = "abc" if seed % 2 else "ab" if self.stays_pair else "abcde"[:self.rnd.randint(2, 5)]
         first = (1, tuple((n, 0) for n in names))
         self.nodes = {n: Node(n, first) for n in names}
@@ -118,7 +122,7 @@ class Run:
 
     def counts(self, node, voters):
         known = dict(node.conf[1])
-        return len([v for v in voters if v[0] in known]) >= majority(len(known))
+        return len({name for name, _ in voters if name in known}) >= majority(len(known))
 
     def on_promise(self, node, voter, ballot, accepted):
         p = node.proposal
@@ -153,11 +157,14 @@ class Run:
 
     def kept(self, conf):
         """Return the voters of `conf` that run and have kept their disks."""
-        return [n for n, e in conf[1] if n in self.nodes and not self.nodes[n].gone and self.nodes[n].epoch == e]
+        return [n for n, e in conf[1] if n in self.nodes and not self.nodes[n].gone and self.nodes[n].first_epoch <= e]
 
     def may_vote(self, node):
         voters = dict(node.conf[1])
         if voters.get(node.name) == node.epoch or "amnesiac_votes" in MUTANTS:
+            return True
+        recorded = [n for n, e in node.conf[1] if self.nodes[n].epoch == e]
+        if node.name in self.kept(node.conf) and len(recorded) < majority(len(voters)) and "reboot_ends_votes" not in MUTANTS:
             return True
         is_in_pair = len(voters) == 2 and node.name in voters and "pair_waits" not in MUTANTS
         return is_in_pair and (self.kept(node.conf) or "pair_both_vote" in MUTANTS)
@@ -266,6 +273,7 @@ class Run:
                 self.send(other.name, ("learn", node.name, node.conf[0], node.conf))
         elif act == 3:
             node.crash()
+            node.epoch += self.is_unsynced
         elif act == 4:
             self.lose_disk(node)
         elif act == 5 and self.may_exit(node):
@@ -315,7 +323,8 @@ def run(seed):
 
 
 CAUGHT_BY = dict(unsynced_vote=169, own_value=53, ballot_reused=9059, decided_votes=11, amnesiac_votes=1651,
-                 half_is_enough=155, exit_early=606, era_kept=52, era_undrawn=654, pair_waits=2, pair_both_vote=424)
+                 half_is_enough=155, exit_early=606, era_kept=52, era_undrawn=654, pair_waits=2, pair_both_vote=424,
+                 reboot_ends_votes=25)
 
 
 if __name__ == "__main__":

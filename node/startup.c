@@ -278,6 +278,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
     } else if (name.size == 9 && name.data[0] == 't') {
         suspect_corruption(node, quorum_recover_votes(quorum, be64_at(name.data + 1), value),
                            "the log of votes");
+    } else if (is_named(name, DURABILITY_SYNCED_EPOCHS_RECORD)) {
+        durability_load_synced_epochs(&node->durability, value);
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");

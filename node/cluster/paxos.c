@@ -1,5 +1,6 @@
 #include "node/cluster/paxos.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/membership.h"
 
@@ -86,18 +87,28 @@ static void send_to(struct paxos *paxos, uint16_t to, const struct paxos_message
 
 /* -- The acceptor. */
 
+/* Votes are synced in every mode, so a node that has lost only unsynced commits still has them. A
+ * restored copy of a running node's directory looks the same, however. Such a node therefore votes
+ * only if the others cannot record its store epoch, as after a power failure of the cluster. */
 static bool may_vote(const struct paxos *paxos)
 {
     const struct configuration *latest = &paxos->topology->latest;
     uint16_t voters[CONFIGURATION_VOTERS_MAX], self = paxos->members->self;
-    unsigned count = configuration_voters(latest, voters);
+    unsigned count = configuration_voters(latest, voters), trusted_count = 0;
     bool is_voter = false;
 
     for (unsigned i = 0; i < count; i++) {
         is_voter = is_voter || voters[i] == self;
+        trusted_count += topology_trusts_voter(paxos->topology, voters[i]);
     }
-    return is_voter && paxos->identity->phase == PHASE_SERVING && !paxos->durability->rebuilding &&
-           topology_trusts_voter(paxos->topology, self);
+    if (!is_voter || paxos->identity->phase != PHASE_SERVING || paxos->durability->rebuilding) {
+        return false;
+    }
+    if (topology_trusts_voter(paxos->topology, self)) {
+        return true;
+    }
+    return 2 * trusted_count <= count && !MUTANT(power_loss_ends_votes) &&
+           durability_lost_only_unsynced(paxos->durability, latest->members[self].epoch);
 }
 
 static void store_acceptor(struct paxos *paxos)

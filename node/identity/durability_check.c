@@ -218,12 +218,34 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
     durability->marker.epoch = epoch;
 }
 
+bool durability_lost_only_unsynced(const struct durability *durability, uint32_t epoch)
+{
+    return durability->synced_epochs.first <= epoch && epoch < durability->synced_epochs.last &&
+           durability->synced_epochs.last == durability->marker.epoch;
+}
+
+/* Record that store epoch `epoch` begins with all synced commits of the one before. */
+static void extend_synced_epochs(struct durability *durability, uint32_t epoch)
+{
+    uint8_t record[8];
+
+    if (durability->synced_epochs.last != epoch - 1) {
+        durability->synced_epochs.first = epoch - 1;
+    }
+    durability->synced_epochs.last = epoch;
+    be32_set(record, durability->synced_epochs.first);
+    be32_set(record + 4, epoch);
+    node_env_put_meta(durability->env, BYTES_LITERAL(DURABILITY_SYNCED_EPOCHS_RECORD), record,
+                      sizeof(record));
+}
+
 /* Begin the rebuild after a loss of unsynced commits. A router has no vnodes to rebuild. */
 static void begin_merge(struct durability *durability, uint32_t epoch)
 {
     struct node_env *env = durability->env;
 
     quorum_on_unsynced_loss(env->quorum, env->now, epoch);
+    extend_synced_epochs(durability, epoch);
     durability->marker.epoch = epoch;
     durability->rebuilding = quorum_has_lost_data(env->quorum);
     durability->is_unsynced = quorum_loss_is_unsynced(env->quorum);
@@ -303,6 +325,14 @@ enum err durability_load(struct durability *durability, struct bytes record)
     durability->store.commit = be64_at(record.data);
     durability->store.hash = be64_at(record.data + 8);
     return OK;
+}
+
+void durability_load_synced_epochs(struct durability *durability, struct bytes record)
+{
+    if (record.size == 8) {
+        durability->synced_epochs.first = be32_at(record.data);
+        durability->synced_epochs.last = be32_at(record.data + 4);
+    }
 }
 
 bool durability_lost_nothing(const struct durability *durability)

@@ -30,6 +30,9 @@
  * able to use up the epochs that later data losses need. */
 enum { DURABILITY_PEER_EPOCH_MAX = INT32_MAX };
 
+/* The name of the meta record with `synced_epochs`: first u32 | last u32. */
+#define DURABILITY_SYNCED_EPOCHS_RECORD "synced-epochs"
+
 enum durability_result {
     DURABILITY_NEW,
     DURABILITY_INTACT,
@@ -61,6 +64,12 @@ struct durability {
     uint64_t significant; /* The last significant commit. */
     bool batch_is_significant, in_insignificant_put;
 
+    /* From store epoch `first` to `last`, the node has lost only unsynced commits. Any other loss
+     * raises the store epoch above `last`. */
+    struct {
+        uint32_t first, last;
+    } synced_epochs;
+
     bool rebuilding;  /* Data was lost, and some partitions have not caught up yet. */
     bool is_accepted; /* The rebuild follows `ringfort recover`, and needs no intact replica. */
     bool is_unsynced; /* Only unsynced commits were lost, so no intact replica is needed. */
@@ -81,6 +90,8 @@ enum durability_result durability_compare(const struct commit_marker *store,
 void durability_start(struct durability *durability, const struct event_start *event);
 /* Load the record "commit". Return ERR_MALFORMED if its size is wrong. */
 MUST_CHECK enum err durability_load(struct durability *durability, struct bytes record);
+/* Load DURABILITY_SYNCED_EPOCHS_RECORD. A malformed one is ignored. */
+void durability_load_synced_epochs(struct durability *durability, struct bytes record);
 /* Compare the loaded store with its marker, and restore the node id and the boot count from the
  * marker if the store lost them. Return false after a fatal error. */
 MUST_CHECK bool durability_check(struct durability *durability);
@@ -95,6 +106,8 @@ void durability_apply_result(struct durability *durability);
  * serving and leaves the disk unchanged. A router only takes the new epoch. The caller must then
  * switch to a new actor. */
 void durability_begin_rebuild(struct durability *durability, uint32_t epoch, const char *reason);
+/* Return whether the node has lost unsynced commits, and no others, since store epoch `epoch`. */
+bool durability_lost_only_unsynced(const struct durability *durability, uint32_t epoch);
 /* Detect that a rebuild has finished or cannot finish. */
 void durability_on_tick(struct durability *durability);
 

@@ -265,6 +265,7 @@
     X(proposal_own_value, 14, "a Paxos proposer adopts the highest accepted value")                \
     X(proposal_ballot_reused, 14, "Paxos ballots of different processes are distinct")             \
     X(accepted_not_persisted, 14, "a Paxos acceptor persists the ballot that it accepted")         \
+    X(power_loss_ends_votes, 14, "a majority that has lost only unsynced commits still votes")     \
     X(configuration_not_persisted, 14, "a node persists its newest configuration")                 \
     X(removed_with_data, 14, "a member is removed only when it holds no partition")                \
     X(cut_over_early, 14, "a handoff ends only when all new replicas have caught up")              \
