@@ -15,6 +15,9 @@ if(TARGET ringfort-sim)
   add_test(NAME sim_racks COMMAND ringfort-sim --seed 1 --runs 5 --aim racks)
   add_test(NAME sim_transfers COMMAND ringfort-sim --seed 1 --runs 10 --aim transfers)
   add_test(NAME sim_overload COMMAND ringfort-sim --seed 1 --runs 30 --aim overload)
+  add_test(NAME sim_hot COMMAND ringfort-sim --seed 1 --runs 8 --aim hot)
+  add_test(NAME sim_sparse COMMAND ringfort-sim --seed 1 --runs 4 --aim sparse)
+  add_test(NAME sim_unsynced COMMAND ringfort-sim --seed 1 --runs 5 --aim unsynced)
   add_test(NAME sim_excuses COMMAND ringfort-sim --excuses ${CMAKE_SOURCE_DIR}/docs)
   add_test(NAME sim_excuses_negative COMMAND ringfort-sim --excuses ${CMAKE_SOURCE_DIR}/tests)
   set_tests_properties(sim_excuses_negative PROPERTIES
@@ -46,6 +49,10 @@ if(TARGET ringfort-sim)
   # The default mix of seeds must compare the values of an undo, and some runs must need a complete one.
   sim_regression(UNDO_CHECKED)
   sim_regression(UNDO_COMPLETE --aim undo)
+  # It must also reach hot keys, thin links, unsynced commits, scans and consumers of changes.
+  foreach(mark HOT_KEY_READ LINK_QUEUED UNSYNCED_LOST SCAN_CHECKED CHANGES_CHECKED)
+    sim_regression(${mark} --ops 10)
+  endforeach()
   # The checkers must accept three correct outcomes: a write that only one of two clones holds, a
   # graceful stop that ends after the faults, and a context too small to name every sibling.
   sim_regression(write_held_by_one_clone --aim clone)
@@ -60,7 +67,7 @@ if(TARGET ringfort-sim)
 
   # A sample of mutants that a few seeds kill. `./dev sim --mutants` runs all of them.
   add_test(NAME sim_mutants COMMAND ringfort-sim-mutants --runs 150 --jobs 1
-    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_no_locks,txn_accepted_ignored,no_gap,tracking_forgets_recent,convergent_removal_forgotten,convergent_empty_kept,earlier_sum_explains,write_digest_not_compared,eviction_ignores_change,subscriber_lease_endless,kept_message_overtaken,increment_trusts_log,undo_trusts_any_copy,undo_ignores_record)
+    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_no_locks,txn_accepted_ignored,no_gap,tracking_forgets_recent,convergent_removal_forgotten,convergent_empty_kept,earlier_sum_explains,write_digest_not_compared,eviction_ignores_change,subscriber_lease_endless,kept_message_overtaken,increment_trusts_log,undo_trusts_any_copy,undo_ignores_record,read_asks_again_without_bound,power_loss_ends_votes)
   set_tests_properties(sim_regions sim_smoke sim_deterministic sim_mutants PROPERTIES TIMEOUT 600)
   busy(40 sim_smoke sim_mutants)
   busy(20 sim_deterministic)

@@ -160,6 +160,13 @@
     X(REGIONAL_TIMED, "regional request timed")                                                    \
     X(ROUND_TRIPS_TIMED, "round trips of a linearizable command counted")                          \
     X(SERVED_AFTER_FAULT, "linearizable command checked right after a fault of a region")          \
+    X(SERVED_HEALTHY, "reply that had to succeed, without a recent fault")                         \
+    X(SERVED_BESIDE_FAULT, "reply that had to succeed although other nodes had faults")            \
+    X(HOT_KEY_WRITTEN, "steady writer of a hot key answered")                                      \
+    X(HOT_KEY_READ, "reader of a hot key answered")                                                \
+    X(LINK_QUEUED, "bytes waited for a thin link")                                                 \
+    X(UNSYNCED_LOST, "machine stopped while sync was interval or os")                              \
+    X(UNSYNCED_LOST_TOGETHER, "W machines lost power while sync was interval or os")               \
     X(CONVERGENT_DONE, "command on a convergent key answered")                                     \
     X(TOKEN_REPEATED, "token returned its first reply again")
 

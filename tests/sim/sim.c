@@ -1,5 +1,6 @@
 #include "tests/sim/sim.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,10 +14,12 @@
 #include "tests/sim/check/caches.h"
 #include "tests/sim/check/check.h"
 #include "tests/sim/check/consensus.h"
+#include "tests/sim/check/hot_keys.h"
 #include "tests/sim/check/idle.h"
 #include "tests/sim/check/messages.h"
 #include "tests/sim/check/quiet.h"
 #include "tests/sim/check/reconfiguration.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/skew.h"
 #include "tests/sim/check/subscriptions.h"
@@ -121,6 +124,19 @@ void sim_until(struct sim *sim, uint64_t until_ns)
 
 /* -- One run. */
 
+static void trace_settings(struct sim *sim)
+{
+    const struct swarm *swarm = &sim->swarm;
+
+    trace_line(&sim->trace, sim->now_ns,
+               "settings: %u regions, %u joins, sync mode %d, syncs of %" PRIu64
+               " us, reads of %" PRIu64 " us, links of %" PRIu64 " us and %" PRIu64 " bytes/s",
+               swarm->layout.count, swarm->late, (int)swarm->sync,
+               swarm->disk_sync.high / NS_PER_US, swarm->disk_read.high / NS_PER_US,
+               (swarm->net.high + swarm->layout.delay_ns[0][1]) / NS_PER_US,
+               swarm->link_bytes_per_s);
+}
+
 static void begin(struct sim *sim, const struct sim_run_options *options)
 {
     memset(sim, 0, sizeof(*sim));
@@ -133,6 +149,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     sim->options = mem_alloc(sizeof(*sim->options));
     options_init(sim->options);
     trace_init(&sim->trace, options->trace, options->trace_all);
+    trace_settings(sim);
     net_init(&sim->net);
     invariants_init(sim);
     hints_sim_init(sim);
@@ -149,10 +166,12 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
         node_start_after(sim, i, prng_below(&sim->prng, 200 * NS_PER_MS));
     }
     excuses_init(sim);
+    refusals_begin(sim);
     members_begin(sim);
     clients_begin(sim);
     caches_begin(sim);
     scans_begin(sim);
+    hot_keys_begin(sim);
     undo_begin(sim);
     messages_begin(sim);
     subscriptions_begin(sim);
@@ -174,6 +193,7 @@ static void end(struct sim *sim)
     clients_release(sim);
     caches_release(sim);
     scans_release(sim);
+    hot_keys_release(sim);
     undo_release(sim);
     messages_release(sim);
     subscriptions_release(sim);
@@ -188,6 +208,7 @@ static void end(struct sim *sim)
     replica_moves_release(sim);
     invariants_release(sim);
     excuses_release(sim);
+    refusals_release(sim);
     sim_cancel(sim, &sim->fault);
     sim_cancel(sim, &sim->starvation);
     net_partition_end(sim);
@@ -364,6 +385,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         note_suspected(sim);
         faults_end(sim);
         clone_end(sim);
+        hot_keys_finish(sim);
         drain(sim);
         messages_check(sim);
         evictions_check(sim);

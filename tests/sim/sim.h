@@ -57,7 +57,7 @@ struct sim_event {
     X(ELEMENT_RETURNS, "no removed element returns")                                               \
     X(COLLECTED, "empty collections are collected")                                                \
     X(AVAILABLE, "regions stay available")                                                         \
-    X(ROUND_TRIPS, "WAN round trips")                                                              \
+    X(ROUND_TRIPS, "round trips")                                                                  \
     X(REPLY, "one reply per command, in order")                                                    \
     X(DATA_LOSS, "no false report of data loss")                                                   \
     X(DOT, "dot issued twice")                                                                     \
@@ -128,6 +128,8 @@ struct sim {
     struct sim_backups *backups;             /* Likewise. */
     struct sim_undo *undo;                   /* Likewise. */
     struct sim_regions *regions;             /* Likewise. */
+    struct sim_hot_keys *hot_keys;           /* Likewise. */
+    struct sim_refusals *refusals;
     struct sim_excuses *excuses;
     struct sim_invariants invariants;
     struct sim_damage damage;

@@ -99,7 +99,7 @@ static bool has_plain_keys(const struct command *command)
 static bool is_unrepeatable_write(const struct sim *sim, const struct anomaly *anomaly)
 {
     const struct command *command = anomaly->command;
-    bool is_unrepeatable = command->kind == COMMAND_CONVERGENT;
+    bool is_unrepeatable = command->is_unrepeatable || command->kind == COMMAND_CONVERGENT;
 
     if (has_plain_keys(command)) {
         enum key_class class = sim->workload.keys[command->keys[0]].class;
@@ -221,7 +221,7 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
     [EXCUSE_REPLICA_RESTARTS] =
         {"replica_restarts", ANOMALY_LATE_MESSAGE, SCOPE_PARTITION, false, NULL, GUARANTEES,
          "The same holds if a replica of the key restarts or is replaced meanwhile"},
-    /* The one node that fails is a replica of the partition, and some nodes are not. */
+    /* A node that fails is a replica of the partition, and some nodes are not. */
     [EXCUSE_FORWARDED_WRITE] = {"forwarded_write", ANOMALY_ERROR, SCOPE_PARTITION, false,
                                 is_unrepeatable_write, GUARANTEES,
                                 "`RF.SET`, `RF.DEL` and the writes of a `quorum` database end with "
@@ -309,6 +309,10 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                                   GUARANTEES,
                                   "If one of them had also missed the last write of that key, a "
                                   "request that asks only these two can act on the earlier state"},
+    /* W machines have lost unsynced commits together, and the key has plain writes. */
+    [EXCUSE_POWER_LOST_TOGETHER] =
+        {"power_lost_together", ANOMALY_LOST_WRITE, SCOPE_KEY, false, NULL, GUARANTEES,
+         "the latest ones can be lost if W of their replicas lose power or disks together."},
     /* W disks have lost data since a write that counted fallbacks. A rebuild copies only from
      * replicas, so it does not restore a write that survives only in a hint. */
     [EXCUSE_HINTS_LOST] = {"hints_lost", ANOMALY_LOST_SLOPPY_WRITE, SCOPE_KEY, false, NULL,
@@ -609,8 +613,8 @@ static void observe_clocks(struct sim *sim)
     set_cluster_cause(sim, EXCUSE_COLLECTION_HIDDEN, deferral_ms > POLLING_MS);
 }
 
-/* Note a cause for the partitions of the one node that fails. */
-static void note_victim(struct sim *sim, enum excuse excuse, uint64_t from_ns, uint64_t until_ns)
+/* Note a cause for the partitions of `nodes`, a bit mask, at this moment. */
+static void note_partitions_of(struct sim *sim, enum excuse excuse, uint32_t nodes)
 {
     const struct swarm *swarm = &sim->swarm;
     struct subject subject = {0};
@@ -618,12 +622,12 @@ static void note_victim(struct sim *sim, enum excuse excuse, uint64_t from_ns, u
     for (unsigned p = 0; p < swarm->partitions; p++) {
         const uint16_t *replicas = place_replicas(sim->invariants.place, p);
         for (unsigned i = 0; i < place_replicas_count(sim->invariants.place); i++) {
-            bool may_hold = replicas[i] == swarm->victim || members_replicas_change(sim);
+            bool may_hold = (nodes >> replicas[i] & 1) != 0 || members_replicas_change(sim);
             subject.partitions |= (uint32_t)may_hold << p;
         }
     }
     if (subject.partitions != 0) {
-        excuses_note(sim, excuse, subject, from_ns, until_ns);
+        excuses_note(sim, excuse, subject, sim->now_ns, sim->now_ns);
     }
 }
 
@@ -640,7 +644,7 @@ void excuses_observe(struct sim *sim, unsigned node)
         excuses_note(sim, EXCUSE_NODE_STARTS, subject, machine->boot_at_ns,
                      machine->boot_at_ns + START_MS * NS_PER_MS);
         if (sim->swarm.has_victim && node == sim->swarm.victim && machine->boots > 1) {
-            note_victim(sim, EXCUSE_REPLICA_RESTARTS, sim->now_ns, sim->now_ns);
+            note_partitions_of(sim, EXCUSE_REPLICA_RESTARTS, 1U << node);
         }
     }
     set_cause(sim, EXCUSE_NODE_STOPS, subject, &view->is_stopping,
@@ -708,6 +712,13 @@ static void note_corrupt_keys(struct sim *sim)
                          UINT64_MAX);
             keys->items[i] = keys->items[--keys->count];
         }
+    }
+}
+
+void excuses_on_failed_nodes(struct sim *sim, uint32_t nodes)
+{
+    if (nodes != 0 && sim->swarm.shape.nodes > sim->swarm.shape.n) {
+        note_partitions_of(sim, EXCUSE_FORWARDED_WRITE, nodes);
     }
 }
 
@@ -824,9 +835,6 @@ void excuses_init(struct sim *sim)
 {
     sim->excuses = mem_alloc_zero(1, sizeof(*sim->excuses));
     excuses_note(sim, EXCUSE_CLUSTER_STARTS, (struct subject){0}, 0, START_MS * NS_PER_MS);
-    if (sim->swarm.has_victim && sim->swarm.shape.nodes > sim->swarm.shape.n) {
-        note_victim(sim, EXCUSE_FORWARDED_WRITE, sim->swarm.faults_from_ns, UINT64_MAX);
-    }
 }
 
 void excuses_release(struct sim *sim)

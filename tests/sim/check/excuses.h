@@ -43,6 +43,7 @@ enum excuse {
     EXCUSE_RECORD_LOST,
     EXCUSE_RECORD_OUTDATED,
     EXCUSE_LAST_WRITE_MISSED,
+    EXCUSE_POWER_LOST_TOGETHER,
     EXCUSE_HINTS_LOST,
     EXCUSE_VECTOR_DISCARDED,
     EXCUSE_DISKS_LOST_TOGETHER,
@@ -54,7 +55,7 @@ enum excuse {
 
 /* A checker combines several kinds if any of them could explain what it has found. */
 enum anomaly_kind {
-    ANOMALY_ERROR = 1 << 0,             /* An error, although at most one other node fails. */
+    ANOMALY_ERROR = 1 << 0,             /* An error, although the request has its quorums. */
     ANOMALY_CONTEXT_REFUSED = 1 << 1,   /* A node refuses a valid context. */
     ANOMALY_UNAVAILABLE = 1 << 2,       /* An error in a region that has a quorum. */
     ANOMALY_SLOW = 1 << 3,              /* A request exceeds its WAN round trips. */
@@ -144,6 +145,8 @@ void excuses_end(struct sim *sim, enum excuse excuse);
 void excuses_observe(struct sim *sim, unsigned node);
 /* Record that the disk of `node` has made the record with storage key `stored` unreadable. */
 void excuses_on_corruption(struct sim *sim, unsigned node, struct bytes stored);
+/* Record that `nodes`, a bit mask, have had faults during a request that ends now. */
+void excuses_on_failed_nodes(struct sim *sim, uint32_t nodes);
 /* Record that a node has lost synced data, or has failed permanently. */
 void excuses_on_data_loss(struct sim *sim);
 /* Record that a client has left before the reply to `command`, which can still time out unseen. */

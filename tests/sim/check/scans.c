@@ -6,6 +6,7 @@
 
 #include "base/time_units.h"
 #include "tests/sim/check/changes.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -31,12 +32,14 @@ struct sim_scans {
     struct arena arena;
     struct resp_client parser;
     uint64_t connection; /* 0: none. */
+    unsigned node;
     bool has_flushes;
     unsigned commands_count, loaded_count;
     struct scanned_key keys[KEYS_COUNT];
 
     /* The command in flight. A write gives the keys from `first` to `end` the state `written`. */
     enum kind kind;
+    uint64_t sent_ns;
     unsigned first, end;
     enum state written;
 
@@ -78,6 +81,7 @@ static void send_line(struct sim *sim, enum kind kind, const char *line)
     struct sim_scans *scans = sim->scans;
 
     scans->kind = kind;
+    scans->sent_ns = sim->now_ns;
     trace_line(&sim->trace, sim->now_ns, "scanner < %s", line);
     net_send(sim, scans->connection, bytes_of(arena_printf(&scans->arena, "%s\r\n", line)));
 }
@@ -191,8 +195,8 @@ static void run_step(struct sim *sim, struct sim_event *event)
         }
     } else if (scans->connection == 0) {
         resp_client_clear(&scans->parser);
-        unsigned node = (unsigned)prng_below(&scans->prng, sim->swarm.shape.nodes);
-        scans->connection = net_connect(sim, SCANS_CLIENT, node, LISTENER_STANDALONE);
+        scans->node = (unsigned)prng_below(&scans->prng, sim->swarm.shape.nodes);
+        scans->connection = net_connect(sim, SCANS_CLIENT, scans->node, LISTENER_STANDALONE);
     } else if (prng_chance(&scans->prng, 16)) {
         disconnect(sim);
         sim_after(sim, event, 0);
@@ -315,6 +319,11 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
                       memcmp(reply->text.data, "TRYAGAIN", 8) == 0;
 
     trace_line(&sim->trace, sim->now_ns, "scanner > %s", has_failed ? "an error" : "done");
+    const struct command command = {.kind = COMMAND_OTHER,
+                                    .name = scans->kind >= CONSUME ? "RF.CHANGES"
+                                                                   : "the client that scans",
+                                    .sent_ns = scans->sent_ns};
+    refusals_check(sim, scans->node, NULL, &command, reply);
     if (scans->kind == WRITE && !is_refused) {
         apply_write(scans, has_failed ? UNKNOWN : scans->written);
     } else if (scans->kind == SELECT && has_failed) {

@@ -110,6 +110,52 @@ void data_loss_inject(struct sim *sim)
     data_loss_update(sim);
 }
 
+bool data_loss_has_unsynced(const struct sim *sim, unsigned index)
+{
+    const struct commit_marker *marker = disk_marker(sim, index);
+
+    return marker != NULL && marker->unsynced;
+}
+
+/* Return whether every acknowledged write survives if node `index` loses its unsynced commits. */
+static bool others_keep_writes(const struct sim *sim, unsigned index)
+{
+    for (unsigned p = 0; p < sim->swarm.partitions; p++) {
+        if (members_have_one_copy(sim, p)) {
+            return false;
+        }
+    }
+    return regions_can_lose(sim, index) &&
+           corrupt_count(sim) - sim->nodes[index].damaged < damaged_max(sim);
+}
+
+bool data_loss_allows_power_loss(const struct sim *sim, unsigned index)
+{
+    return sim->swarm.loses_plain_writes || others_keep_writes(sim, index);
+}
+
+void data_loss_on_reboot(struct sim *sim, unsigned index, bool power)
+{
+    struct sim_node *node = &sim->nodes[index];
+
+    sim_mark(sim, MARK_UNSYNCED_LOST);
+    if (power && !others_keep_writes(sim, index)) {
+        sim_mark(sim, MARK_UNSYNCED_LOST_TOGETHER);
+        for (unsigned i = 0; i < sim->workload.keys_count; i++) {
+            const struct sim_key *key = &sim->workload.keys[i];
+            if (key->class == KEY_PLAIN) {
+                excuses_note_lasting(sim, EXCUSE_POWER_LOST_TOGETHER,
+                                     subject_of_name(sim, key->name));
+            }
+        }
+    }
+    node->damaged = true;
+    node->damaged_epoch = disk_marker(sim, index)->epoch;
+    node->rebuilt_sequence = 0;
+    excuses_on_data_loss(sim);
+    data_loss_update(sim);
+}
+
 void data_loss_update(struct sim *sim)
 {
     for (unsigned p = 0; p < sim->swarm.partitions; p++) {

@@ -26,6 +26,13 @@ bool data_loss_is_tolerable(const struct sim *sim);
 /* Kill a random node, damage its disk and schedule its restart. Do nothing if too many nodes are
  * damaged. */
 void data_loss_inject(struct sim *sim);
+/* Return whether node `index` may have acknowledged commits that are not synced. */
+bool data_loss_has_unsynced(const struct sim *sim, unsigned index);
+/* Return whether such a node may lose power now. Otherwise only its process is killed. */
+bool data_loss_allows_power_loss(const struct sim *sim, unsigned index);
+/* Record that such a node has lost its shared memory, and with `power` also its unsynced commits.
+ * It counts as damaged until it has merged the copies of its peers. */
+void data_loss_on_reboot(struct sim *sim, unsigned index, bool power);
 /* After a disk is damaged, flag each partition that has W damaged replicas, one of them by data
  * loss. That exceeds the guarantee: a replaced sibling may reappear from an older copy. */
 void data_loss_update(struct sim *sim);

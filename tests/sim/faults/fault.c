@@ -6,6 +6,7 @@
 #include "node/wiring.h"
 #include "quorum/record/key.h"
 #include "tests/lib/fakes/memory.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/data_loss.h"
 #include "tests/sim/faults/net_partition.h"
@@ -273,6 +274,7 @@ static void fault_run(struct sim *sim, struct sim_event *event)
         inject(sim,
                (enum fault_kind)sim->fault_kinds[prng_below(&sim->prng, sim->fault_kinds_count)]);
     }
+    refusals_observe(sim);
     sim_after(sim, event, around(&sim->prng, sim->swarm.faults_gap_ns));
 }
 

@@ -977,7 +977,7 @@ static void profile_convergent(struct swarm *swarm, struct prng *prng, bool any_
 }
 
 /* Choose the regions and their nodes. In some runs, a region has more nodes than replicas. */
-static void draw_layout(struct swarm *swarm, struct prng *prng)
+static void draw_layout(struct swarm *swarm, struct prng *prng, bool may_change)
 {
     static const unsigned REPLICAS[][SIM_REGIONS_MAX] = {{1, 1, 1}, {3, 3, 0}, {3, 3, 0},
                                                          {3, 3, 1}, {3, 3, 1}, {3, 3, 3}};
@@ -987,8 +987,9 @@ static void draw_layout(struct swarm *swarm, struct prng *prng)
     memcpy(layout->replicas, REPLICAS[prng_below(prng, ARRAY_COUNT(REPLICAS))],
            sizeof(REPLICAS[0]));
     layout->count = layout->replicas[2] == 0 ? 2 : 3;
-    layout->change =
-        prng_chance(prng, 2) ? LAYOUT_FIXED : (enum layout_change)(1 + prng_below(prng, 4));
+    layout->change = !may_change || prng_chance(prng, 2)
+                         ? LAYOUT_FIXED
+                         : (enum layout_change)(1 + prng_below(prng, 4));
     if ((layout->change == LAYOUT_LOSES_REGION && layout->count == 2) ||
         (layout->change == LAYOUT_REPLACES_NODE && layout->replicas[0] == 1)) {
         layout->change = LAYOUT_ADDS_REGION;
@@ -1026,24 +1027,30 @@ static void calm_regions(struct swarm *swarm)
     swarm->wall_drift_ppm = MIN(swarm->wall_drift_ppm, (int64_t)50);
 }
 
+static void draw_wan(struct layout *layout, struct prng *prng, bool is_uniform, uint64_t spread_ns)
+{
+    uint64_t delay_ns = 0;
+
+    for (unsigned a = 0; a < layout->count; a++) {
+        for (unsigned b = 0; b < a; b++) {
+            if (delay_ns == 0 || !is_uniform) {
+                delay_ns = SIM_WAN_DELAY_MIN_NS + prng_below(prng, spread_ns);
+            }
+            layout->delay_ns[a][b] = layout->delay_ns[b][a] = delay_ns;
+        }
+    }
+}
+
 /* See tests/sim/faults/regions.h. The layout replaces any other shape. Half of the runs also have
  * the faults that the seed generates. */
 static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     struct layout *layout = &swarm->layout;
     bool is_uniform = prng_chance(prng, 2);
-    uint64_t delay_ns = 0;
 
     (void)any_shape;
-    draw_layout(swarm, prng);
-    for (unsigned a = 0; a < layout->count; a++) {
-        for (unsigned b = 0; b < a; b++) {
-            if (delay_ns == 0 || !is_uniform) { /* Round trips take 60 to 200 ms. */
-                delay_ns = SIM_WAN_DELAY_MIN_NS + prng_below(prng, 70 * NS_PER_MS);
-            }
-            layout->delay_ns[a][b] = layout->delay_ns[b][a] = delay_ns;
-        }
-    }
+    draw_layout(swarm, prng, true /* may_change */);
+    draw_wan(layout, prng, is_uniform, 70 * NS_PER_MS); /* Round trips take 60 to 200 ms. */
     layout->is_calm = prng_chance(prng, 2);
     if (layout->is_calm) {
         calm_regions(swarm);
@@ -1069,6 +1076,73 @@ static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->transfer_chunk_keys = MAX(swarm->transfer_chunk_keys, 5U);
     swarm->log_small = prng_chance(prng, 2);
     swarm->log_bytes = swarm->log_small ? 256 : 16 << 20;
+}
+
+/* The cluster has regions, or changes its members, or has one node that fails, or none of these.
+ * Few other commands run. */
+static void profile_hot_keys(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    uint64_t variant = prng_below(prng, 6), sync_ns = PICK(prng, 5, 10, 20) * NS_PER_MS;
+
+    only_faults(swarm, 0);
+    swarm->faults_any = false;
+    swarm_give_capacity(swarm);
+    if (variant < 2 && any_shape) {
+        draw_layout(swarm, prng, false /* may_change */);
+        draw_wan(&swarm->layout, prng, false /* is_uniform */, 20 * NS_PER_MS);
+    } else if (variant == 2) {
+        profile_members(swarm, prng, any_shape);
+    } else if (variant == 3 && any_shape) {
+        profile_bystanders(swarm, prng, any_shape);
+        swarm->log_small = prng_chance(prng, 2); /* The node returns through transfers. */
+        swarm->log_bytes = swarm->log_small ? 16 << 10 : 16 << 20;
+    }
+    swarm->has_hot_keys = true;
+    swarm->database = 0;
+    swarm->quorum_database = 1;
+    swarm->clients_count = 2;
+    swarm->ops_max = 40;
+    swarm->load_ns = (swarm->layout.count > 0 ? 8 : 5) * NS_PER_SECOND;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->siblings_max = 64;
+    swarm->disk_sync = (struct delay){sync_ns / 2, sync_ns, 1, 0};
+    swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)100);
+    swarm->wall_drift_ppm = MIN(swarm->wall_drift_ppm, (int64_t)50);
+}
+
+/* The seed chooses the kinds of faults and keys. The cluster has time to recover from a fault. */
+static void profile_sparse(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (prng_chance(prng, 5)) {
+        profile_members(swarm, prng, any_shape);
+    }
+    swarm_give_capacity(swarm);
+    swarm->raised_percent = 0;
+    swarm->load_ns = 20 * NS_PER_SECOND;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->faults_gap_ns = 3 * NS_PER_SECOND;
+}
+
+/* Plain writes may be lost, but no transaction is, and the cluster must serve again by itself. */
+static void profile_unsynced(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (prng_chance(prng, 4)) {
+        profile_members(swarm, prng, any_shape);
+        swarm->leavers = 0;
+    }
+    only_keys(swarm, KEY_LIST, 3);
+    swarm->keys[KEY_ACCOUNT] = 3;
+    swarm->keys[KEY_PLAIN] = 2;
+    swarm->one_slot = false;
+    swarm->cluster_mode_percent = 0;
+    only_faults(swarm,
+                1U << FAULT_POWER | 1U << FAULT_POWER_ALL | 1U << FAULT_KILL | 1U << FAULT_STOP);
+    swarm_give_capacity(swarm);
+    swarm->sync = prng_chance(prng, 2) ? SYNC_INTERVAL : SYNC_OS;
+    swarm->loses_plain_writes = true;
+    swarm->down_max = swarm->shape.nodes;
+    swarm->faults_gap_ns = PICK(prng, 200, 1000) * NS_PER_MS;
+    swarm->outage_ns = PICK(prng, 20, 500) * NS_PER_MS;
 }
 
 static const struct {
@@ -1126,6 +1200,9 @@ static const struct {
     [PROFILE_COPYSETS] = {"copysets", profile_copysets},
     [PROFILE_RACKS] = {"racks", profile_racks},
     [PROFILE_OVERWRITES] = {"overwrites", profile_overwrites},
+    [PROFILE_HOT_KEYS] = {"hot", profile_hot_keys},
+    [PROFILE_SPARSE] = {"sparse", profile_sparse},
+    [PROFILE_UNSYNCED] = {"unsynced", profile_unsynced},
 };
 
 const char *profile_name(enum profile profile)

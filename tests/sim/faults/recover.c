@@ -8,6 +8,7 @@
 #include "ring/slot.h"
 #include "tests/lib/harnesses/planned.h"
 #include "tests/sim/check/audit.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -161,6 +162,9 @@ void recover_run(struct sim *sim)
     bool *kept = mem_alloc_zero(workload->keys_count + 1, sizeof(*kept));
 
     if (is_drawn(sim) && lose_most(sim) > 0) {
+        for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+            refusals_on_fault(sim, i, i, UINT64_MAX / 2); /* No quorum is left. */
+        }
         for (unsigned i = 0; i < workload->keys_count; i++) {
             before[i] = workload->keys[i].audit_value[0];
             kept[i] = has_copy(sim, &workload->keys[i]);

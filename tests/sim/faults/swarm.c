@@ -7,7 +7,7 @@
 
 enum { PROFILE_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
 enum { COPYSETS_ONE_IN = 11 }; /* Among the seeds that change the members. */
-enum { REGIONS_ONE_IN = 25, CONVERGENT_ONE_IN = 8 };
+enum { REGIONS_ONE_IN = 25, CONVERGENT_ONE_IN = 8, SCANS_ONE_IN = 10 };
 
 /* Every shape has R + W > N, which the checked guarantees need. Repeated entries are chosen more
  * often. Shapes with more nodes than N exercise forwarding. */
@@ -165,8 +165,20 @@ static void draw_limits(struct swarm *swarm, struct prng *prng)
     }
 }
 
-/* Remove the limits and delays that could fail a command in a run without faults. */
-static void calm(struct swarm *swarm)
+static uint64_t longest_ns(const struct delay *delay)
+{
+    return delay->spike_one_in == 0 ? delay->high : delay->high * delay->spike;
+}
+
+bool swarm_is_within_capacity(const struct swarm *swarm)
+{
+    return swarm->requests_max >= 1000 && swarm->request_timeout_ms >= 1000 &&
+           swarm->peer_queue_max_bytes >= 512 << 10 && longest_ns(&swarm->net) <= 20 * NS_PER_MS &&
+           longest_ns(&swarm->disk_sync) <= 20 * NS_PER_MS &&
+           longest_ns(&swarm->disk_read) <= 10 * NS_PER_MS;
+}
+
+void swarm_give_capacity(struct swarm *swarm)
 {
     swarm->requests_max = 1000;
     swarm->request_timeout_ms = 1000;
@@ -251,6 +263,9 @@ static void draw_transactions(struct swarm *swarm, enum profile profile)
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x54584e53ULL);
     swarm->replace_percent = profile == PROFILE_ISOLATION ? 70 : (unsigned)PICK(&prng, 0, 10, 40);
+    if (swarm->loses_plain_writes) {
+        swarm->replace_percent = 0; /* A SET is no transaction. */
+    }
     if (profile == PROFILE_RANDOM && swarm->once_max == ONCE_MAX && percent(&prng, 40)) {
         swarm->keys[KEY_LIST] = 2 + (unsigned)prng_below(&prng, 4);
         swarm->keys[KEY_ACCOUNT] = (unsigned)PICK(&prng, 0, 3, 4);
@@ -441,6 +456,79 @@ static void draw_damage(struct swarm *swarm)
                                        !swarm->faults[FAULT_CORRUPTION] && prng_chance(&prng, 8);
 }
 
+/* Return the profile of a run. */
+static enum profile draw_profile(const struct swarm_options *options, struct prng *prng)
+{
+    /* Out of 50 seeds, these many check progress above all. */
+    static const enum profile PROGRESS[50] = {
+        PROFILE_HOT_KEYS, PROFILE_HOT_KEYS, PROFILE_HOT_KEYS,   PROFILE_HOT_KEYS,
+        PROFILE_HOT_KEYS, PROFILE_SPARSE,   PROFILE_SPARSE,     PROFILE_SPARSE,
+        PROFILE_SPARSE,   PROFILE_SPARSE,   PROFILE_BYSTANDERS, PROFILE_UNSYNCED};
+    struct prng own;
+
+    if (options->profile != PROFILE_RANDOM) {
+        return options->profile;
+    }
+    if (draw_regions(options)) {
+        return PROFILE_REGIONS;
+    }
+    if (prng_chance(prng, PROFILE_ONE_IN)) {
+        return (enum profile)(1 + prng_below(prng, PROFILE_MEMBERS - 1));
+    }
+    if (draw_members(options)) {
+        return options->seed % COPYSETS_ONE_IN == 0 ? PROFILE_COPYSETS : PROFILE_MEMBERS;
+    }
+    if (options->shape.nodes != 0 || options->with != 0) {
+        return PROFILE_RANDOM; /* The profiles below depend on their own shapes and faults. */
+    }
+    prng_init(&own, options->seed ^ 0x50524f4752ULL);
+    return PROGRESS[prng_below(&own, ARRAY_COUNT(PROGRESS))];
+}
+
+/* Add the client that scans, or the consumer of changes. */
+static void draw_scans(struct swarm *swarm, enum profile profile, bool is_mixed)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x5343414e53ULL);
+    if (is_mixed && prng_chance(&prng, SCANS_ONE_IN)) {
+        profile = prng_chance(&prng, 2) ? PROFILE_SCANS : PROFILE_CHANGES;
+    }
+    swarm->has_consumer = profile == PROFILE_CHANGES;
+    if (swarm->has_consumer) { /* The reads of one page must fit in the queue of a connection. */
+        swarm->peer_queue_max_bytes = MAX(swarm->peer_queue_max_bytes, 64U << 10);
+    }
+    swarm->has_scans |= profile == PROFILE_SCANS || swarm->has_consumer;
+}
+
+/* Choose slow syncs, thin links and the option `sync`. */
+static void draw_hardware(struct swarm *swarm)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x4841524457ULL);
+    if (swarm->layout.is_calm) {
+        return; /* check/latency.h allows no time for disks and bandwidth. */
+    }
+    if (prng_chance(&prng, 4)) {
+        uint64_t sync_ns = PICK(&prng, 10, 20) * NS_PER_MS;
+        swarm->disk_sync.high = MAX(swarm->disk_sync.high, sync_ns);
+        swarm->disk_sync.low = MAX(swarm->disk_sync.low, sync_ns / 2);
+    }
+    /* Large values would exceed the capacity of 2 or 10 Mbit/s. */
+    if (prng_chance(&prng, 6) && swarm->collection_percent == 0) {
+        swarm->link_bytes_per_s = PICK(&prng, 250, 1250) * 1000;
+        swarm->value_big_one_in = 0;
+    }
+    /* A power failure then damages a replica, and a second kind of damage could be too much. */
+    bool has_damage = (swarm->leavers > 0 && (swarm->leaver_dies || swarm->leaver_replaced)) ||
+                      swarm->layout.change == LAYOUT_LOSES_REGION;
+    for (unsigned i = FAULT_DATA_LOSS; i < FAULTS_COUNT; i++) {
+        has_damage |= swarm->faults[i];
+    }
+    if (prng_chance(&prng, 3) && !has_damage && swarm->moves_gap_ns == 0) {
+        swarm->sync = prng_chance(&prng, 2) ? SYNC_INTERVAL : SYNC_OS;
+    }
+}
+
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
 {
     struct prng prng;
@@ -458,23 +546,19 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_limits(swarm, &prng);
     draw_damage(swarm);
     if (!swarm->faults_any) {
-        calm(swarm);
+        swarm_give_capacity(swarm);
     }
-    enum profile profile = options->profile;
-    if (draw_regions(options)) {
-        profile = PROFILE_REGIONS;
-    } else if (profile == PROFILE_RANDOM && prng_chance(&prng, PROFILE_ONE_IN)) {
-        profile = (enum profile)(1 + prng_below(&prng, PROFILE_MEMBERS - 1));
-    } else if (draw_members(options)) {
-        profile = options->seed % COPYSETS_ONE_IN == 0 ? PROFILE_COPYSETS : PROFILE_MEMBERS;
-    }
+    enum profile profile = draw_profile(options, &prng);
+    bool is_sparse = profile == PROFILE_SPARSE;
     profile_apply(profile, swarm, &prng, options->shape.nodes == 0);
     add_faults(swarm, options->with);
     swarm->layout.is_calm &= options->with == 0;
-    profile = options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS ||
-                      options->profile == PROFILE_COPYSETS
-                  ? PROFILE_RANDOM
-                  : profile; /* --aim members uses all key classes. */
+    if (options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS ||
+        options->profile == PROFILE_COPYSETS || is_sparse) {
+        profile = PROFILE_RANDOM; /* These use all key classes. */
+    }
+    bool is_mixed = is_sparse || (options->profile == PROFILE_RANDOM &&
+                                  (profile == PROFILE_RANDOM || profile == PROFILE_MEMBERS));
     draw_sloppy(swarm, profile);
     draw_ttl_updates(swarm, profile);
     draw_counters(swarm, profile);
@@ -482,26 +566,22 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_flush(swarm, profile);
     draw_collections(swarm, profile);
     draw_convergent(swarm, profile);
-    swarm->has_caches =
-        profile == PROFILE_CACHES || (options->profile == PROFILE_RANDOM &&
-                                      profile != PROFILE_REGIONS && options->seed % 5 == 2);
-    swarm->has_consumer = profile == PROFILE_CHANGES;
-    if (swarm->has_consumer) { /* The reads of one page must fit in the queue of a connection. */
-        swarm->peer_queue_max_bytes = MAX(swarm->peer_queue_max_bytes, 64U << 10);
-    }
-    swarm->has_scans |= profile == PROFILE_SCANS || swarm->has_consumer;
-    swarm->has_undo =
-        profile == PROFILE_UNDO || (options->profile == PROFILE_RANDOM && options->seed % 10 == 3 &&
-                                    (profile == PROFILE_RANDOM || profile == PROFILE_MEMBERS));
+    swarm->has_caches = profile == PROFILE_CACHES ||
+                        (options->profile == PROFILE_RANDOM && swarm->layout.count == 0 &&
+                         !swarm->loses_plain_writes && options->seed % 5 == 2);
+    draw_scans(swarm, profile, is_mixed || swarm->has_hot_keys);
+    swarm->has_undo = profile == PROFILE_UNDO || (is_mixed && options->seed % 10 == 3);
     limit_silent_loss(swarm);
     draw_leaving(swarm);
-    draw_clone(swarm, profile);
-    draw_moves(swarm, profile);
+    draw_clone(swarm, is_sparse ? PROFILE_SPARSE : profile);
+    draw_moves(swarm, is_sparse ? PROFILE_SPARSE : profile);
     draw_clocks(swarm);
     draw_actor_gc(swarm, profile);
-    if (options->profile == PROFILE_RANDOM &&
-        (profile == PROFILE_RANDOM || profile == PROFILE_MEMBERS)) {
+    if (is_mixed && !is_sparse) {
         draw_length(swarm);
+    }
+    if (options->profile == PROFILE_RANDOM || is_sparse || swarm->has_hot_keys) {
+        draw_hardware(swarm);
     }
     cut_down(swarm, options);
     ASSERT(swarm->shape.nodes <= SIM_NODES_MAX);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/prng.h"
+#include "config/options.h"
 #include "tests/sim/faults/profile.h"
 
 /* Upper bound on any network or disk delay, so that every run ends. */
@@ -127,6 +128,7 @@ struct swarm {
     bool has_consumer;                  /* That client reads the change stream instead. */
     bool has_undo;                      /* A further client flushes its keys: check/undo.h. */
     bool has_evictions;                 /* Further clients use caches: check/evictions.h. */
+    bool has_hot_keys;                  /* Further clients write steadily: check/hot_keys.h. */
     bool locality;                      /* Each client prefers one node. */
     /* The clients after the first `clients_count`: check/convergent.h, then check/latency.h. */
     unsigned convergent_clients, timed_clients;
@@ -137,6 +139,7 @@ struct swarm {
     bool strands_write;      /* The first node that stores a plain write is cut off. */
     bool has_victim;         /* Only the node `victim` fails, and the others must give no error. */
     bool checks_quiet_links; /* See check/quiet.h. */
+    bool loses_plain_writes; /* W machines may lose their unsynced commits together. */
     unsigned victim;
     uint64_t starved_ns; /* If not 0: nodes often stand still for up to this long. */
     bool only_slow;      /* Requests may time out, but no node or link fails. */
@@ -150,7 +153,8 @@ struct swarm {
     bool clocks_set; /* The wall clocks are corrected when the faults end. */
     /* Network, disk and event loop. */
     struct delay net, client_net, disk_read, disk_sync;
-    unsigned split_one_in; /* One delivery in this many is split. */
+    uint64_t link_bytes_per_s; /* Between two nodes, except within a region; 0 for no limit. */
+    unsigned split_one_in;     /* One delivery in this many is split. */
     unsigned turn_events_max;
     uint64_t turn_ns; /* Longest duration of an event loop iteration. */
     unsigned disk_miss_percent;
@@ -158,6 +162,7 @@ struct swarm {
     bool slow_reads;
     uint64_t sync_delay_ns;
     /* Node options. */
+    enum sync_mode sync;
     uint32_t request_timeout_ms, anti_entropy_interval_ms, hedge_ms, peer_alive_ms;
     uint32_t requests_max, siblings_max, client_pipeline_max;
     uint64_t peer_queue_max_bytes, log_bytes, cache_bytes, hint_bytes_max;
@@ -181,6 +186,10 @@ struct swarm_options {
 
 /* Generate a configuration from options->seed, then apply the overrides. */
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options);
+/* Remove the limits and delays that could fail a command although nothing has a fault. */
+void swarm_give_capacity(struct swarm *swarm);
+/* Return whether the configuration has no such limits and delays. */
+bool swarm_is_within_capacity(const struct swarm *swarm);
 /* Return the feature level at which the cluster is created. */
 uint8_t swarm_feature_level(const struct swarm *swarm);
 

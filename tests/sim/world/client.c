@@ -6,8 +6,10 @@
 
 #include "base/time_units.h"
 #include "tests/sim/check/caches.h"
+#include "tests/sim/check/hot_keys.h"
 #include "tests/sim/check/latency.h"
 #include "tests/sim/check/messages.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/subscriptions.h"
 #include "tests/sim/check/undo.h"
@@ -108,7 +110,8 @@ static void give_up_run(struct sim *sim, struct sim_event *event)
 {
     unsigned index = CONTAINER_OF(event, struct sim_client_events, give_up)->index;
     struct sim_client *client = &sim->clients.items[index];
-    if (!sim->faults_ended) {
+    if (!sim->faults_ended &&
+        !refusals_are_failures(sim, client->node, client->commands[client->first].sent_ns)) {
         sim_mark(sim, MARK_CLIENT_TIMEOUT);
         client_drop(sim, index);
         return;
@@ -179,6 +182,10 @@ static void send_setup(struct sim *sim, struct sim_client *client)
 
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= HOT_KEYS_FIRST_CLIENT) {
+        hot_keys_on_open(sim, index);
+        return;
+    }
     if (index == UNDO_CLIENT) {
         undo_on_open(sim);
         return;
@@ -231,6 +238,10 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
 
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes)
 {
+    if (index >= HOT_KEYS_FIRST_CLIENT) {
+        hot_keys_on_bytes(sim, index, bytes);
+        return;
+    }
     if (index == UNDO_CLIENT) {
         undo_on_bytes(sim, bytes);
         return;
@@ -294,6 +305,10 @@ static void reset_client(struct sim *sim, struct sim_client *client)
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= HOT_KEYS_FIRST_CLIENT) {
+        hot_keys_on_closed(sim, index);
+        return;
+    }
     if (index == UNDO_CLIENT) {
         undo_on_closed(sim);
         return;

@@ -48,6 +48,7 @@ enum command_kind {
     COMMAND_FALLBACKS,  /* RF.FALLBACKS for the preceding DEL. */
     COMMAND_CONVERGENT, /* See tests/sim/check/convergent.h. */
     COMMAND_TIMED,      /* See tests/sim/check/latency.h. */
+    COMMAND_OTHER,      /* From a checker that has its own connections. */
     COMMAND_QUEUED,     /* This kind and those up to COMMAND_BALANCE: check/transactions.h. */
     COMMAND_WATCH,
     COMMAND_WATCHED_MGET,
@@ -77,6 +78,8 @@ struct command {
     bool has_token;                  /* The request may be repeated. */
     bool is_transaction;             /* Only for COMMAND_TIMED. */
     bool is_regional;                /* The request must not wait for another region. */
+    bool is_unrepeatable; /* COMMAND_OTHER: a causal write, or one of a `quorum` database. */
+    const char *name;     /* For the report of a failure: a static string, or NULL. */
     uint64_t sent_ns;
 };
 

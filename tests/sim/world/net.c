@@ -1,6 +1,8 @@
 #include "tests/sim/world/net.h"
 
 #include "base/coverage.h"
+#include "base/time_units.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
 #include <stdio.h>
@@ -30,7 +32,7 @@ struct sim_stream { /* Stream i runs from ends[i] to ends[1 - i]. */
     bool end;     /* The receiver gets end-of-stream after the remaining bytes. */
     bool swallow; /* Further bytes are discarded. */
     uint64_t stalled_until_ns;
-    struct buf arrivals; /* Between regions: a struct arrival for each undelivered write. */
+    struct buf arrivals; /* On a WAN or a thin link: a struct arrival per undelivered write. */
     struct sim_event deliver, give_up;
 };
 
@@ -103,10 +105,28 @@ static struct arrival *stream_arrivals(const struct sim_stream *stream, size_t *
     return (struct arrival *)(void *)stream->arrivals.data;
 }
 
+/* Occupy the link with `size` bytes from end `from`, and return when the last one has left. */
+static uint64_t link_transmit_ns(struct sim *sim, const struct sim_conn *conn, unsigned from,
+                                 size_t size)
+{
+    bool is_within_region = sim->swarm.layout.count > 0 && conn_wan_ns(sim, conn) == 0;
+
+    if (sim->swarm.link_bytes_per_s == 0 || conn->ends[0].is_client || is_within_region) {
+        return sim->now_ns;
+    }
+    uint64_t *busy_ns = &sim->net.busy_until_ns[conn->ends[from].index][conn->ends[1 - from].index];
+    if (*busy_ns > sim->now_ns) {
+        sim_mark(sim, MARK_LINK_QUEUED);
+    }
+    *busy_ns = MAX(*busy_ns, sim->now_ns) + size * NS_PER_SECOND / sim->swarm.link_bytes_per_s;
+    return *busy_ns;
+}
+
 /* Note that `size` bytes, or the end of the stream if that is 0, begin to cross the WAN. */
 static void stream_depart(struct sim *sim, struct sim_conn *conn, unsigned from, size_t size)
 {
-    struct arrival arrival = {sim->now_ns + conn_wan_ns(sim, conn), size};
+    struct arrival arrival = {link_transmit_ns(sim, conn, from, size) + conn_wan_ns(sim, conn),
+                              size};
 
     if (arrival.at_ns > sim->now_ns) {
         buf_put(&conn->streams[from].arrivals, &arrival, sizeof(arrival));
@@ -754,6 +774,7 @@ void net_block(struct sim *sim, unsigned from, unsigned to, bool on)
     ASSERT(from != to);
     sim->net.blocked[from][to] = on || regions_are_split(sim, from, to);
     if (sim->net.blocked[from][to]) {
+        refusals_on_fault(sim, from, to, sim->now_ns);
         return;
     }
     LIST_FOR (item, &sim->net.conns) {
@@ -832,6 +853,7 @@ void net_reset_one(struct sim *sim)
         return;
     }
     sim_mark(sim, MARK_RESET);
+    refusals_on_fault(sim, conn->ends[0].index, conn->ends[1].index, sim->now_ns);
     for (unsigned i = 0; i < 2; i++) {
         stream_cut(sim, &conn->streams[i]);
         end_notice(sim, conn, i, prng_below(&sim->prng, 4 * sim->swarm.net.high));
@@ -845,6 +867,7 @@ void net_half_open_one(struct sim *sim)
         return;
     }
     sim_mark(sim, MARK_HALF_OPEN);
+    refusals_on_fault(sim, conn->ends[0].index, conn->ends[1].index, sim->now_ns);
     unsigned first = (unsigned)prng_below(&sim->prng, 2);
     conn->silent = true;
     for (unsigned i = 0; i < 2; i++) {
@@ -859,6 +882,7 @@ void net_stall_one(struct sim *sim, uint64_t until_ns)
     struct sim_conn *conn = conn_pick(sim);
     if (conn != NULL) {
         sim_mark(sim, MARK_STREAM_STALL);
+        refusals_on_fault(sim, conn->ends[0].index, conn->ends[1].index, until_ns);
         conn->streams[prng_below(&sim->prng, 2)].stalled_until_ns = until_ns;
     }
 }

@@ -3,7 +3,8 @@
  * A connection has two streams. Each stream delivers its bytes in order, with random delays and
  * splits. A blocked direction stalls until it is unblocked or the connection times out. An end may
  * notice a lost connection at once, much later, or only when it sends. Between regions, every write
- * and every datagram first takes the fixed delay of that pair of regions.
+ * and every datagram first takes the fixed delay of that pair of regions. A thin link sends the
+ * writes of each direction one after another, at its bandwidth.
  *
  *   end 0 (dialed) --- streams[0] ---> end 1 (accepted)
  *                  <-- streams[1] ---- */
@@ -21,9 +22,10 @@ enum { NO_NODE = SIM_NODES_MAX };
 struct sim_net {
     struct map ends; /* Id of an open end -> its connection. */
     struct list conns;
-    struct list dials;                          /* Connection attempts in progress. */
-    struct list datagrams;                      /* Datagrams in flight. */
-    bool blocked[SIM_NODES_MAX][SIM_NODES_MAX]; /* [from][to] */
+    struct list dials;                                    /* Connection attempts in progress. */
+    struct list datagrams;                                /* Datagrams in flight. */
+    bool blocked[SIM_NODES_MAX][SIM_NODES_MAX];           /* [from][to] */
+    uint64_t busy_until_ns[SIM_NODES_MAX][SIM_NODES_MAX]; /* Of thin links. */
     uint64_t slow_until_ns;
     unsigned slow_factor;
 };

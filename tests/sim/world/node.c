@@ -7,6 +7,8 @@
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/sim/check/catch_up.h"
+#include "tests/sim/check/hot_keys.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/check/restart.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
@@ -102,6 +104,20 @@ static void set_regions(const struct sim *sim, const struct sim_node *node, stru
     options->databases[sim->swarm.convergent_database].scope = DATABASE_SCOPE_REGION;
 }
 
+static void set_databases(const struct swarm *swarm, struct options *options)
+{
+    struct options_database *quorum = &options->databases[swarm->quorum_database];
+
+    quorum->consistency_set = true;
+    quorum->consistency = CONSISTENCY_QUORUM;
+    if (swarm->convergent_clients > 0) {
+        options->databases[swarm->convergent_database] = *quorum;
+    }
+    if (swarm->has_hot_keys) {
+        options->databases[HOT_KEYS_QUORUM_DATABASE] = *quorum;
+    }
+}
+
 static void options_of(const struct sim *sim, const struct sim_node *node, struct options *options)
 {
     const struct swarm *swarm = &sim->swarm;
@@ -129,11 +145,8 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->n = swarm->shape.n;
     options->r = swarm->shape.r;
     options->w = swarm->shape.w;
-    options->databases[swarm->quorum_database].consistency_set = true;
-    options->databases[swarm->quorum_database].consistency = CONSISTENCY_QUORUM;
-    if (swarm->convergent_clients > 0) {
-        options->databases[swarm->convergent_database] = options->databases[swarm->quorum_database];
-    }
+    options->sync = swarm->sync;
+    set_databases(swarm, options);
     if (swarm->layout.count > 0) {
         set_regions(sim, node, options);
     }
@@ -168,6 +181,9 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
         options->write_buffer_bytes = swarm->seed % 3 == 1 ? 16 * 1024 : 128 * 1024;
     }
     options->hint_bytes_max = swarm->hint_bytes_max;
+    if (swarm->has_hot_keys) {
+        options->large_value_bytes = HOT_KEYS_LARGE_BYTES;
+    }
     if (swarm->collection_percent > 0) { /* Short strings then have many pages. */
         options->large_value_bytes = swarm->seed % 2 == 0 ? 4 * 1024 : 24 * 1024;
     }
@@ -274,9 +290,18 @@ static void process_end(struct sim *sim, struct sim_node *node, bool power)
     node->state = MACHINE_DOWN;
     /* The real I/O layer sends nothing before the iteration's commit, but the simulator does. The
      * shared-memory commit marker is therefore invalid after an exit within an iteration. */
-    if (turn_is_open(sim, node) || sim->now_ns / 1000 % 2 == 0) {
+    bool loses_marker = turn_is_open(sim, node) || sim->now_ns / 1000 % 2 == 0;
+    if (data_loss_has_unsynced(sim, node->index)) {
+        power = power && data_loss_allows_power_loss(sim, node->index);
+        loses_marker = power || (turn_is_open(sim, node) && node->turn_writes);
+        if (loses_marker) {
+            data_loss_on_reboot(sim, node->index, power);
+        }
+    }
+    if (loses_marker) {
         disk_clear_shared_marker(sim, node->index);
     }
+    refusals_on_fault(sim, node->index, node->index, sim->now_ns);
     node->turn_open = node->turn_writes = false;
     node->paused_until_ns = 0;
     node->deadline_ns = UINT64_MAX;
@@ -302,6 +327,7 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
         node->left = member_has_left(sim, node->index);
         sim_mark(sim, MARK_STOP);
         trace_line(&sim->trace, sim->now_ns, "%s: stopped", node->name);
+        disk_close(sim, node->index);
         /* A graceful shutdown must survive a power failure. */
         process_end(sim, node, prng_chance(&sim->prng, 2));
         break;
@@ -674,7 +700,7 @@ enum marker_stage {
 struct sim_disk {
     struct sim *sim;
     unsigned index;
-    struct sim_event sync;
+    struct sim_event sync, interval, report;
     bool is_batch_open;        /* There are writes since the last commit. */
     struct list scans_waiting; /* Requests that begin when the open batch is committed. */
     struct commit_marker markers[MARKER_STAGES];
@@ -828,7 +854,7 @@ void disk_delete(struct sim *sim, unsigned index, const struct effect_disk_delet
 
 static void sync_begin(struct sim *sim, struct sim_node *node)
 {
-    if (node->syncing == 0 && node->wanted > node->durable) {
+    if (node->syncing == 0 && node->wanted > node->synced) {
         node->syncing = node->committed;
         node->disk->markers[MARKER_SYNCING] = node->disk->markers[MARKER_COMMITTED];
         node->syncing_max = node->applied_max;
@@ -838,12 +864,13 @@ static void sync_begin(struct sim *sim, struct sim_node *node)
 }
 
 /* Write the commit marker after a sync. The marker itself is synced the first time, so that the
- * file exists, and at random afterwards. */
+ * file exists and has the flag `unsynced` if needed, and at random afterwards. */
 static void marker_write(struct sim *sim, struct sim_disk *disk, enum marker_stage from)
 {
     disk->markers[MARKER_WRITTEN] = disk->markers[from];
     disk->old[disk->old_count++ % MARKERS_OLD] = disk->markers[from];
-    if (!disk->has_marker || prng_chance(&sim->prng, 4)) {
+    bool sets_flag = disk->markers[from].unsynced && sim->nodes[disk->index].synced == 0;
+    if (!disk->has_marker || sets_flag || prng_chance(&sim->prng, 4)) {
         disk->markers[MARKER_SYNCED] = disk->markers[from];
     }
     disk->has_marker = true;
@@ -865,6 +892,25 @@ void disk_clear_shared_marker(struct sim *sim, unsigned index)
     sim->nodes[index].disk->last_commit = (struct last_commit){0};
 }
 
+static void report_run(struct sim *sim, struct sim_event *at)
+{
+    struct sim_node *node = &sim->nodes[CONTAINER_OF(at, struct sim_disk, report)->index];
+
+    if (!paused(sim, node, at)) {
+        struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = node->durable}};
+        node_deliver(sim, node->index, &event);
+    }
+}
+
+static void interval_run(struct sim *sim, struct sim_event *at)
+{
+    struct sim_node *node = &sim->nodes[CONTAINER_OF(at, struct sim_disk, interval)->index];
+
+    node->wanted = node->committed;
+    sync_begin(sim, node);
+    sim_after(sim, at, sim->options->sync_interval_ms * NS_PER_MS);
+}
+
 static void sync_run(struct sim *sim, struct sim_event *at)
 {
     struct sim_disk *disk = CONTAINER_OF(at, struct sim_disk, sync);
@@ -878,16 +924,22 @@ static void sync_run(struct sim *sim, struct sim_event *at)
         node_disk_failed(sim, node->index);
         return;
     }
-    ASSERT(node->syncing > node->durable);
+    ASSERT(node->syncing > node->synced);
     marker_write(sim, disk, MARKER_SYNCING);
-    node->durable = node->syncing;
+    node->synced = node->syncing;
     node->durable_max = node->syncing_max;
     node->syncing = 0;
     sync_begin(sim, node);
-    struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = node->durable}};
-    node_deliver(sim, node->index, &event);
+    uint64_t durable =
+        node->synced >= node->required ? MAX(node->awaited, node->synced) : node->synced;
+    if (durable > node->durable) {
+        node->durable = durable;
+        sim_cancel(sim, &disk->report);
+        report_run(sim, &disk->report);
+    }
 }
 
+/* Commits are synced and reported by the rules of node/io/disk.c. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect)
 {
     struct sim_node *node = &sim->nodes[index];
@@ -895,6 +947,7 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
     if (storage_commit(node->storage) != OK) {
         return false;
     }
+    bool all_reported = node->durable == node->committed;
     node->committed = effect->sequence;
     node->disk->is_batch_open = false;
     begin_waiting_scans(sim, node);
@@ -903,11 +956,32 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
     if (MUTANT(commit_marker_before_sync)) {
         marker_write(sim, node->disk, MARKER_COMMITTED);
     }
-    if (!effect->is_deferred) {
-        node->wanted = effect->sequence;
+    if (effect->is_deferred) {
+        return true;
+    }
+    node->awaited = effect->sequence;
+    if (sim->swarm.sync == SYNC_ALWAYS || effect->must_sync || node->durable == 0) {
+        node->required = node->wanted = effect->sequence;
         sync_begin(sim, node);
+    } else if (all_reported) {
+        node->durable = effect->sequence;
+        sim_after(sim, &node->disk->report, 0);
     }
     return true;
+}
+
+/* With `sync = always`, the node must have synced everything by itself. */
+void disk_close(struct sim *sim, unsigned index)
+{
+    struct sim_node *node = &sim->nodes[index];
+    struct commit_marker *markers = node->disk->markers;
+
+    if (sim->swarm.sync != SYNC_ALWAYS && node->committed > 0 &&
+        storage_sync(node->storage) == OK) {
+        markers[MARKER_COMMITTED].unsynced = false;
+        markers[MARKER_WRITTEN] = markers[MARKER_SYNCED] = markers[MARKER_COMMITTED];
+        node->disk->has_marker = true;
+    }
 }
 
 void disk_node_gone(struct sim *sim, unsigned index, bool power)
@@ -921,6 +995,8 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     }
     node->disk->is_batch_open = false;
     sim_cancel(sim, &node->disk->sync);
+    sim_cancel(sim, &node->disk->interval);
+    sim_cancel(sim, &node->disk->report);
     enum memory_crash how = MEMORY_CRASH_PROCESS;
     if (power) {
         how = prng_chance(&sim->prng, 2) ? MEMORY_CRASH_POWER : MEMORY_CRASH_PREFIX;
@@ -933,6 +1009,7 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     /* A dying process loses its uncommitted writes. */
     tombstones_on_loss(sim, index, power ? 0 : node->committed);
     node->committed = node->wanted = node->syncing = node->durable = 0;
+    node->synced = node->awaited = node->required = 0;
     if (power && prng_chance(&sim->prng, 2)) {
         node->disk->markers[MARKER_WRITTEN] = node->disk->markers[MARKER_SYNCED];
     }
@@ -1066,6 +1143,10 @@ void disk_start(struct sim *sim, unsigned index)
 {
     memory_reopen(sim->nodes[index].storage);
     hints_on_start(sim, index);
+    if (sim->swarm.sync == SYNC_INTERVAL) {
+        sim_after(sim, &sim->nodes[index].disk->interval,
+                  sim->options->sync_interval_ms * NS_PER_MS);
+    }
 }
 
 void disk_init(struct sim *sim, unsigned index)
@@ -1077,7 +1158,11 @@ void disk_init(struct sim *sim, unsigned index)
         memory_keep_history(node->storage, HISTORY_MAX);
     }
     node->disk = mem_alloc_zero(1, sizeof(*node->disk));
-    *node->disk = (struct sim_disk){.sim = sim, .index = index, .sync.run = sync_run};
+    *node->disk = (struct sim_disk){.sim = sim,
+                                    .index = index,
+                                    .sync.run = sync_run,
+                                    .interval.run = interval_run,
+                                    .report.run = report_run};
     list_init(&node->disk->scans_waiting);
 }
 

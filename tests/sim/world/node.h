@@ -47,7 +47,10 @@ struct sim_node {
     struct list requests;                 /* Reads and scans in flight. */
     uint64_t syncing_max;                 /* `applied_max` when the running sync began. */
     uint64_t committed, syncing, durable; /* Commit numbers. `syncing` is 0 between syncs. */
-    uint64_t wanted;                      /* The last commit that needs a sync. */
+    uint64_t synced;   /* Below `durable` only if `sync` is `interval` or `os`. */
+    uint64_t awaited;  /* The last commit that is not deferred. */
+    uint64_t required; /* The last commit that is reported only after its sync. */
+    uint64_t wanted;   /* The last commit that needs a sync. */
     uint64_t disk_slow_until_ns;
     unsigned disk_slow_factor;
     uint64_t syncs_hang_until_ns, reads_hang_until_ns;
@@ -146,6 +149,8 @@ const struct last_commit *disk_shared_marker(const struct sim *sim, unsigned ind
 
 /* Clear the shared-memory commit marker. */
 void disk_clear_shared_marker(struct sim *sim, unsigned index);
+/* Sync the store and note that in the commit marker, as a graceful stop does. */
+void disk_close(struct sim *sim, unsigned index);
 /* Reopen the store for a new process. */
 void disk_start(struct sim *sim, unsigned index);
 /* Make one of the next three commits or syncs of a running node fail. */

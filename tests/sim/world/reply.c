@@ -6,6 +6,7 @@
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
 #include "tests/sim/check/invariants.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/check/ttl.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
@@ -61,39 +62,6 @@ static enum refusal classify(struct sim *sim, const struct command *command,
     return REFUSAL_INVALID;
 }
 
-/* Fail on any error that the client did not cause, if the run has no faults or only another node
- * fails. */
-static void check_clean(struct sim *sim, const struct sim_client *client,
-                        const struct command *command, const struct resp_value *reply)
-{
-    /* A membership change moves slots, so -MOVED is expected. */
-    bool expected = resp_is_error(reply, "CROSSSLOT") || resp_is_error(reply, "ERR") ||
-                    resp_is_error(reply, "MOVED") || resp_is_error(reply, "EXECABORT");
-    bool is_bystander = sim->swarm.has_victim && client->node != sim->swarm.victim;
-
-    if (expected || (sim->swarm.faults_any && !is_bystander)) {
-        return;
-    }
-    const struct anomaly anomaly = {.kinds = ANOMALY_ERROR,
-                                    .subject = subject_of_command(sim, command, client->node),
-                                    .from_ns = command->sent_ns,
-                                    .command = command,
-                                    .reply = reply,
-                                    .client = client};
-    if (excuses_allow(sim, &anomaly)) {
-        return;
-    }
-    int size = (int)MIN(reply->text.size, (size_t)200);
-    if (!sim->swarm.faults_any) {
-        sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
-                 client->index, client->node + 1, size, (const char *)reply->text.data);
-    } else {
-        sim_fail(sim, CHECK_BYSTANDER, "client %u: only n%u fails, but n%u replied -%.*s",
-                 client->index, sim->swarm.victim + 1, client->node + 1, size,
-                 (const char *)reply->text.data);
-    }
-}
-
 static void fail_invalid_reply(struct sim *sim, const struct sim_client *client,
                                const struct command *command, const struct resp_value *reply)
 {
@@ -119,7 +87,7 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
         fail_invalid_reply(sim, client, command, reply);
         return;
     }
-    check_clean(sim, client, command, reply);
+    refusals_check(sim, client->node, client, command, reply);
     bool refused = refusal == REFUSAL_CERTAIN;
     sim->workload.refused += refused;
     sim->workload.unknown += !refused;
@@ -410,6 +378,7 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
             fail_invalid_reply(sim, client, command, reply);
             return;
         }
+        refusals_check(sim, client->node, client, command, reply);
         sim->workload.done++;
         sim_mark(sim, MARK_REPLY_DONE);
         return;

@@ -108,6 +108,22 @@ const struct env *state_env(const struct sim *sim, unsigned i)
     return core == NULL || node_quorum(core) == NULL ? NULL : &node_quorum(core)->env;
 }
 
+bool state_has_transfers(const struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct env *env = state_env(sim, i);
+        if (env == NULL || member_has_left(sim, i)) {
+            continue;
+        }
+        for (uint16_t p = 0; p < env->options.partitions_count; p++) {
+            if (quorum_transfer_reason(node_quorum(sim->nodes[i].core), p) != TRANSFER_NONE) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 bool state_has_jobs(const struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {

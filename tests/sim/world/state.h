@@ -24,6 +24,8 @@ bool state_rebuilds_stale(const struct sim *sim, unsigned i, uint16_t partition)
 bool state_is_left_out(const struct sim *sim, unsigned i, uint16_t partition);
 /* Return the environment of the replication layer of node `i`, or NULL if it has none now. */
 const struct env *state_env(const struct sim *sim, unsigned i);
+/* Return true if a running member is catching up, rebuilding or handing off a partition. */
+bool state_has_transfers(const struct sim *sim);
 /* Return true if the transaction scheduler of a running member has a job. */
 bool state_has_jobs(const struct sim *sim);
 /* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */

@@ -1,0 +1,29 @@
+/* tests/sim/check/refusals.h - checks that a request is served while it has its quorums.
+ *
+ * The checker records when each node and each link has last had a fault. A request *must be served*
+ * if the load is within the capacity of the cluster, and if the faults from some seconds before it
+ * was sent concern so few nodes that the others, including the client's own, form every quorum.
+ * With N = 3 and R = W = 2, for example, n1 must serve while n3 is down or the link of n1 and n3 is
+ * cut, but not while n3 is down and the link of n1 and n2 is cut.
+ *
+ * An error reply to such a request fails the run, unless a row of excuses.h applies. Its client
+ * does not give up, so a reply that never comes fails the run too. */
+#pragma once
+
+#include "tests/sim/world/client.h"
+
+/* Start observing the nodes and the links. */
+void refusals_begin(struct sim *sim);
+/* Cancel the event and free the memory. */
+void refusals_release(struct sim *sim);
+
+/* Record the faults that the machines and the network show now. Call this after injecting one. */
+void refusals_observe(struct sim *sim);
+/* Record a fault of the link between nodes `a` and `b`, or of the node if they are equal. */
+void refusals_on_fault(struct sim *sim, unsigned a, unsigned b, uint64_t until_ns);
+
+/* Return whether `node` must serve a request that has been in flight since `sent_ns`. */
+bool refusals_are_failures(struct sim *sim, unsigned node, uint64_t sent_ns);
+/* Check a reply of `node`. `client` is NULL if the command is not from a client of client.h. */
+void refusals_check(struct sim *sim, unsigned node, const struct sim_client *client,
+                    const struct command *command, const struct resp_value *reply);
