@@ -378,9 +378,7 @@ static void identify(struct node *node)
     }
     node_env_move(&node->env, NODE_IDENTIFYING);
     choose_node_id(node);
-    if (node->topology.latest.number > 1) {
-        topology_apply(&node->topology);
-    }
+    topology_on_loaded(&node->topology);
     identity_raise_boot(&node->identity, node->identity.boot + 1);
     actor_choose(&node->actor);
     durability_apply_result(&node->durability);

@@ -6,10 +6,7 @@
 
 #include <string.h>
 
-enum {
-    FORMAT = 5,
-    FALLBACK_SEARCH = 64, /* The number of candidates for the fallbacks of a partition. */
-};
+enum { FORMAT = 5 };
 
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count)
@@ -145,96 +142,6 @@ unsigned configuration_count_hosts(const struct configuration *configuration, un
         if (configured_member_stores(&configuration->members[i]) &&
             !shares_host(configuration->members, firsts, count, i)) {
             firsts[count++] = i;
-        }
-    }
-    return count;
-}
-
-/* Return whether `member` has the same entry in `groups` as one of the `count` in `chosen`. */
-static bool shares_group(const uint16_t *groups, const uint16_t *chosen, unsigned count,
-                         uint16_t member)
-{
-    for (unsigned i = 0; i < count; i++) {
-        if (groups[chosen[i]] == groups[member]) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Return whether `member` stores data, and is not in a region without replicas. */
-static bool may_get_replicas(const struct region_counts *regions,
-                             const struct configured_member *member)
-{
-    return configured_member_stores(member) &&
-           (regions->count == 0 || region_counts_find(regions, member->ring.rack) >= 0);
-}
-
-void configuration_index_fallbacks(const struct configuration *configuration,
-                                   struct fallback_index *index)
-{
-    struct bytes racks[CONFIGURATION_MEMBERS_MAX] = {{0}}, hosts[CONFIGURATION_MEMBERS_MAX] = {{0}};
-
-    index->configuration = configuration;
-    index->has_hosts =
-        configuration_count_hosts(configuration, configuration->n) == configuration->n;
-    index->eligible_count = 0;
-    for (uint16_t i = 0; i < configuration->members_count; i++) {
-        const struct configured_member *member = &configuration->members[i];
-        racks[i] = bytes_of(member->ring.rack);
-        hosts[i] = host_name_of(member->ring.name);
-        index->is_first[i] = host_is_first(member->ring.name);
-        index->eligible_before[i] = index->eligible_count;
-        if (may_get_replicas(&configuration->regions, member)) {
-            index->eligible[index->eligible_count++] = i;
-        }
-    }
-    (void)groups_find(racks, configuration->members_count, index->racks);
-    (void)groups_find(hosts, configuration->members_count, index->hosts);
-    bool is_counted[CONFIGURATION_MEMBERS_MAX] = {false};
-    index->racks_count = 0;
-    for (unsigned i = 0; i < index->eligible_count; i++) {
-        uint16_t rack = index->racks[index->eligible[i]];
-        if (!is_counted[rack]) {
-            is_counted[rack] = true;
-            index->eligible_racks[index->racks_count++] = rack;
-        }
-    }
-}
-
-static bool has_unused_rack(const struct fallback_index *index, const struct configured_set *set)
-{
-    for (unsigned i = 0; i < index->racks_count; i++) {
-        if (!shares_group(index->racks, set->members, set->count, index->eligible_racks[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-unsigned configuration_fallbacks(const struct fallback_index *index, uint32_t partition,
-                                 uint16_t *fallbacks, unsigned most)
-{
-    const struct configured_partition *replicas = &index->configuration->partitions[partition];
-    const struct configured_set *set = &replicas->new;
-    unsigned first = index->eligible_before[partition % index->configuration->members_count];
-    bool has_hosts = index->has_hosts;
-    unsigned count = 0;
-
-    for (unsigned round = has_unused_rack(index, set) ? 0 : 1; round < 2; round++) {
-        unsigned candidates = 0;
-        for (unsigned i = 0;
-             i < index->eligible_count && candidates < FALLBACK_SEARCH && count < most; i++) {
-            uint16_t member = index->eligible[(first + i) % index->eligible_count];
-            if (configured_partition_has(replicas, member) ||
-                (has_hosts && shares_group(index->hosts, set->members, set->count, member))) {
-                continue;
-            }
-            candidates += !has_hosts || index->is_first[member];
-            if (shares_group(index->racks, set->members, set->count, member) == (round == 1) &&
-                !(has_hosts && shares_group(index->hosts, fallbacks, count, member))) {
-                fallbacks[count++] = member;
-            }
         }
     }
     return count;

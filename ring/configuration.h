@@ -154,30 +154,6 @@ unsigned configuration_count_racks(const struct configuration *configuration, co
 /* Return the number of hosts whose members store data, or `most` if there are more. `most` is at
  * most CONFIGURATION_REPLICAS_MAX. */
 unsigned configuration_count_hosts(const struct configuration *configuration, unsigned most);
-
-/* What the choice of fallbacks needs to know of the members of a configuration. */
-struct fallback_index {
-    const struct configuration *configuration; /* Borrowed. */
-    bool has_hosts;                            /* At least N hosts store data. */
-    /* By member: the lowest index in its rack and on its host, and whether it has the host's name.
-     */
-    uint16_t racks[CONFIGURATION_MEMBERS_MAX], hosts[CONFIGURATION_MEMBERS_MAX];
-    bool is_first[CONFIGURATION_MEMBERS_MAX];
-    uint16_t eligible[CONFIGURATION_MEMBERS_MAX]; /* The members that may get replicas, in order. */
-    uint16_t eligible_before[CONFIGURATION_MEMBERS_MAX]; /* By member: how many precede it. */
-    uint16_t eligible_count;
-    uint16_t eligible_racks[CONFIGURATION_MEMBERS_MAX], racks_count; /* Each rack of theirs once. */
-};
-
-/* Fill `index`, which is valid until `configuration` changes. */
-void configuration_index_fallbacks(const struct configuration *configuration,
-                                   struct fallback_index *index);
-/* Write up to `most` fallbacks of a partition, and return their number. They are the other active
- * members, those in unused racks first. Each partition starts the search at a different member,
- * which spreads the load. Given N hosts, a fallback has a host to itself, so that the copies of a
- * sloppy quorum do not fail together. */
-unsigned configuration_fallbacks(const struct fallback_index *index, uint32_t partition,
-                                 uint16_t *fallbacks, unsigned most);
 /* Get R and W for a replica set: its overrides if any, majorities if it has fewer than N replicas,
  * and otherwise the configured values. */
 void configuration_quorums(const struct configuration *configuration,

@@ -51,27 +51,16 @@ static void place_members(struct place *place, const struct ring_member *members
     run_plan(&plan, rules->uses_copysets, current);
 
     size_t vnodes = (size_t)partitions_count * plan.replicas_count;
-    unsigned fallbacks_count =
-        current == NULL && !plan.has_copysets ? plan_fallbacks_count(&plan) : 0;
-    size_t fallbacks_total = (size_t)partitions_count * fallbacks_count;
     *place = (struct place){
         .replicas = mem_alloc_zero(vnodes, sizeof(uint16_t)),
-        .fallbacks = mem_alloc_zero(MAX(fallbacks_total, (size_t)1), sizeof(uint16_t)),
         .names = mem_alloc_zero(members_count, sizeof(place->names[0])),
         .partitions_count = partitions_count,
         .members_count = members_count,
         .replicas_count = plan.replicas_count,
-        .fallbacks_count = fallbacks_count,
         .uses_copysets = rules->uses_copysets,
     };
     for (size_t i = 0; i < vnodes; i++) {
         place->replicas[i] = index[plan.members[plan.replicas[i]] - storing];
-    }
-    if (fallbacks_count > 0) {
-        plan_fallbacks(&plan, place->fallbacks);
-    }
-    for (size_t i = 0; i < fallbacks_total; i++) {
-        place->fallbacks[i] = index[plan.members[place->fallbacks[i]] - storing];
     }
     for (unsigned m = 0; m < members_count; m++) {
         memcpy(place->names[m], members[m].name, sizeof(place->names[m]));
@@ -143,7 +132,6 @@ void place_init_regions(struct place *place, const struct ring_member *members,
     mem_free(place->replicas);
     place->replicas = replicas;
     place->replicas_count = total;
-    place->fallbacks_count = 0;
     for (unsigned i = 1; i < count; i++) {
         place_release(&parts[i]);
     }
@@ -152,7 +140,6 @@ void place_init_regions(struct place *place, const struct ring_member *members,
 void place_release(struct place *place)
 {
     mem_free(place->replicas);
-    mem_free(place->fallbacks);
     mem_free(place->names);
     *place = (struct place){0};
 }
@@ -166,13 +153,6 @@ const uint16_t *place_replicas(const struct place *place, uint32_t partition)
 {
     ASSERT(partition < place->partitions_count);
     return &place->replicas[(size_t)partition * place->replicas_count];
-}
-
-const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, unsigned *count)
-{
-    ASSERT(partition < place->partitions_count);
-    *count = place->fallbacks_count;
-    return &place->fallbacks[(size_t)partition * place->fallbacks_count];
 }
 
 int place_index_of(const struct place *place, uint32_t partition, unsigned member)

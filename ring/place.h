@@ -24,19 +24,15 @@
 #include "ring/region.h"
 #include "ring/ring.h"
 
-enum {
-    PLACE_N_MAX = 16,
-    PLACE_FALLBACKS_MAX = 8, /* No write can succeed with more replicas down than this. */
-};
+enum { PLACE_N_MAX = 16 };
 
 struct place {
-    uint16_t *replicas;  /* [partition][replica] member indexes, in preference order. */
-    uint16_t *fallbacks; /* [partition][fallback] member indexes; see place_fallbacks. */
-    char (*names)[64];   /* Member names, for matching in a later place_init. */
+    uint16_t *replicas; /* [partition][replica] member indexes, in preference order. */
+    char (*names)[64];  /* Member names, for matching in a later place_init. */
     uint32_t partitions_count;
     unsigned members_count;
-    unsigned replicas_count, fallbacks_count; /* Per partition. */
-    bool uses_copysets; /* As in its rules, even if the cluster is too small to have any. */
+    unsigned replicas_count; /* Per partition. */
+    bool uses_copysets;      /* As in its rules, even if the cluster is too small to have any. */
 };
 
 /* Lets a caller interrupt a long computation. A unit of work is about one visit of a member or a
@@ -63,7 +59,7 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
                 uint32_t partitions_count, unsigned n, const struct place *current);
 /* Like place_init, but give each region its own number of replicas: run the algorithm for each
  * region, and let the regions take turns in each preference list. A region without members gets
- * nothing, and the table has no fallbacks. If no region in `regions` has a member, place `n`
+ * nothing. If no region in `regions` has a member, place `n`
  * replicas regardless of regions. With `uses_copysets`, each region that is large enough has
  * copysets: those of `current` if that uses copysets, and otherwise new ones. */
 void place_init_regions(struct place *place, const struct ring_member *members,
@@ -76,12 +72,6 @@ void place_release(struct place *place);
 unsigned place_replicas_count(const struct place *place);
 /* Return the replicas of `partition` in preference order, borrowed from the table. */
 const uint16_t *place_replicas(const struct place *place, uint32_t partition);
-/* Return the fallbacks of `partition` for hinted handoff (Dynamo, section 4.6), borrowed from the
- * table, and set *count to their number, at most 8. Fallbacks are the next non-replica members
- * clockwise. Members of racks that hold no replica and no earlier fallback come first. Given N
- * hosts, each fallback has a host to itself. Only a first table without copysets has any; for
- * the others, see configuration_fallbacks. */
-const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, unsigned *count);
 /* Return whether `member` is a replica of `partition`. */
 bool place_is_replica(const struct place *place, uint32_t partition, unsigned member);
 /* Return the position of `member` in the preference list of `partition`, or -1. */

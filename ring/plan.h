@@ -3,7 +3,7 @@
  * Only ring/place.c uses this module. Members are numbered in name order, so the result does not
  * depend on the input order. The steps are plan_init, plan_keep (if a current table exists), those
  * of ring/layout.h and ring/adjust.h (with copysets), plan_fill, plan_balance,
- * plan_balance_primaries, plan_fallbacks and plan_release. Pure. */
+ * plan_balance_primaries and plan_release. Pure. */
 #pragma once
 
 #include "ring/fair_share.h"
@@ -39,10 +39,6 @@ void plan_fill(struct plan *plan);
 void plan_balance(struct plan *plan);
 /* Reorder preference lists, as few as possible, to balance the primaries. */
 void plan_balance_primaries(struct plan *plan);
-/* Return the number of fallbacks per partition, at most PLACE_FALLBACKS_MAX. */
-unsigned plan_fallbacks_count(const struct plan *plan);
-/* Write fallbacks[partition][plan_fallbacks_count()]. */
-void plan_fallbacks(struct plan *plan, uint16_t *fallbacks);
 
 /* -- For the steps in other files. */
 

@@ -3,6 +3,7 @@
 #include "base/coverage.h"
 #include "base/mutant.h"
 #include "quorum/membership.h"
+#include "ring/fallbacks.h"
 #include "ring/forced_reconfig.h"
 
 #include <string.h>
@@ -35,7 +36,6 @@ static void update_place(struct topology *topology)
     place_release(place);
     *place = (struct place){
         .replicas = mem_alloc_zero((size_t)latest->partitions_count * count, sizeof(uint16_t)),
-        .fallbacks = mem_alloc_zero(1, sizeof(uint16_t)),
         .names = mem_alloc_zero(latest->members_count, sizeof(place->names[0])),
         .partitions_count = latest->partitions_count,
         .members_count = latest->members_count,
@@ -202,7 +202,7 @@ static void get_replicas(const struct topology *topology, const struct fallback_
         out->lost = (uint16_t)(out->lost | (unsigned)is_removed << i);
     }
     out->fallbacks_count =
-        (uint8_t)configuration_fallbacks(index, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
+        (uint8_t)fallbacks_choose(index, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
 }
 
 /* A node without a cluster assumes the first table of level 0, but the cluster may have begun with
@@ -212,12 +212,12 @@ static void correct_initial_replicas(struct topology *topology)
     const struct configuration *latest = &topology->latest;
     struct fallback_index index;
 
-    configuration_index_fallbacks(&topology->latest, &index);
+    fallbacks_index(&topology->latest, &index);
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         struct replica_sets sets = {.epoch = 1};
         convert_set(latest, topology_complete_replicas(topology, p), &sets.new);
         sets.fallbacks_count =
-            (uint8_t)configuration_fallbacks(&index, p, sets.fallbacks, REPLICAS_FALLBACKS_MAX);
+            (uint8_t)fallbacks_choose(&index, p, sets.fallbacks, REPLICAS_FALLBACKS_MAX);
         quorum_correct_initial_replicas(topology->env->quorum, topology->env->now, (uint16_t)p,
                                         &sets);
     }
@@ -250,7 +250,7 @@ void topology_seed_quorum(struct topology *topology)
     struct replica_sets replicas;
     struct fallback_index index;
 
-    configuration_index_fallbacks(&topology->latest, &index);
+    fallbacks_index(&topology->latest, &index);
     ASSERT(topology->applied == 0);
     set_quorum_members(topology);
     for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
@@ -298,14 +298,25 @@ void topology_adopt_consistency(struct topology *topology, uint16_t quorum_datab
     buf_release(&text);
 }
 
-void topology_apply(struct topology *topology)
+/* Give the quorum layer the replicas and fallbacks of every partition. */
+static void set_quorum_replicas(struct topology *topology)
 {
-    const struct configuration *latest = &topology->latest;
     struct node_env *env = topology->env;
     struct replica_sets replicas;
     struct fallback_index index;
 
-    configuration_index_fallbacks(&topology->latest, &index);
+    fallbacks_index(&topology->latest, &index);
+    for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
+        get_replicas(topology, &index, p, &replicas);
+        quorum_set_replicas(env->quorum, env->now, (uint16_t)p, &replicas);
+    }
+}
+
+void topology_apply(struct topology *topology)
+{
+    const struct configuration *latest = &topology->latest;
+    struct node_env *env = topology->env;
+
     ASSERT(topology->applied < latest->number);
     set_quorum_options(topology);
     quorum_set_replication(env->quorum, largest_set_size(latest));
@@ -316,12 +327,18 @@ void topology_apply(struct topology *topology)
         quorum_set_removed(env->quorum, i, latest->members[i].status >= MEMBER_REMOVED,
                            latest->members[i].status == MEMBER_GONE);
     }
-    for (uint32_t p = 0; p < latest->partitions_count; p++) {
-        get_replicas(topology, &index, p, &replicas);
-        quorum_set_replicas(env->quorum, env->now, (uint16_t)p, &replicas);
-    }
+    set_quorum_replicas(topology);
     topology->applied = latest->number;
     update_place(topology);
+}
+
+void topology_on_loaded(struct topology *topology)
+{
+    if (topology->latest.number > 1) {
+        topology_apply(topology);
+    } else if (!MUTANT(first_fallbacks_missing)) {
+        set_quorum_replicas(topology);
+    }
 }
 
 static bool has_kept_votes(const struct topology *topology, uint16_t member)

@@ -104,6 +104,9 @@ void topology_on_frame(struct topology *topology, struct connection *connection,
                        const struct control *control);
 /* Pass the replica sets of `latest` to the quorum layer. */
 void topology_apply(struct topology *topology);
+/* Pass the configuration to a quorum layer that has loaded its store. The store has no fallbacks,
+ * so configuration 1 needs this too. */
+void topology_on_loaded(struct topology *topology);
 /* Record that a majority of its voters has stored `latest`, and apply it if necessary. */
 void topology_make_effective(struct topology *topology);
 /* Return whether the votes of `voter` on the successor of `latest` count, as far as this node

@@ -59,12 +59,12 @@ static void build_replica_list(struct env *env, uint16_t partition)
     ASSERT((list->new | list->old) == (1 << list->count) - 1);
 }
 
-/* Set the replicas of the first epoch, which every node computes for itself. */
+/* Set the replicas of the first epoch, which every node computes for itself. The node supplies
+ * the fallbacks later. */
 static void sets_from_place(struct env *env, uint16_t partition)
 {
     const struct quorum_options *options = &env->options;
     struct replica_sets *sets = &env->replica_sets[partition];
-    unsigned count;
 
     sets->epoch = 1;
     sets->new.count = (uint8_t)place_replicas_count(options->place);
@@ -72,9 +72,6 @@ static void sets_from_place(struct env *env, uint16_t partition)
            sets->new.count * sizeof(sets->new.members[0]));
     replica_set_init_quorums(&sets->new, (uint8_t)env->config->n, (uint8_t)env->config->r,
                              (uint8_t)env->config->w);
-    const uint16_t *fallbacks = place_fallbacks(options->place, partition, &count);
-    sets->fallbacks_count = (uint8_t)count;
-    memcpy(sets->fallbacks, fallbacks, count * sizeof(fallbacks[0]));
     ASSERT(replica_sets_are_valid(sets, options->members_count));
 }
 
@@ -82,8 +79,6 @@ void placement_init(struct env *env)
 {
     uint32_t partitions = env->options.partitions_count;
 
-    _Static_assert((int)REPLICAS_FALLBACKS_MAX >= (int)PLACE_FALLBACKS_MAX,
-                   "a replica set must hold all fallbacks");
     env->replicas_max = (uint8_t)MIN(env->options.members_count, QUORUM_REPLICAS_MAX);
     update_quorum_sizes(env);
     env->replicas = mem_alloc_zero(partitions, sizeof(env->replicas[0]));

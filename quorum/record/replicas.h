@@ -36,8 +36,8 @@ struct replica_sets {
      * the list, without a new epoch, once it is drained or removed for good. */
     uint8_t leaving_count;
     uint16_t leaving[REPLICAS_LEAVING_MAX];
-    /* The members that store hints for replicas that are down (ring/place.h). None is a replica.
-     * The list changes without a new epoch. */
+    /* The members that store hints for replicas that are down (ring/fallbacks.h). None is a
+     * replica. The list changes without a new epoch. */
     uint8_t fallbacks_count;
     uint16_t fallbacks[REPLICAS_FALLBACKS_MAX];
     /* Bit i: member i of the authoritative set was removed for good and serves no reads. The mask

@@ -212,6 +212,7 @@
     X(hint_overwrites, 9, "a delivered hint merges with the stored versions")                      \
     X(hint_before_durable, 9, "a hint is sent only after the coordinator's own sync")              \
     X(hint_merge_loses_dot, 9, "a hint merged into a later one keeps its dot")                     \
+    X(first_fallbacks_missing, 9, "the first configuration has fallbacks too")                     \
     X(hint_counts_in_strict, 9, "fallbacks count only in a sloppy quorum")                         \
     X(delete_leaves_no_hint, 9, "a delete counts a fallback only if it stores a hint there")       \
     /* Partition transfer. */                                                                      \

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "tests/sim/check/counter.h"
+#include "tests/sim/check/fallbacks.h"
 #include "tests/sim/sim.h"
 
 enum { TEXT_SIZE_MAX = 1 << 20, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
@@ -228,6 +229,7 @@ void check_run(struct sim *sim)
     collections_check(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         invariants_check_transfers(sim, i);
+        fallbacks_check(sim, i);
     }
     for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
         const struct sim_key *key = &sim->workload.keys[i];

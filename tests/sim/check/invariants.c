@@ -13,6 +13,7 @@
 #include "tests/lib/fakes/memory.h"
 #include "tests/sim/check/backups.h"
 #include "tests/sim/check/due.h"
+#include "tests/sim/check/fallbacks.h"
 #include "tests/sim/check/pages.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/tombstones.h"
@@ -347,6 +348,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
     struct quorum_stats stats;
     quorum_stats(quorum, &stats);
     hints_on_stats(sim, node, &stats);
+    fallbacks_check(sim, node);
     const struct {
         uint64_t count;
         enum mark mark;

@@ -58,6 +58,5 @@ void place_init_regions(struct place *place, const struct ring_member *members,
     size_t column = table->partitions_count * sizeof(uint16_t);
     *place = *table;
     place->replicas = copy_of(table->replicas, column * table->replicas_count);
-    place->fallbacks = copy_of(table->fallbacks, column * table->fallbacks_count);
     place->names = copy_of(table->names, table->members_count * sizeof(table->names[0]));
 }

@@ -3,6 +3,7 @@
 #include "ring/host.h"
 
 #include "base/prng.h"
+#include "ring/fallbacks.h"
 #include "tests/lib/fakes/change_fake.h"
 #include "tests/lib/unit.h"
 
@@ -139,8 +140,7 @@ static void check_loads(const struct cluster *cluster, const struct place *place
 static void check_limits(const struct cluster *cluster, const struct place *place)
 {
     for (uint32_t p = 0; p < cluster->partitions_count; p++) {
-        unsigned on_host[HOSTS_MAX] = {0}, in_rack[RACKS_MAX] = {0}, count;
-        const uint16_t *fallbacks = place_fallbacks(place, p, &count);
+        unsigned on_host[HOSTS_MAX] = {0}, in_rack[RACKS_MAX] = {0};
         for (unsigned i = 0; i < cluster->replicas; i++) {
             unsigned h = cluster->host_of[place_replicas(place, p)[i]];
             on_host[h]++;
@@ -148,13 +148,10 @@ static void check_limits(const struct cluster *cluster, const struct place *plac
             ck_assert_uint_le(on_host[h], cluster->host_limit);
             ck_assert_uint_le(in_rack[cluster->hosts[h].rack], cluster->rack_limit);
         }
-        for (unsigned i = 0; i < count && cluster->host_limit == 1; i++) {
-            ck_assert_uint_eq(on_host[cluster->host_of[fallbacks[i]]]++, 0);
-        }
     }
 }
 
-TEST(replicas_and_fallbacks_share_a_host_only_if_there_are_too_few)
+TEST(replicas_share_a_host_only_if_there_are_too_few)
 {
     for (uint64_t seed = 1; seed <= 1500; seed++) {
         struct prng prng;
@@ -339,14 +336,14 @@ TEST(a_fallback_for_hints_has_a_host_to_itself)
     first(&now, 3, 3);
     settle(&now, request_for(CHANGE_JOIN, "n1+1", 3));
     struct fallback_index index;
-    configuration_index_fallbacks(&now, &index);
-    ck_assert_uint_eq(configuration_fallbacks(&index, 0, chosen, ARRAY_COUNT(chosen)), 0);
+    fallbacks_index(&now, &index);
+    ck_assert_uint_eq(fallbacks_choose(&index, 0, chosen, ARRAY_COUNT(chosen)), 0);
     settle(&now, request_for(CHANGE_JOIN, "n4", 3));
     settle(&now, request_for(CHANGE_JOIN, "n5", 2));
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         unsigned hosts = 0;
-        configuration_index_fallbacks(&now, &index);
-        ck_assert_uint_eq(configuration_fallbacks(&index, p, chosen + 3, 4), 2);
+        fallbacks_index(&now, &index);
+        ck_assert_uint_eq(fallbacks_choose(&index, p, chosen + 3, 4), 2);
         memcpy(chosen, now.partitions[p].new.members, 3 * sizeof(chosen[0]));
         for (unsigned i = 0; i < 5; i++) {
             hosts |= 1U << (now.members[chosen[i]].ring.name[1] - '1');
@@ -356,8 +353,7 @@ TEST(a_fallback_for_hints_has_a_host_to_itself)
     configuration_release(&now);
 }
 
-UNIT_MAIN(a_name_says_on_which_host_a_member_runs,
-          replicas_and_fallbacks_share_a_host_only_if_there_are_too_few,
+UNIT_MAIN(a_name_says_on_which_host_a_member_runs, replicas_share_a_host_only_if_there_are_too_few,
           a_host_joins_and_leaves_as_a_whole,
           further_members_take_their_partitions_from_their_own_host,
           the_name_of_a_host_stands_for_its_members, a_fallback_for_hints_has_a_host_to_itself)

@@ -214,34 +214,6 @@ static void check_replicas(const struct shape *shape, const struct place *place)
     }
 }
 
-/* Fallbacks are distinct non-replicas, and unused racks come first. */
-static void check_fallbacks(const struct shape *shape, const struct place *place)
-{
-    unsigned others = shape->members_count - shape_replicas(shape),
-             replicas = shape_replicas(shape);
-
-    for (uint32_t p = 0; p < shape->partitions_count; p++) {
-        unsigned count = 0, holders[PLACE_N_MAX + PLACE_FALLBACKS_MAX];
-        bool used_before = false;
-        const uint16_t *fallbacks = place_fallbacks(place, p, &count);
-        CLAIM(count == MIN((unsigned)PLACE_FALLBACKS_MAX, others), "%u fallbacks", count);
-        for (unsigned i = 0; i < replicas; i++) {
-            holders[i] = place_replicas(place, p)[i];
-        }
-        for (unsigned i = 0; i < count; i++) {
-            bool used = false;
-            CLAIM(fallbacks[i] < shape->members_count, "no such member");
-            for (unsigned k = 0; k < replicas + i; k++) {
-                CLAIM(holders[k] != fallbacks[i], "a member twice");
-                used = used || same_rack(shape, holders[k], fallbacks[i]);
-            }
-            CLAIM(used || !used_before, "a new rack behind a used one");
-            used_before = used;
-            holders[replicas + i] = fallbacks[i];
-        }
-    }
-}
-
 static void check_loads(const struct shape *shape, const struct place *place)
 {
     uint32_t loads[MEMBERS_MAX], primaries[MEMBERS_MAX];
@@ -289,15 +261,6 @@ static void check_order(const struct shape *shape, const struct place *place,
     shape_place(&other, &shuffled, current);
     CLAIM(digest_of(shape, place) == digest_of(&shuffled, &other), "order matters");
     CLAIM(place_moves(place, &other) == 0, "order matters");
-    for (uint32_t p = 0; p < shape->partitions_count; p++) {
-        unsigned count = 0;
-        const uint16_t *here = place_fallbacks(place, p, &count);
-        const uint16_t *there = place_fallbacks(&other, p, &count);
-        for (unsigned i = 0; i < count; i++) {
-            CLAIM(strcmp(shape->members[here[i]].name, shuffled.members[there[i]].name) == 0,
-                  "order matters to fallbacks");
-        }
-    }
     place_release(&other);
 }
 
@@ -423,9 +386,6 @@ static void check_table(const struct shape *shape, const struct place *place,
                         const struct place *current, struct prng *prng)
 {
     check_replicas(shape, place);
-    if (current == NULL && !shape->uses_copysets) {
-        check_fallbacks(shape, place);
-    }
     check_loads(shape, place);
     if (prng_chance(prng, 4)) {
         check_order(shape, place, current, prng);
