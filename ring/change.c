@@ -297,6 +297,38 @@ static bool waits_for_leaver(const struct configuration *next, const struct chan
     return false;
 }
 
+static bool is_low(const struct change_facts *facts, uint16_t member)
+{
+    return facts->low != NULL && member < facts->members_count && facts->low[member];
+}
+
+/* Return whether a member is joining that can take over partitions from full members. */
+static bool has_joiner_with_room(const struct configuration *next, const struct change_facts *facts)
+{
+    for (uint16_t i = 0; i < next->members_count; i++) {
+        if (configured_member_is_new(&next->members[i]) && facts->room != NULL &&
+            facts->room[i] > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return whether the move waits for a new replica whose disk has filled since it began. */
+static bool waits_for_space(const struct change_facts *facts,
+                            const struct configured_partition *partition,
+                            const struct change_report *report)
+{
+    for (unsigned i = 0; i < partition->new.count; i++) {
+        uint16_t member = partition->new.members[i];
+        if (is_low(facts, member) && !configured_set_has(&partition->old, member) &&
+            (report->joined >> i & 1) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Start a move that drops the replicas that can never accept a handoff, and return whether there
  * are any. A leaving replica hands off to every replica, so these would block it. Replacements are
  * added later, because a member cannot rejoin a partition that it is still leaving. */
@@ -331,11 +363,16 @@ static bool is_moving(const struct configured_partition *partition)
 /* Advance each move by one stage where the reports allow it. Return whether any move advanced. */
 static bool advance(struct configuration *next, const struct change_facts *facts)
 {
+    /* Without a joiner, a move keeps waiting for space. Its rollback would free the space that
+     * lets the same move begin again. */
+    bool avoids_full = has_joiner_with_room(next, facts);
     bool changed = false;
 
     for (uint32_t p = 0; p < next->partitions_count; p++) {
         struct configured_partition *partition = &next->partitions[p];
-        if (partition->old.count > 0 && waits_for_leaver(next, facts, partition)) {
+        if (partition->old.count > 0 &&
+            (waits_for_leaver(next, facts, partition) ||
+             (avoids_full && waits_for_space(facts, partition, &facts->reports[p])))) {
             roll_back(partition, next->number); /* begin_moves picks new replicas. */
             changed = true;
         } else if (partition->old.count > 0 &&
@@ -584,10 +621,6 @@ static bool begin_moves(const struct configuration *now, struct configuration *n
     uint32_t room[CONFIGURATION_MEMBERS_MAX];
     bool changed = false;
 
-    next->target_digest = 0;
-    if (next->uses_copysets) {
-        change_target_record(next, target);
-    }
     count_room(now, next, facts, room);
     uint32_t starting = MIN(budget, count_startable(next, target, room));
     uint32_t fair = (change_moving(next) + starting) / count_senders(next, target);
@@ -595,8 +628,22 @@ static bool begin_moves(const struct configuration *now, struct configuration *n
     for (unsigned i = 0; i < ARRAY_COUNT(most) && !next->paused; i++) {
         changed = begin_moves_limited(next, room, target, most[i], &budget, incoming) || changed;
     }
-    next->copies = change_copies_left(next, target);
     return changed;
+}
+
+/* Record `target` and the copies that remain, and start its moves. Return whether that is worth a
+ * configuration. */
+static bool follow_target(const struct configuration *now, struct configuration *next,
+                          const struct change_facts *facts, const struct fitted_target *target)
+{
+    next->target_digest = 0;
+    if (next->uses_copysets) {
+        change_target_record(next, target);
+    }
+    bool changed = begin_moves(now, next, facts, &target->table);
+    next->copies = MAX(change_copies_left(next, &target->table), target->awaited_copies);
+    /* A change also ends when its last moves are given up for lack of space. */
+    return changed || (now->copies > 0 && next->copies == 0);
 }
 
 /* Apply `request` if it is valid and not blocked. Return whether `next` changed. */
@@ -664,13 +711,13 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
     changed |= advance(&result, facts);
     changed |= update_members(&result, facts);
     if (changed || move_budget(&result) > 0) {
-        struct place target;
-        if (!change_target(&result, facts->planner, &target)) {
+        struct fitted_target target;
+        if (!change_target_fit(&result, facts->room, facts->planner, &target)) {
             configuration_release(&result);
             return false;
         }
-        changed |= begin_moves(now, &result, facts, &target);
-        place_release(&target);
+        changed |= follow_target(now, &result, facts, &target);
+        place_release(&target.table);
     }
     changed = changed || (change_moving(&result) == 0 && is_stable(&result, facts) &&
                           generation_next(&result, &facts->generation));

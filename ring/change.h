@@ -46,6 +46,10 @@ struct change_facts {
     /* Per member: how many more partitions fit on its disk, including those now moving to it. NULL:
      * unlimited. */
     const uint32_t *partitions_fit;
+    /* For change_target_fit, with CONFIGURATION_MEMBERS_MAX entries. Unlike in `partitions_fit`, a
+     * member that has not reported its disk has room: it is awaited, not avoided. May be NULL. */
+    const uint32_t *room;
+    const bool *low; /* Per member: it is below disk-reserve, and copies nothing. NULL: none is. */
     struct generation_facts generation;
     /* These two cover all members that are not removed, including routers. */
     uint8_t common_level;    /* The feature level that all support; 0 unless all are live. */

@@ -36,17 +36,20 @@ static void table_of(const struct configuration *configuration, struct place *ta
     }
 }
 
-static void compute_target(const struct configuration *configuration, struct place_budget *budget,
-                           struct place *target)
+/* `is_full` is NULL for the usual target. For a direct one, it has an entry for each member. */
+static void compute_target(const struct configuration *configuration, const bool *is_full,
+                           struct place_budget *budget, struct place *target)
 {
     struct ring_member *ring = mem_alloc_zero(configuration->members_count, sizeof(*ring));
     uint16_t *index = mem_alloc_zero(configuration->members_count, sizeof(*index));
+    bool active_is_full[CONFIGURATION_MEMBERS_MAX];
     unsigned count = 0;
     struct place table;
 
     for (uint16_t i = 0; i < configuration->members_count; i++) {
         if (configuration->members[i].status == MEMBER_ACTIVE) {
             index[count] = i;
+            active_is_full[count] = is_full != NULL && is_full[i];
             ring[count++] = configuration->members[i].ring;
         }
     }
@@ -56,6 +59,7 @@ static void compute_target(const struct configuration *configuration, struct pla
                                       .n = configuration->n,
                                       .regions = configuration->regions,
                                       .uses_copysets = configuration->uses_copysets,
+                                      .is_full = is_full != NULL ? active_is_full : NULL,
                                       .budget = budget};
     place_init_regions(target, ring, count, &rules, &table);
     place_release(&table);
@@ -66,8 +70,9 @@ static void compute_target(const struct configuration *configuration, struct pla
     mem_free(index);
 }
 
-/* Return a digest, which is never 0, of all that the planner reads besides the current table. */
-static uint64_t digest_input(const struct configuration *configuration)
+/* Return a digest, which is never 0, of all that the planner reads besides the current table and
+ * the disks. It is even for a direct target, which version 2.1 therefore takes for outdated. */
+static uint64_t digest_input(const struct configuration *configuration, bool is_direct)
 {
     struct buf text;
 
@@ -85,14 +90,38 @@ static uint64_t digest_input(const struct configuration *configuration)
     }
     uint64_t digest = hash_xxh3(buf_bytes(&text));
     buf_release(&text);
-    return digest | 1;
+    return is_direct ? (digest | 1) << 1 : digest | 1;
+}
+
+bool change_target_is_direct(const struct configuration *configuration)
+{
+    return configuration->target_digest != 0 && configuration->target_digest % 2 == 0;
+}
+
+/* Add to counts[m] the moves to member m that have yet to begin for `target`. Return their sum. */
+static uint32_t count_pending(const struct configuration *configuration, const struct place *target,
+                              uint32_t *counts)
+{
+    uint32_t sum = 0;
+
+    for (uint32_t p = 0; p < configuration->partitions_count; p++) {
+        const uint16_t *replicas = place_replicas(target, p);
+        for (unsigned i = 0; i < target->replicas_count; i++) {
+            if (!configured_set_has(&configuration->partitions[p].new, replicas[i])) {
+                counts[replicas[i]]++;
+                sum++;
+            }
+        }
+    }
+    return sum;
 }
 
 /* The record comes from a peer or from the disk. If it named a member that is leaving, that member
  * could be retired, and the next configuration would be malformed. */
 static bool record_holds(const struct configuration *configuration)
 {
-    bool holds = configuration->target_digest == digest_input(configuration);
+    bool holds = configuration->target_digest ==
+                 digest_input(configuration, change_target_is_direct(configuration));
 
     for (uint32_t p = 0; p < configuration->partitions_count && holds; p++) {
         const struct configured_set *set = &configuration->partitions[p].target;
@@ -120,18 +149,24 @@ struct planning {
     struct fiber *fiber;
     struct place_budget budget;
     struct configuration input;
+    bool *is_full; /* Owned; as for compute_target. */
     struct planned result;
     bool is_done;
 };
 
 /* Return a digest, which is never 0, of all that compute_target reads. */
-static uint64_t digest_input_and_table(const struct configuration *configuration)
+static uint64_t digest_input_and_table(const struct configuration *configuration,
+                                       const bool *is_full)
 {
     struct place table;
 
     table_of(configuration, &table);
-    const uint64_t rest[] = {digest_input(configuration), table.uses_copysets, table.members_count,
-                             table.replicas_count};
+    uint64_t disks = 0;
+    if (is_full != NULL) {
+        disks = hash_xxh3((struct bytes){(const uint8_t *)is_full, configuration->members_count});
+    }
+    const uint64_t rest[] = {digest_input(configuration, is_full != NULL), disks,
+                             table.uses_copysets, table.members_count, table.replicas_count};
     size_t size = sizeof(uint16_t) * table.partitions_count * table.replicas_count;
     uint64_t digest = hash_xxh3_2((struct bytes){(const uint8_t *)rest, sizeof(rest)},
                                   (struct bytes){(const uint8_t *)table.replicas, size});
@@ -148,12 +183,14 @@ static void run_planning(void *context)
 {
     struct planning *planning = context;
 
-    compute_target(&planning->input, &planning->budget, &planning->result.target);
+    compute_target(&planning->input, planning->is_full, &planning->budget,
+                   &planning->result.target);
     planning->is_done = true;
     fiber_suspend(planning->fiber);
 }
 
-static struct planning *planning_new(const struct configuration *configuration, uint64_t digest)
+static struct planning *planning_new(const struct configuration *configuration, const bool *is_full,
+                                     uint64_t digest)
 {
     struct planning *planning = mem_alloc_zero(1, sizeof(*planning));
 
@@ -161,6 +198,10 @@ static struct planning *planning_new(const struct configuration *configuration, 
     planning->budget.on_exhausted = end_slice;
     planning->result.digest = digest;
     configuration_copy(&planning->input, configuration, 0);
+    if (is_full != NULL) {
+        size_t size = configuration->members_count * sizeof(*is_full);
+        planning->is_full = memcpy(mem_alloc(size), is_full, size);
+    }
     return planning;
 }
 
@@ -178,6 +219,7 @@ static void run_slice(struct planner *planner)
         planner->running = NULL;
         fiber_free(planning->fiber);
         configuration_release(&planning->input);
+        mem_free(planning->is_full);
         mem_free(planning);
     }
 }
@@ -198,16 +240,19 @@ static bool copy_result(const struct planner *planner, uint64_t digest, struct p
 
 /* The caller that started the running computation may not call again. Every call therefore
  * continues that computation, even if it needs another target. */
-static bool plan_in_slices(const struct configuration *configuration, struct planner *planner,
-                           struct place *target)
+static bool plan_in_slices(const struct configuration *configuration, const bool *is_full,
+                           struct planner *planner, struct place *target)
 {
-    uint64_t digest = digest_input_and_table(configuration);
-
+    if (planner == NULL) {
+        compute_target(configuration, is_full, NULL, target);
+        return true;
+    }
+    uint64_t digest = digest_input_and_table(configuration, is_full);
     if (copy_result(planner, digest, target)) {
         return true;
     }
     if (planner->running == NULL) {
-        planner->running = planning_new(configuration, digest);
+        planner->running = planning_new(configuration, is_full, digest);
     }
     run_slice(planner);
     bool is_ready = copy_result(planner, digest, target);
@@ -228,15 +273,29 @@ void planner_release(struct planner *planner)
 
 /* -- The target and the shares. */
 
-bool change_target(const struct configuration *configuration, struct planner *planner,
-                   struct place *target)
+/* Return whether a direct target has moves to begin, and none of them leads to a full member. */
+static bool can_continue(const struct configuration *configuration, const struct place *target,
+                         const uint32_t *room)
+{
+    uint32_t pending[CONFIGURATION_MEMBERS_MAX] = {0};
+
+    if (count_pending(configuration, target, pending) == 0) {
+        return false;
+    }
+    for (unsigned m = 0; m < configuration->members_count; m++) {
+        if (pending[m] > 0 && room != NULL && room[m] == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Set *target to the recorded target. Return false, with nothing to free, if none holds. */
+static bool read_record(const struct configuration *configuration, const uint32_t *room,
+                        struct place *target)
 {
     if (!record_holds(configuration)) {
-        if (planner != NULL) {
-            return plan_in_slices(configuration, planner, target);
-        }
-        compute_target(configuration, NULL, target);
-        return true;
+        return false;
     }
     unsigned count = configuration->partitions[0].target.count;
     target_init(target, configuration->partitions_count, count);
@@ -244,17 +303,88 @@ bool change_target(const struct configuration *configuration, struct planner *pl
         memcpy(&target->replicas[p * count], configuration->partitions[p].target.members,
                count * sizeof(uint16_t));
     }
+    if (change_target_is_direct(configuration) && !can_continue(configuration, target, room)) {
+        place_release(target);
+        return false;
+    }
     return true;
 }
 
-void change_target_record(struct configuration *configuration, const struct place *target)
+/* Return whether the usual target in `fitted` must give way to a direct one. If so, also decide
+ * whether the change must still wait for the usual one afterwards. */
+static bool needs_direct(const struct configuration *configuration, const uint32_t *room,
+                         struct fitted_target *fitted)
 {
-    ASSERT(target->replicas_count <= CONFIGURATION_REPLICAS_MAX);
-    configuration->target_digest = digest_input(configuration);
+    uint32_t pending[CONFIGURATION_MEMBERS_MAX] = {0};
+    uint32_t copies = count_pending(configuration, &fitted->table, pending);
+    bool is_reshaping = configuration->uses_copysets && !configuration->settled_uses_copysets;
+    bool fits = true, has_joiner = false, is_awaited = is_reshaping;
+
+    for (unsigned m = 0; m < configuration->members_count; m++) {
+        const struct configured_member *member = &configuration->members[m];
+        fits &= pending[m] <= room[m];
+        has_joiner |= configured_member_is_new(member);
+        if (configured_member_stores(member)) {
+            bool must_grow = member->ring.weight > member->settled;
+            bool must_shrink = member->ring.weight < member->settled;
+            is_awaited |= must_shrink || (must_grow && pending[m] > room[m]);
+        }
+    }
+    /* Reshaping changes no load, so a direct target would do nothing for it. */
+    if (fits || (is_reshaping && !has_joiner)) {
+        return false;
+    }
+    fitted->awaited_copies = is_awaited ? copies : 0;
+    return true;
+}
+
+bool change_target_fit(const struct configuration *configuration, const uint32_t *room,
+                       struct planner *planner, struct fitted_target *target)
+{
+    struct fitted_target fitted = {0};
+
+    if (read_record(configuration, room, &fitted.table)) {
+        fitted.is_direct = change_target_is_direct(configuration);
+    } else if (!plan_in_slices(configuration, NULL, planner, &fitted.table)) {
+        return false;
+    }
+    if (room != NULL && !fitted.is_direct && needs_direct(configuration, room, &fitted)) {
+        bool is_full[CONFIGURATION_MEMBERS_MAX] = {false};
+        for (unsigned m = 0; m < configuration->members_count; m++) {
+            is_full[m] = room[m] == 0;
+        }
+        place_release(&fitted.table);
+        fitted.is_direct = true;
+        if (!plan_in_slices(configuration, is_full, planner, &fitted.table)) {
+            return false;
+        }
+    }
+    *target = fitted;
+    return true;
+}
+
+bool change_target(const struct configuration *configuration, struct planner *planner,
+                   struct place *target)
+{
+    struct fitted_target fitted;
+
+    if (!change_target_fit(configuration, NULL, planner, &fitted)) {
+        return false;
+    }
+    *target = fitted.table;
+    return true;
+}
+
+void change_target_record(struct configuration *configuration, const struct fitted_target *target)
+{
+    const struct place *table = &target->table;
+
+    ASSERT(table->replicas_count <= CONFIGURATION_REPLICAS_MAX);
+    configuration->target_digest = digest_input(configuration, target->is_direct);
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         struct configured_set *set = &configuration->partitions[p].target;
-        *set = (struct configured_set){.count = (uint8_t)target->replicas_count};
-        memcpy(set->members, place_replicas(target, p), set->count * sizeof(uint16_t));
+        *set = (struct configured_set){.count = (uint8_t)table->replicas_count};
+        memcpy(set->members, place_replicas(table, p), set->count * sizeof(uint16_t));
     }
 }
 

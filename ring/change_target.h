@@ -4,6 +4,11 @@
  * to it. With copysets, a plan from a half-finished change could lead somewhere else. So the
  * configuration records the target, which holds until the members or the rules change.
  *
+ * The usual target ignores disk space, and with copysets a join also moves partitions between old
+ * members. If those moves do not fit, a direct target (ring/direct.h) takes its place. That one
+ * holds only while it has moves to begin, and none of them leads to a full member. The usual target
+ * is then tried again, so loads that had to stay uneven are corrected once there is space.
+ *
  * In a large cluster, computing a target takes too long for one step of the event loop. A planner
  * therefore computes it on a fiber, one slice in each call, and keeps the latest results. It works
  * on one target at a time, which bounds its memory. Pure. */
@@ -41,9 +46,26 @@ void planner_release(struct planner *planner);
  * the call in a later step. If `planner` is NULL, the call does all the work and returns true. */
 bool change_target(const struct configuration *configuration, struct planner *planner,
                    struct place *target);
-/* Record the result of change_target for `configuration` in it. The record is encoded only if the
- * configuration uses copysets. */
-void change_target_record(struct configuration *configuration, const struct place *target);
+
+/* A target that takes disk space into account. */
+struct fitted_target {
+    struct place table; /* As from change_target. The caller frees it. */
+    bool is_direct;
+    /* Not 0 if the table falls short of what the operator has asked for, such as a share for a new
+     * member that is itself full. The number is that of the copies that the usual target needs. */
+    uint32_t awaited_copies;
+};
+
+/* Like change_target, but choose a direct target if the usual one does not fit. `room` says for
+ * each member how many more partitions fit on its disk, including those now moving to it. NULL
+ * means that all disks have room. */
+bool change_target_fit(const struct configuration *configuration, const uint32_t *room,
+                       struct planner *planner, struct fitted_target *target);
+/* Record the result of change_target_fit for `configuration` in it. The record is encoded only if
+ * the configuration uses copysets. */
+void change_target_record(struct configuration *configuration, const struct fitted_target *target);
+/* Return whether the recorded target is a direct one, which more disk space may improve. */
+bool change_target_is_direct(const struct configuration *configuration);
 /* Write each member's fair share of partitions, rounded up, to `fair`, which must be zeroed and
  * have an entry for each member. Return the number of members that have a share. */
 unsigned change_target_shares(const struct configuration *configuration, uint32_t *fair);

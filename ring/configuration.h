@@ -118,6 +118,12 @@ static inline bool configured_member_stores(const struct configured_member *memb
     return member->status == MEMBER_ACTIVE && !configured_member_is_router(member);
 }
 
+/* Return whether a member stores data, and has joined in the change that is in progress. */
+static inline bool configured_member_is_new(const struct configured_member *member)
+{
+    return configured_member_stores(member) && member->settled == 0;
+}
+
 /* Return whether a member stores data and is in `region`. NULL stands for all regions. */
 static inline bool configured_member_stores_in(const struct configured_member *member,
                                                const char *region)

@@ -1,6 +1,7 @@
 #include "ring/place.h"
 
 #include "ring/adjust.h"
+#include "ring/direct.h"
 #include "ring/layout.h"
 #include "ring/plan.h"
 
@@ -8,8 +9,9 @@
 
 enum { COPYSETS_MEMBERS_MIN = 6 }; /* In a smaller cluster, no member has over four partners. */
 
-/* Choose the replicas of all partitions. */
-static void run_plan(struct plan *plan, bool uses_copysets, const struct place *current)
+/* Choose the replicas of all partitions. `is_full` is NULL, or has the plan's order. */
+static void run_plan(struct plan *plan, bool uses_copysets, const bool *is_full,
+                     const struct place *current)
 {
     plan->has_copysets =
         uses_copysets && plan->replicas_count > 1 &&
@@ -18,7 +20,9 @@ static void run_plan(struct plan *plan, bool uses_copysets, const struct place *
     if (current != NULL) {
         plan_keep(plan, current);
     }
-    if (plan->has_copysets && (current == NULL || !current->uses_copysets)) {
+    if (is_full != NULL) {
+        direct_plan(plan, is_full);
+    } else if (plan->has_copysets && (current == NULL || !current->uses_copysets)) {
         layout_plan(plan);
     }
     if (plan->has_copysets && !plan_is_complete(plan)) {
@@ -48,7 +52,15 @@ static void place_members(struct place *place, const struct ring_member *members
     }
     plan_init(&plan, storing, storing_count, partitions_count, n);
     plan.budget = rules->budget;
-    run_plan(&plan, rules->uses_copysets, current);
+    bool *is_full = NULL;
+    if (rules->is_full != NULL) {
+        is_full = mem_alloc_zero(storing_count, sizeof(*is_full));
+        for (unsigned m = 0; m < storing_count; m++) {
+            is_full[m] = rules->is_full[index[plan.members[m] - storing]];
+        }
+    }
+    run_plan(&plan, rules->uses_copysets, is_full, current);
+    mem_free(is_full);
 
     size_t vnodes = (size_t)partitions_count * plan.replicas_count;
     *place = (struct place){

@@ -47,6 +47,9 @@ struct place_rules {
     unsigned n;
     struct region_counts regions;
     bool uses_copysets;
+    /* NULL, or for each member whether its disk is full. The table is then that of ring/direct.h,
+     * which keeps the limits of hosts and racks, but neither few partners nor exact shares. */
+    const bool *is_full;
     struct place_budget *budget; /* May be NULL. It does not affect the table. */
 };
 

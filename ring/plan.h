@@ -2,7 +2,7 @@
  *
  * Only ring/place.c uses this module. Members are numbered in name order, so the result does not
  * depend on the input order. The steps are plan_init, plan_keep (if a current table exists), those
- * of ring/layout.h and ring/adjust.h (with copysets), plan_fill, plan_balance,
+ * of ring/layout.h and ring/adjust.h (with copysets) or of ring/direct.h, plan_fill, plan_balance,
  * plan_balance_primaries and plan_release. Pure. */
 #pragma once
 

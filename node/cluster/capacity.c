@@ -97,6 +97,25 @@ void capacity_limits(const struct capacity *capacity, uint32_t *out)
     }
 }
 
+void capacity_room(const struct capacity *capacity, uint32_t *out)
+{
+    const struct member_table *members = capacity->members;
+
+    capacity_limits(capacity, out);
+    for (uint16_t i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
+        if (i >= members->count || member_table_has_left(members, i) ||
+            (i != members->self && !capacity->reports[i].is_known)) {
+            out[i] = UINT32_MAX;
+        }
+    }
+}
+
+void capacity_forget_member(struct capacity *capacity, uint16_t member)
+{
+    ASSERT(member_table_is_peer(capacity->members, member));
+    memset(&capacity->reports[member], 0, sizeof(capacity->reports[member]));
+}
+
 /* Compaction makes sizes fluctuate, so the result has hysteresis: it returns to CAPACITY_ALL only
  * when the handoff has ended. `incoming` is set only if the result depends on it. */
 static enum capacity_fit next_fit(struct capacity *capacity, uint64_t available, uint64_t each,
@@ -158,6 +177,7 @@ void capacity_on_report(struct capacity *capacity, uint16_t member, uint64_t use
     const uint64_t max_mb = (UINT64_MAX >> 20) / CONFIGURATION_MEMBERS_MAX; /* Sums cannot wrap. */
 
     ASSERT(member_table_is_peer(capacity->members, member));
+    capacity->reports[member].is_known = true;
     capacity->reports[member].used_bytes = MIN(used_mb, max_mb) << 20;
     capacity->reports[member].available_bytes =
         available_mb > max_mb ? UINT64_MAX : available_mb << 20;

@@ -26,6 +26,7 @@ struct capacity {
     enum capacity_fit fit; /* As last logged. */
     struct {
         uint64_t available_bytes, used_bytes; /* Both are 0 until the member reports them. */
+        bool is_known;
     } reports[CONFIGURATION_MEMBERS_MAX];
     uint32_t incoming[CONFIGURATION_MEMBERS_MAX]; /* The cache of capacity_incoming. */
     uint64_t incoming_number;                     /* The configuration of that cache. */
@@ -47,6 +48,11 @@ uint64_t capacity_partition_bytes(const struct capacity *capacity);
 uint32_t capacity_incoming(struct capacity *capacity, uint16_t member);
 /* Write, for each member, how many more partitions fit on its disk. */
 void capacity_limits(const struct capacity *capacity, uint32_t *out);
+/* Like capacity_limits, for choosing a target: write CONFIGURATION_MEMBERS_MAX entries, which are
+ * UINT32_MAX for a member that has not reported its disk, or has yet to join. */
+void capacity_room(const struct capacity *capacity, uint32_t *out);
+/* Forget the report of a member whose index passes to a new member. */
+void capacity_forget_member(struct capacity *capacity, uint16_t member);
 /* Log a warning when new shell statistics show that this node's incoming partitions do not fit. */
 void capacity_on_stats(struct capacity *capacity);
 /* Record the figures in a member's PING, in MiB. An absurd `available_mb` means unlimited. */

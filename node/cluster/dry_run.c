@@ -24,6 +24,25 @@ static bool share_rack(const struct configuration *configuration, unsigned a, un
     return strcmp(configuration->members[a].ring.rack, configuration->members[b].ring.rack) == 0;
 }
 
+/* Set *target to the table with which the change would end. Return false as change_target does. */
+static bool find_target(const struct dry_run *dry_run, const struct configuration *next,
+                        struct place *target)
+{
+    uint32_t room[CONFIGURATION_MEMBERS_MAX];
+    struct fitted_target fitted;
+
+    capacity_room(dry_run->capacity, room);
+    if (!change_target_fit(next, room, dry_run->planner, &fitted)) {
+        return false;
+    }
+    if (fitted.awaited_copies > 0) {
+        place_release(&fitted.table);
+        return change_target(next, dry_run->planner, target);
+    }
+    *target = fitted.table;
+    return true;
+}
+
 /* Return false, with nothing to release, if the planner needs further slices. */
 static bool forecast_init(struct forecast *forecast, const struct dry_run *dry_run,
                           const struct change_request *request)
@@ -31,7 +50,7 @@ static bool forecast_init(struct forecast *forecast, const struct dry_run *dry_r
     const struct configuration *latest = &dry_run->topology->latest;
 
     change_preview(latest, request, &forecast->next);
-    if (!change_target(&forecast->next, dry_run->planner, &forecast->target)) {
+    if (!find_target(dry_run, &forecast->next, &forecast->target)) {
         configuration_release(&forecast->next);
         return false;
     }

@@ -287,7 +287,7 @@ void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member)
 {
     ASSERT(member_table_is_peer(heartbeat->members, member));
     actor_gc_on_state(heartbeat->actor_gc, member, 0);
-    capacity_on_report(heartbeat->capacity, member, 0, 0);
+    capacity_forget_member(heartbeat->capacity, member);
     heartbeat->peers[member].named_master = 0;
     clock_skew_forget_member(heartbeat->clock_skew, member);
 }

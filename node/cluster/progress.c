@@ -265,7 +265,8 @@ void progress_on_tick(struct progress_tracker *progress)
     if (eta_s != 0 && env->now.ns >= progress->recount_ns) {
         count_expected(progress);
     }
-    if (progress->topology->latest.copies > 0 &&
+    const struct configuration *latest = &progress->topology->latest;
+    if ((latest->copies > 0 || change_target_is_direct(latest)) &&
         node_env_since_ms(env, progress->rechecked_ns) >= RECHECK_MS) {
         progress->rechecked_ns = env->now.ns;
         node_env_mark(env, DIRTY_PROPOSAL);

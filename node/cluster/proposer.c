@@ -125,8 +125,9 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
 {
     const struct configuration *latest = &proposer->topology->latest;
     bool live[CONFIGURATION_MEMBERS_MAX], dead[CONFIGURATION_MEMBERS_MAX];
-    bool full[CONFIGURATION_MEMBERS_MAX];
+    bool full[CONFIGURATION_MEMBERS_MAX], low[CONFIGURATION_MEMBERS_MAX];
     uint32_t epochs[CONFIGURATION_MEMBERS_MAX], limits[CONFIGURATION_MEMBERS_MAX];
+    uint32_t room[CONFIGURATION_MEMBERS_MAX];
     struct change_facts facts = {
         .members_count = proposer->members->count,
         .live = live,
@@ -135,6 +136,8 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         .dead = dead,
         .full = full,
         .partitions_fit = limits,
+        .room = room,
+        .low = low,
         .common_level = feature_levels_common(proposer->topology->levels),
         .all_have_stored = progress_count_unstored(proposer->progress, false /* only_live */) == 0,
         .planner = proposer->planner,
@@ -152,6 +155,7 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         epochs[i] = quorum_store_epoch(proposer->env->quorum, i);
         dead[i] = is_dead(proposer, i);
         full[i] = disk_space_of(proposer->disk_space, i) == DISK_SPACE_FULL;
+        low[i] = disk_space_of(proposer->disk_space, i) != DISK_SPACE_OK;
         is_pristine = is_pristine && epochs[i] == 0;
     }
     actor_gc_facts(proposer->actor_gc, &facts.generation);
@@ -159,6 +163,12 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         return false;
     }
     capacity_limits(proposer->capacity, limits);
+    capacity_room(proposer->capacity, room);
+    for (uint16_t i = 0; i < facts.members_count; i++) {
+        if (low[i]) { /* A member announces its level at once, but its free space only later. */
+            limits[i] = room[i] = 0;
+        }
+    }
     topology_complete(proposer->topology);
     uint64_t deferrals = proposer->planner->deferrals;
     if (!change_next(latest, &facts, request, &next)) {

@@ -190,6 +190,72 @@ TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(the_estimate_includes_large_partitions_that_have_not_begun,
+static void report_free_space(struct cluster *cluster, unsigned index, uint64_t free_bytes)
+{
+    const struct shell_stats stats = {.disk_free_bytes = free_bytes};
+
+    cluster_deliver(cluster, index, &(struct event){.type = EVENT_STATS, .stats = &stats});
+}
+
+static uint32_t load_of(const struct cluster *cluster, unsigned index)
+{
+    uint32_t loads[CONFIGURATION_MEMBERS_MAX] = {0};
+
+    place_loads(&cluster->hosts[0].core->topology.place, loads, NULL);
+    return loads[index];
+}
+
+static void await_end_of_moves(struct cluster *cluster)
+{
+    for (unsigned s = 0; s < 5 || is_moving(cluster); s++) {
+        ck_assert_uint_lt(s, 60);
+        cluster_run(cluster, NS_PER_SECOND);
+    }
+}
+
+/* The disks fill before the first move, or while the old members copy from each other. */
+TEST(a_join_ends_although_all_old_members_become_full)
+{
+    enum { OLD = 6, KEYS = 1000, SHARE = 64 * 3 / 7 };
+
+    for (unsigned full_after_s = 0; full_after_s <= 6; full_after_s += 3) {
+        struct cluster cluster;
+        cluster_init(&cluster, OLD + 1);
+        cluster_set_members(&cluster, OLD);
+        cluster.options->partitions = 64;
+        cluster.options->transfer_bytes_per_second = 16 * 1024;
+        cluster.now_ns = NS_PER_SECOND;
+        for (unsigned i = 0; i < OLD; i++) {
+            cluster_start(&cluster, i);
+        }
+        cluster_run(&cluster, 2 * NS_PER_SECOND);
+        for (unsigned i = 0; i < OLD; i++) {
+            report_free_space(&cluster, i, 1ULL << 40);
+        }
+        fill(&cluster, "key", KEYS, 1000);
+        join_last(&cluster);
+        cluster_run(&cluster, NS_PER_MS);
+        report_free_space(&cluster, OLD, 1ULL << 40);
+        cluster_run(&cluster, full_after_s * NS_PER_SECOND);
+        ck_assert_uint_lt(load_of(&cluster, OLD), SHARE);
+        for (unsigned i = 0; i < OLD; i++) {
+            report_free_space(&cluster, i, cluster.options->disk_reserve_bytes / 2);
+        }
+        await_end_of_moves(&cluster);
+        ck_assert_uint_ge(load_of(&cluster, OLD), SHARE);
+        for (unsigned i = 0; i < OLD; i++) {
+            report_free_space(&cluster, i, 1ULL << 40);
+        }
+        await_end_of_moves(&cluster);
+        for (unsigned i = 0; i <= OLD; i++) {
+            ck_assert_uint_ge(load_of(&cluster, i), SHARE);
+        }
+        ck_assert_int_eq(cluster_call(&cluster, 0, 0, "DBSIZE").integer, KEYS);
+        cluster_release(&cluster);
+    }
+}
+
+UNIT_MAIN(a_join_ends_although_all_old_members_become_full,
+          the_estimate_includes_large_partitions_that_have_not_begun,
           the_estimate_follows_a_changing_rate, a_slow_join_takes_one_configuration_per_second,
           a_join_yields_to_the_clients_of_another_node_and_still_ends)
