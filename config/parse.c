@@ -195,13 +195,17 @@ enum err parse_initial_members(struct options *options, const char *value, struc
 
 const char *parse_format_members(const struct options *options, struct arena *arena)
 {
-    const char *text = "";
+    struct buf list;
+
+    buf_init(&list, SIZE_MAX);
     for (unsigned i = 0; i < options->members_count; i++) {
         const struct options_member *member = &options->members[i];
-        text = arena_printf(arena, "%s%s%s@%s%s%s weight=%u", text, i == 0 ? "" : ",", member->name,
-                            member->address, member->rack[0] == '\0' ? "" : " rack=", member->rack,
-                            member->weight);
+        buf_printf(&list, "%s%s@%s%s%s weight=%u", i == 0 ? "" : ",", member->name, member->address,
+                   member->rack[0] == '\0' ? "" : " rack=", member->rack, member->weight);
     }
+    buf_put_u8(&list, 0);
+    const char *text = arena_copy(arena, list.data, list.size);
+    buf_release(&list);
     return text;
 }
 

@@ -1,5 +1,6 @@
 #include "node/startup.h"
 
+#include "config/parse.h"
 #include "node/wiring.h"
 #include "quorum/record/meta.h"
 #include "quorum/recovery.h"
@@ -10,43 +11,6 @@
 #include <string.h>
 
 /* -- The configuration. */
-
-/* Once the membership has changed, `initial-members` only supplies addresses. The option may then
- * also name later members, so that one line serves all nodes when every address changes. Together
- * with `join`, it may name nodes that have left or have yet to join. */
-static bool initial_members_are_members(const struct options *options,
-                                        const struct configuration *configuration)
-{
-    for (unsigned i = 0; i < options->members_count; i++) {
-        if (configuration_find(configuration, options->members[i].name) < 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Dial each member alternately at its address in `initial-members` and at its configured one. An
- * entry gives the addresses of all members of its host. */
-static void use_initial_addresses(struct node *node)
-{
-    const struct options *options = &node->env.options;
-    char address[sizeof(node->links.peers[0].alternate)];
-
-    for (unsigned i = 0; i < options->members_count; i++) {
-        const struct options_member *listed = &options->members[i];
-        for (uint16_t m = 0; m < node->members.count; m++) {
-            const struct member_entry *member = &node->members.items[m];
-            if (m != node->members.self && host_is_same(listed->name, member->ring.name) &&
-                host_shift_address(listed->address,
-                                   host_member_index(member->ring.name) -
-                                       host_member_index(listed->name),
-                                   address, sizeof(address)) &&
-                strcmp(member->address, address) != 0) {
-                link_set_alternate(&node->links, m, address);
-            }
-        }
-    }
-}
 
 /* Return this node's index in `configuration`, or -1 after a fatal error. */
 static int check_configuration(struct node *node, const struct configuration *configuration)
@@ -59,15 +23,6 @@ static int check_configuration(struct node *node, const struct configuration *co
         return -1;
     }
     if (!feature_levels_load(&node->levels, configuration->required_level)) {
-        return -1;
-    }
-    if (env->options.join[0] == '\0' &&
-        !initial_members_are_members(&env->options, configuration)) {
-        node_env_fatal(env,
-                       "initial-members names a node that is not in the cluster of the data "
-                       "directory %s: list the members that `ringfort status` shows, or use a new "
-                       "data-dir",
-                       env->options.data_dir);
         return -1;
     }
     if (env->options.partitions != configuration->partitions_count &&
@@ -108,7 +63,7 @@ static void load_configuration(struct node *node, struct bytes encoded)
     if (node->env.state == NODE_STOPPED) {
         return;
     }
-    use_initial_addresses(node);
+    addresses_use_listed(&node->addresses);
     link_on_listening(&node->links, OK); /* The shell opens the port if there is a configuration. */
     wiring_create_quorum(node, node->startup.hash_seed);
     topology_seed_quorum(&node->topology);
@@ -225,6 +180,36 @@ static bool is_named(struct bytes name, const char *text)
     return bytes_equal(name, bytes_of(text));
 }
 
+/* Load a record whose name has a variable part. Any other name is left to the actor. */
+static void load_by_prefix(struct node *node, struct bytes name, struct bytes value)
+{
+    struct quorum *quorum = node->env.quorum;
+
+    if (name.size > 4 && is_named((struct bytes){name.data, 4}, HOLD_RECORD_PREFIX)) {
+        quorum_recover_hold(quorum, (struct bytes){name.data + 4, name.size - 4}, value);
+    } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, PINS_RECORD_PREFIX)) {
+        suspect_corruption(
+            node, quorum_recover_pins(quorum, (struct bytes){name.data + 4, name.size - 4}, value),
+            "the pinned dots of a partition");
+    } else if (addresses_is_record(name)) {
+        addresses_load(&node->addresses, name, value);
+    } else if (name.size == 9 && name.data[0] == 't') {
+        suspect_corruption(node, quorum_recover_votes(quorum, be64_at(name.data + 1), value),
+                           "the log of votes");
+    } else if (is_named(name, DURABILITY_SYNCED_EPOCHS_RECORD)) {
+        durability_load_synced_epochs(&node->durability, value);
+    } else if (name.size == 3 && !is_named(name, "hlc")) {
+        load_numbered(node, name.data[0], be16_at(name.data + 1), value);
+    } else if (name.size == 4 && name.data[0] == 'f') {
+        suspect_corruption(
+            node,
+            quorum_recover_range_tombstone(quorum, be16_at(name.data + 1), name.data[3], value),
+            "the record of a FLUSHALL");
+    } else if (!quorum_recover_kept_flush(quorum, name, value)) {
+        actor_load(&node->actor, name, value);
+    }
+}
+
 static void load_meta(struct node *node, struct bytes name, struct bytes value)
 {
     struct quorum *quorum = node->env.quorum;
@@ -269,17 +254,6 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         quorum_recover_rebuild_epoch(quorum, value);
     } else if (is_named(name, QUORUM_VOTE_EPOCH_RECORD)) {
         suspect_corruption(node, quorum_recover_vote_epoch(quorum, value), "the log of votes");
-    } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, HOLD_RECORD_PREFIX)) {
-        quorum_recover_hold(quorum, (struct bytes){name.data + 4, name.size - 4}, value);
-    } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, PINS_RECORD_PREFIX)) {
-        suspect_corruption(
-            node, quorum_recover_pins(quorum, (struct bytes){name.data + 4, name.size - 4}, value),
-            "the pinned dots of a partition");
-    } else if (name.size == 9 && name.data[0] == 't') {
-        suspect_corruption(node, quorum_recover_votes(quorum, be64_at(name.data + 1), value),
-                           "the log of votes");
-    } else if (is_named(name, DURABILITY_SYNCED_EPOCHS_RECORD)) {
-        durability_load_synced_epochs(&node->durability, value);
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");
@@ -287,15 +261,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         identity_set_node_id(&node->identity, value.data);
     } else if (is_named(name, "boot")) {
         identity_raise_boot(&node->identity, reader_be64(&in));
-    } else if (name.size == 3 && !is_named(name, "hlc")) {
-        load_numbered(node, name.data[0], be16_at(name.data + 1), value);
-    } else if (name.size == 4 && name.data[0] == 'f') {
-        suspect_corruption(
-            node,
-            quorum_recover_range_tombstone(quorum, be16_at(name.data + 1), name.data[3], value),
-            "the record of a FLUSHALL");
-    } else if (!quorum_recover_kept_flush(quorum, name, value)) {
-        actor_load(&node->actor, name, value);
+    } else {
+        load_by_prefix(node, name, value);
     }
 }
 
@@ -330,6 +297,10 @@ static void store_identity(struct node *node)
                       strlen(env->options.node_name));
     node_env_put_meta(env, BYTES_LITERAL("cluster-name"), env->options.cluster_name,
                       strlen(env->options.cluster_name));
+    if (node->topology.latest.number == 1 && node->members.count > 1) {
+        const char *members = parse_format_members(&env->options, &env->step);
+        node_env_put_meta(env, BYTES_LITERAL(NODE_FOUNDERS_RECORD), members, strlen(members));
+    }
     node_env_put_meta_u64(env, BYTES_LITERAL("boot"), node->identity.boot);
     actor_clear_stop_marks(&node->actor);
     identity_upgrade_record(&node->identity);

@@ -57,6 +57,7 @@ struct node {
     struct capacity capacity;
     struct progress_tracker progress;
     struct actor_gc actor_gc;
+    struct addresses addresses;
     struct liveness liveness;
     struct heartbeat heartbeat;
     struct bootstrap bootstrap;

@@ -321,6 +321,10 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
     }
     bool is_member = problem == NULL && index >= 0;
     uint16_t member = is_member ? (uint16_t)index : connection->member;
+    if (is_member && !link_is_up(handshake->links, member)) {
+        /* If it is this node's turn to dial, it may have no other way to learn where. */
+        addresses_on_announced(handshake->addresses, member, hello.advertise[ADDRESS_PEER]);
+    }
     if (is_member && is_reverse_dial(handshake, connection, member) &&
         !duplicate_is_possible(handshake->duplicates, member, hello.run_id)) {
         link_close(handshake->links, connection);
@@ -388,6 +392,7 @@ static void establish(struct handshake *handshake, struct connection *connection
         link_close(links, links->peers[member].connection);
     }
     record_hello(handshake, connection, hello);
+    addresses_on_announced(handshake->addresses, member, hello->advertise[ADDRESS_PEER]);
     duplicate_on_established(handshake->duplicates, member);
     if (!is_empty) {
         peer_record_on_hello(handshake->records, member, &claimed, hello->durable);

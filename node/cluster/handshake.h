@@ -49,6 +49,7 @@ struct handshake {
     struct split *split;
     struct rejoin *rejoin;
     struct liveness *liveness;
+    struct addresses *addresses;
     struct heartbeat *heartbeat;
     struct clock_skew *clock_skew;
     struct bootstrap *bootstrap;

@@ -1,7 +1,5 @@
 #include "node/cluster/liveness.h"
 
-#include "config/address.h"
-
 #include <string.h>
 
 enum {
@@ -48,31 +46,11 @@ static void on_changed(void *context, uint16_t member)
     }
 }
 
-/* A member has announced its address. The configured address remains as a fallback. */
 static void on_moved(void *context, uint16_t member, struct bytes address)
 {
-    struct liveness *liveness = context;
-    struct links *links = liveness->links;
-    char text[sizeof(links->peers[0].alternate)], host[128];
-    uint16_t port;
+    const struct liveness *liveness = context;
 
-    ASSERT(member < liveness->members->count);
-    if (address.size >= sizeof(text) ||
-        bytes_equal(address, bytes_of(liveness->members->items[member].address))) {
-        link_set_alternate(links, member, "");
-        return;
-    }
-    if (bytes_equal(address, bytes_of(links->peers[member].alternate))) {
-        return;
-    }
-    memcpy(text, address.data, address.size);
-    text[address.size] = '\0';
-    if (address_parse(text, host, &port)) {
-        link_set_alternate(links, member, text);
-        link_dial_soon(links, member);
-        node_env_log(liveness->env, LOG_INFO, "%s now listens at %s",
-                     member_table_name(liveness->members, member), text);
-    }
+    addresses_on_announced(liveness->addresses, member, address);
 }
 
 static const char *address_of(void *context, uint16_t member)

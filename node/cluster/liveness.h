@@ -7,16 +7,18 @@
 #pragma once
 
 #include "gossip/gossip.h"
+#include "node/cluster/addresses.h"
 #include "node/identity/durability_check.h"
 #include "redis/host/cluster_view.h"
 
-/* The caller sets the first five fields and zeroes the rest. */
+/* The caller sets the first six fields and zeroes the rest. */
 struct liveness {
     struct node_env *env;
     const struct member_table *members;
     struct links *links;
     const struct identity *identity;
     const struct durability *durability;
+    struct addresses *addresses;
 
     struct gossip *gossip; /* NULL until gossip has started. */
     struct roster roster;  /* The node ids of the participants; valid while `gossip` is. */

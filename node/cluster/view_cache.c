@@ -64,8 +64,11 @@ static const char *address_of(const struct view_cache *cache, uint16_t member,
     if (member == cache->members->self) {
         return node_env_address(cache->env, which);
     }
-    return which == ADDRESS_PEER && advertised[0] == '\0' ? cache->members->items[member].address
-                                                          : advertised;
+    if (which != ADDRESS_PEER || advertised[0] != '\0') {
+        return advertised;
+    }
+    const char *announced = cache->links->peers[member].announced;
+    return announced[0] != '\0' ? announced : cache->members->items[member].address;
 }
 
 static void fill_addresses(const struct view_cache *cache, uint16_t member, struct view_member *out)

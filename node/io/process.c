@@ -91,11 +91,13 @@ unsigned process_fit_files(struct log *log, struct options *options, unsigned *h
         MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_DIVISOR);
     rlim_t tables_more = MIN(options->cache_bytes / CACHE_BYTES_PER_TABLE, (rlim_t)TABLES_MORE_MAX);
     rlim_t without_more = needed + http_each * HTTP_CONNECTIONS_MAX;
+    /* The cluster may have grown to any size, whatever initial-members says. */
+    rlim_t wanted = without_more + tables_more + 4 * (rlim_t)OPTIONS_MEMBERS_MAX;
     struct rlimit limit;
 
     getrlimit(RLIMIT_NOFILE, &limit);
-    if (limit.rlim_cur < without_more + tables_more) {
-        limit.rlim_cur = MIN(without_more + tables_more, limit.rlim_max);
+    if (limit.rlim_cur < wanted) {
+        limit.rlim_cur = MIN(wanted, limit.rlim_max);
         (void)setrlimit(RLIMIT_NOFILE, &limit);
         getrlimit(RLIMIT_NOFILE, &limit);
     }

@@ -1,6 +1,7 @@
 #include "node/io/server.h"
 
 #include "base/time_units.h"
+#include "config/parse.h"
 #include "node/identity/identity.h"
 #include "node/io/ballast.h"
 #include "node/io/client.h"
@@ -354,9 +355,28 @@ static void join_if_needed(struct server *server)
     }
 }
 
+/* Give the empty option initial-members its last value, if that names `count` members. */
+static void restore_founders(struct server *server, struct options *options, unsigned count)
+{
+    struct buf list, error;
+
+    buf_init(&list, SIZE_MAX);
+    buf_init(&error, SIZE_MAX);
+    if (storage_get(server->datadir.storage, STORAGE_META, BYTES_LITERAL(NODE_FOUNDERS_RECORD),
+                    STORAGE_TIER_ALL, &list) == OK) {
+        buf_put_u8(&list, 0);
+        if (parse_initial_members(options, (const char *)list.data, &error) != OK ||
+            options->members_count != count) {
+            options->members_count = 0;
+        }
+    }
+    buf_release(&error);
+    buf_release(&list);
+}
+
 /* Configuration 1 is not stored, so the core derives it from the options that created the cluster.
  * Restore those that may have changed: with `join`, nodes may have been appended to
- * initial-members, and `partitions` may have been left out. */
+ * initial-members, and that option or `partitions` may have been left out. */
 static void restore_first_options(struct server *server, struct options *options)
 {
     struct buf record;
@@ -366,7 +386,9 @@ static void restore_first_options(struct server *server, struct options *options
         storage_get(server->datadir.storage, STORAGE_META, BYTES_LITERAL("cluster"),
                     STORAGE_TIER_ALL, &record) == OK) {
         unsigned members_count = identity_count_members(buf_bytes(&record));
-        if (options->join[0] != '\0' && members_count > 0) {
+        if (options->members_count == 0 && options->peer_listen[0] != '\0') {
+            restore_founders(server, options, members_count);
+        } else if (options->join[0] != '\0' && members_count > 0) {
             options->members_count = MIN(options->members_count, members_count);
         }
         uint32_t partitions = identity_stored_partitions(options, buf_bytes(&record));
@@ -375,6 +397,18 @@ static void restore_first_options(struct server *server, struct options *options
         }
     }
     buf_release(&record);
+}
+
+/* Return whether the store is that of a node that needs its peer port. */
+static bool knows_peers(struct server *server)
+{
+    struct options *first = mem_alloc(sizeof(*first));
+
+    *first = *server->options;
+    restore_first_options(server, first);
+    bool has_founders = first->members_count > 0;
+    mem_free(first);
+    return has_founders || knows_cluster(server);
 }
 
 /* Create the core. Clients and the log use its copy of the options, which CONFIG SET changes. */
@@ -812,7 +846,7 @@ int server_run(struct options *options, const struct redis_client_options *clien
     int status = 1;
     if (open_ports(server, has_peers) && departure_discard_if_due(&server->log, options) &&
         datadir_open(&server->datadir, &server->log, options) &&
-        (has_peers || !knows_cluster(server) || peers_listen(server) == OK)) {
+        (has_peers || !knows_peers(server) || peers_listen(server) == OK)) {
         disk_init(&server->disk, loop, &server->log, options, server->datadir.storage,
                   &server->datadir.file, server->datadir.shm);
         create_node(server);

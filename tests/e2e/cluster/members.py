@@ -467,6 +467,11 @@ def initial_members_keep_their_partitions_without_the_option(binary):
         status, output = exit_of([*nodes[1].command, "--partitions", "1"], 60)
         check(status != 0 and re.search("partitions is 1, but .* created with 16", output), output)
         start_and_check(nodes[1])
+        # The list of members is stored too.
+        nodes[1].terminate()
+        at = nodes[1].command.index("--initial-members")
+        del nodes[1].command[at:at + 2]
+        start_and_check(nodes[1])
         # The first member dials the others, and the last one is dialed.
         for node, lost in (nodes[0], ""), (nodes[2], "store"):
             node.terminate()
