@@ -408,7 +408,7 @@ static bool resolve_consistency(struct invocation *in)
 void dispatch_announce(struct invocation *in)
 {
     if (sessions_monitors_count(in->clients) > 0 && !in->command->traits.reporting.monitor_after) {
-        monitor_feed(in);
+        monitor_on_start(in);
     }
     slowlog_capture(in);
     activity_on_request(in);
@@ -567,4 +567,7 @@ void dispatch_on_done(struct call *call)
         report_latency(call, duration.total_us);
     }
     slowlog_add(call, &duration);
+    if (call->monitor_line != NULL) {
+        monitor_on_done(call);
+    }
 }

@@ -206,7 +206,7 @@ static void record_script_call(struct call *call, const struct side_effect *effe
     command_stats_add(clients, in.command, 0, effect->tag == EFFECT_CALL_FAILED);
     if (effect->second.size > 0) {
         in.argv = command_args_unpack(&clients->arena, effect->second, &in.argc);
-        monitor_feed_from(&in, (uint8_t)effect->number, "lua");
+        monitor_feed_from_script(&in, (uint8_t)effect->number, effect->tag != EFFECT_CALL_FAILED);
     }
 }
 

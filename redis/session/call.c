@@ -103,6 +103,10 @@ static void free_handler_state(struct call *call)
         refbuf_release(call->output);
         call->output = NULL;
     }
+    if (call->monitor_line != NULL) {
+        mem_free(call->monitor_line);
+        call->monitor_line = NULL;
+    }
     if (call->request_bytes > 0) {
         call->clients->io.budget->abandoned -= call->request_bytes;
         call->request_bytes = 0;

@@ -71,6 +71,7 @@ struct call {
     struct bytes shared_reply; /* A part of `output` that follows `reply`. */
     struct buf args;           /* Arguments for later use, in the format of command_args_pack. */
     struct buf slowlog_args;   /* The shortened request, for SLOWLOG. */
+    struct monitor_line *monitor_line; /* From mem_alloc, or NULL. monitor.c sets it. */
 
     /* The handler sets the remaining fields. */
     void (*on_op)(struct call *, uint32_t part, const struct op_result *);

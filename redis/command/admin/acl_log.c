@@ -99,6 +99,10 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
 {
     static const char *const REASONS[] = {"auth", "command", "key", "channel"};
 
+    /* The channel of a keyspace notification contains its key. */
+    bool may_name_key = entry->denial == ACL_DENIED_KEY || (entry->denial == ACL_DENIED_CHANNEL &&
+                                                            strstr(entry->object, "__:") != NULL);
+
     reply_map(reply, 10);
     reply_bulk_text(reply, "count");
     reply_integer(reply, (int64_t)entry->count);
@@ -107,8 +111,7 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
     reply_bulk_text(reply, "context");
     reply_bulk_text(reply, entry->context);
     reply_bulk_text(reply, "object");
-    reply_bulk_text(reply,
-                    entry->denial != ACL_DENIED_KEY || shows_keys ? entry->object : "(redacted)");
+    reply_bulk_text(reply, !may_name_key || shows_keys ? entry->object : "(redacted)");
     reply_bulk_text(reply, "username");
     reply_bulk_text(reply, entry->user);
     reply_bulk_text(reply, "age-seconds");

@@ -71,16 +71,31 @@ bool monitor_is_secret(const struct invocation *in, uint32_t index)
     return strcmp(name, "acl|setuser") == 0 && index >= 2;
 }
 
-/* A data command of another user is visible if its keys are. Other commands, such as scripts, can
- * have any key or value as an argument. */
-static bool may_see(const struct acl_user *user, const struct invocation *in, uint8_t database)
+/* A line that waits for the reply to its command. The text follows the array. */
+struct monitor_line {
+    struct bytes text;
+    size_t monitors_count;
+    uint64_t monitors[]; /* The ids of their connections. */
+};
+
+/* Return true if an option of SORT or GEORADIUS makes argv[index] a key or a pattern of keys.
+ * command_keys lists no patterns, and only the last of several destinations. */
+static bool is_key_option(const struct invocation *in, uint32_t index)
+{
+    return (in->command->keys == KEYS_SORT || in->command->keys == KEYS_GEORADIUS) &&
+           (bytes_match_option(in->argv[index - 1], "BY") ||
+            bytes_match_option(in->argv[index - 1], "GET") ||
+            bytes_match_option(in->argv[index - 1], "STORE") ||
+            bytes_match_option(in->argv[index - 1], "STOREDIST")) &&
+           !command_has_word("# nosort", in->argv[index]);
+}
+
+/* Return true for a data command whose keys the user may see, provided that it is well formed.
+ * Other commands, such as scripts, can have any key or value as an argument. */
+static bool may_see_keys(const struct acl_user *user, const struct invocation *in, uint8_t database)
 {
     const struct command *command = in->command;
-    const struct bytes *author = in->session != NULL ? &in->session->user->name : NULL;
 
-    if (acl_may_see_request(user, author, database, command)) {
-        return true;
-    }
     if (!command_accesses_data(command) || command->traits.transaction.script ||
         !command_arity_fits(command, in->argc)) {
         return false;
@@ -94,51 +109,120 @@ static bool may_see(const struct acl_user *user, const struct invocation *in, ui
             return false;
         }
     }
+    for (uint32_t i = 1; i < in->argc; i++) {
+        sight.key = &in->argv[i];
+        if (is_key_option(in, i) && !acl_may_see(user, sight)) {
+            return false;
+        }
+    }
     return keys.count > 0;
 }
 
-void monitor_feed(struct invocation *in)
+static bool is_listening(const struct session *session)
 {
-    monitor_feed_from(in, in->session->database, in->session->address);
+    return session->mode.monitor && !session->mode.reply_off;
 }
 
-void monitor_feed_from(struct invocation *in, uint8_t database, const char *source)
+static void put_line(struct buf *line, const struct invocation *in, uint8_t database,
+                     const char *source)
 {
-    struct clients *clients = in->clients;
-    const struct session *from = in->session;
-    int64_t wall_ms = clients->now.wall_ms;
-    struct buf line;
+    int64_t wall_ms = in->clients->now.wall_ms;
+    size_t left = SHOWN_SIZE_MAX;
+
+    buf_printf(line, "+%lld.%06lld [%u %s]", (long long)(wall_ms / 1000),
+               (long long)(wall_ms % 1000 * 1000), database, source);
+    for (uint32_t i = 0; i < in->argc; i++) {
+        struct bytes word = monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i];
+        buf_put_u8(line, ' ');
+        put_quoted(line, (struct bytes){word.data, MIN(word.size, left)});
+        if (word.size >= left) {
+            buf_printf(line, " \"(truncated)\"");
+            break;
+        }
+        left -= word.size + 1;
+    }
+    buf_put(line, "\r\n", 2);
+}
+
+/* Send the command to the monitors that may see it in any case. Return the line for those that may
+ * see it only if it succeeds, or NULL if there are none. The caller frees it. */
+static struct monitor_line *feed(struct invocation *in, uint8_t database, const char *source)
+{
+    const struct bytes *author = in->session != NULL ? &in->session->user->name : NULL;
+    struct monitor_line *line = NULL;
+    struct buf text, ids;
 
     /* Scripts have the flag skip_monitor for compatibility, but Redis shows them too. */
     if (strstr(in->command->flags, "admin") != NULL ||
         (strstr(in->command->flags, "skip_monitor") != NULL &&
          !in->command->traits.transaction.script)) {
-        return;
+        return NULL;
     }
-    buf_init(&line, LINE_SIZE_MAX);
-    buf_printf(&line, "+%lld.%06lld [%u %s]", (long long)(wall_ms / 1000),
-               (long long)(wall_ms % 1000 * 1000), database, source);
-    size_t left = SHOWN_SIZE_MAX;
-    for (uint32_t i = 0; i < in->argc; i++) {
-        struct bytes word = monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i];
-        buf_put_u8(&line, ' ');
-        put_quoted(&line, (struct bytes){word.data, MIN(word.size, left)});
-        if (word.size >= left) {
-            buf_printf(&line, " \"(truncated)\"");
-            break;
-        }
-        left -= word.size + 1;
-    }
-    buf_put(&line, "\r\n", 2);
-    LIST_FOR (item, sessions_all(clients)) {
+    buf_init(&text, LINE_SIZE_MAX);
+    buf_init(&ids, SIZE_MAX);
+    put_line(&text, in, database, source);
+    LIST_FOR (item, sessions_all(in->clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        bool resets = session == from && strcmp(in->command->name, "reset") == 0;
-        if (session->mode.monitor && !resets && !session->mode.reply_off &&
-            may_see(session->user, in, database)) {
-            output_push(session, buf_bytes(&line));
+        bool resets = session == in->session && strcmp(in->command->name, "reset") == 0;
+        if (!is_listening(session) || resets) {
+            continue;
+        }
+        if (acl_may_see_request(session->user, author, database, in->command)) {
+            output_push(session, buf_bytes(&text));
+        } else if (may_see_keys(session->user, in, database)) {
+            buf_put(&ids, &session->id, sizeof(session->id));
         }
     }
-    buf_release(&line);
+    if (ids.size > 0) {
+        line = mem_alloc(sizeof(*line) + ids.size + text.size);
+        line->monitors_count = ids.size / sizeof(line->monitors[0]);
+        memcpy(line->monitors, ids.data, ids.size);
+        line->text.data = memcpy(line->monitors + line->monitors_count, text.data, text.size);
+        line->text.size = text.size;
+    }
+    buf_release(&ids);
+    buf_release(&text);
+    return line;
+}
+
+/* Send a line if its command has succeeded, and free it. NULL is allowed. */
+static void end_line(struct clients *clients, struct monitor_line *line, bool has_succeeded)
+{
+    for (size_t i = 0; line != NULL && has_succeeded && i < line->monitors_count; i++) {
+        struct session *session = sessions_find(clients, line->monitors[i]);
+        if (session != NULL && is_listening(session)) {
+            output_push(session, line->text);
+        }
+    }
+    mem_free(line);
+}
+
+void monitor_feed(struct invocation *in)
+{
+    mem_free(feed(in, in->session->database, in->session->address));
+}
+
+void monitor_feed_from_script(struct invocation *in, uint8_t database, bool has_succeeded)
+{
+    end_line(in->clients, feed(in, database, "lua"), has_succeeded);
+}
+
+void monitor_on_start(struct invocation *in)
+{
+    struct call *call = in->call;
+
+    mem_free(call->monitor_line);
+    call->monitor_line = feed(in, in->session->database, in->session->address);
+    if (call->monitor_line != NULL) {
+        call_count_request(call, call->monitor_line->text.size);
+    }
+}
+
+/* If the client has left, the call may have ended before its arguments were checked. */
+void monitor_on_done(struct call *call)
+{
+    end_line(call->clients, call->monitor_line, !call->failed && call->session != NULL);
+    call->monitor_line = NULL;
 }
 
 enum run run_monitor(struct invocation *in)

@@ -176,6 +176,65 @@ TEST(a_key_of_another_database_is_shown_only_to_a_user_that_may_select_it)
 }
 END_TEST
 
+/* Return whether the user "app" learns of the word "secret" in a request of another user. */
+static bool learns_from(const char *const form[2], const char *command)
+{
+    static const char *const LOGS[] = {"SLOWLOG GET 100", "COMMANDLOG GET 100 slow", "ACL LOG"};
+    struct fake *fake = fake_with_app("&*");
+
+    fake->options.slowlog_slower_than_us = 0;
+    expect_of(fake, ADMIN, "ACL SETUSER app +@all -acl|setuser", "+OK\r\n");
+    expect_of(fake, ADMIN, "ACL SETUSER default resetchannels", "+OK\r\n");
+    expect(fake, "MONITOR", "+OK\r\n");
+    const char *request = arena_printf(&fake->kept, "%s%s%s", form[0], command, form[1]);
+    ck_assert_str_ne(fake_ask(fake, ADMIN, request), "");
+    bool has_learned = strstr(fake_read(fake, APP), "secret") != NULL;
+    for (size_t i = 0; i < ARRAY_COUNT(LOGS); i++) {
+        has_learned |= strstr(fake_ask(fake, APP, LOGS[i]), "secret") != NULL;
+    }
+    fake_free(fake);
+    return has_learned;
+}
+
+TEST(a_malformed_command_reveals_no_other_key)
+{
+    static const char *const FORMS[][2] = {{"", ""},
+                                           {"RF.WITH R 2 ", ""},
+                                           {"MULTI\r\n", "\r\nEXEC"},
+                                           {"EVAL \"return redis.pcall(unpack(ARGV))\" 0 ", ""}};
+    static const char *const COMMANDS[] = {
+        "ZUNION 1x app:a secret",
+        "ZUNION 1 app:a secret",
+        "ZUNION 3 app:a secret",
+        "ZUNIONSTORE app:b 1.5 app:a secret",
+        "SINTERCARD 01 app:a secret",
+        "LMPOP 1 app:a secret LEFT",
+        "BZMPOP 0 1x app:a secret MIN",
+        "MSETEX 1 app:a 1 secret 2",
+        "MSET app:a secret app:b",
+        "XREAD STREAMS app:a secret 0",
+        "BLPOP app:a secret",
+        "SET app:a 1 secret 2",
+        "GET app:a secret",
+        "NOSUCH app:a secret",
+        "SORT_RO app:a STORE secret",
+        "SORT app:a STORE secret STORE app:b",
+        "SORT app:a BY secret*",
+        "GEORADIUS app:a 0 0 1 m STORE secret STOREDIST app:b",
+        "SUBSCRIBE __keyspace@0__:secret",
+    };
+
+    for (size_t form = 0; form < ARRAY_COUNT(FORMS); form++) {
+        ck_assert_msg(learns_from(FORMS[form], "SET app:a secret"), "%s", FORMS[form][0]);
+        ck_assert(learns_from(FORMS[form], "ZUNION 2 app:a app:secret"));
+        for (size_t i = 0; i < ARRAY_COUNT(COMMANDS); i++) {
+            ck_assert_msg(!learns_from(FORMS[form], COMMANDS[i]), "%s%s", FORMS[form][0],
+                          COMMANDS[i]);
+        }
+    }
+}
+END_TEST
+
 #define LIBRARY "\"#!lua name=l\\nredis.register_function('f', function() return 1 end)\""
 
 TEST(a_user_with_some_keys_cannot_replace_shared_code)
@@ -283,7 +342,8 @@ TEST(a_user_that_only_reads_cannot_store_large_code)
 }
 END_TEST
 
-UNIT_MAIN(a_key_is_shown_only_through_a_selector_that_reads_it,
+UNIT_MAIN(a_malformed_command_reveals_no_other_key,
+          a_key_is_shown_only_through_a_selector_that_reads_it,
           a_key_of_another_database_is_shown_only_to_a_user_that_may_select_it,
           expensive_patterns_disconnect_only_their_own_user, a_user_cannot_use_up_the_subscriptions,
           a_user_that_only_reads_cannot_store_large_code,
