@@ -446,7 +446,7 @@ static void write_users(struct restore *restore)
 
 /* -- The restore. */
 
-/* Delete the marker if nothing is missing. Otherwise it must exist, even if it has been evicted or
+/* Delete the marker if nothing is missing. Otherwise it must exist, even if it has been deleted or
  * flushed, so that the restore can be repeated. */
 static bool end_marker(struct restore *restore)
 {
@@ -457,7 +457,7 @@ static bool end_marker(struct restore *restore)
     if (is_gone && loader_failures_count(restore->loader) == 0) {
         loader_report(restore->loader,
                       "the key " RESTORE_MARKER_KEY
-                      " has disappeared, so keys were flushed or evicted meanwhile");
+                      " has disappeared, so keys were flushed or deleted meanwhile");
     }
     if (loader_failures_count(restore->loader) == 0) {
         return update_marker(restore, "DEL");

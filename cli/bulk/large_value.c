@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "cli/bulk/loader.h"
+#include "quorum/eviction/marker.h"
 #include "redis/types/generic/type_table.h"
 
 #include <hiredis/hiredis.h>
@@ -290,7 +291,7 @@ static void rename_key(struct upload *upload)
 
 struct bytes large_value_temporary_name(struct bytes key, char out[LARGE_VALUE_NAME_SIZE])
 {
-    snprintf(out, LARGE_VALUE_NAME_SIZE, "ringfort:restoring:%016" PRIx64, hash_xxh3(key));
+    snprintf(out, LARGE_VALUE_NAME_SIZE, MARKER_RESTORING_PREFIX "%016" PRIx64, hash_xxh3(key));
     return bytes_of(out);
 }
 

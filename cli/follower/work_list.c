@@ -1,6 +1,7 @@
 #include "cli/follower/work_list.h"
 
 #include "cli/bulk/loader.h"
+#include "quorum/eviction/marker.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -8,7 +9,7 @@
 void work_list_init(struct work_list *work_list, struct loader *loader, const char *name)
 {
     work_list->loader = loader;
-    snprintf(work_list->key, sizeof(work_list->key), "ringfort:work-list:%s", name);
+    snprintf(work_list->key, sizeof(work_list->key), MARKER_WORK_LIST_PREFIX "%s", name);
     snprintf(work_list->temporary_key, sizeof(work_list->temporary_key), "ringfort:temporary:%s",
              name);
 }

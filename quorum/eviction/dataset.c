@@ -13,7 +13,57 @@ enum {
     CHANGED_MS = 100,  /* Without a limit, only INFO shows the sizes, so changes can wait. */
     CHECK_MS = 1000,   /* No event tells of new replicas, so they are noticed at this interval. */
     REPEAT_MS = 30000, /* An unchanged report is repeated, because a full queue drops messages. */
+    MARKERS_MAX = 1 << 18, /* Further markers are not counted. */
 };
+
+static void report_within(struct dataset *dataset, uint32_t delay_ms);
+
+/* -- Markers. */
+
+static void set_markers(struct dataset *dataset, uint16_t member, uint8_t database, uint32_t count)
+{
+    uint32_t *known = &dataset->peers[member].markers_counts[database];
+
+    dataset->totals.databases[database].markers += (uint64_t)count - *known;
+    *known = count;
+}
+
+static void clear_markers_of(struct dataset *dataset, uint16_t member)
+{
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        if (dataset->peers[member].markers_counts[d] > 0) {
+            set_markers(dataset, member, d, 0);
+            callback_run(&dataset->on_changed, NULL);
+        }
+    }
+}
+
+static void forget_markers(struct dataset *dataset)
+{
+    map_release(&dataset->markers);
+    map_init(&dataset->markers);
+    for (uint32_t i = 0; i < dataset->env->options.partitions_count; i++) {
+        dataset->rows[i].marked_databases = 0;
+    }
+    clear_markers_of(dataset, dataset->env->options.self);
+    report_within(dataset, 0);
+}
+
+void dataset_note_marker(struct dataset *dataset, struct bytes key)
+{
+    const struct env *env = dataset->env;
+    uint16_t self = env->options.self, partition = partition_of_key(env, key);
+    uint8_t database = key_database(key);
+
+    ASSERT(database < QUORUM_DATABASES);
+    if (dataset->markers.count < MARKERS_MAX &&
+        vnode_runs_deletes(&dataset->layer->vnodes, partition) &&
+        map_set(&dataset->markers, hash_seeded(key, env->options.hash_seed), dataset) == NULL) {
+        dataset->rows[partition].marked_databases |= (uint16_t)(1U << database);
+        set_markers(dataset, self, database, dataset->peers[self].markers_counts[database] + 1);
+        report_within(dataset, DATASET_LIMITED_MS);
+    }
+}
 
 /* -- The table. */
 
@@ -23,6 +73,10 @@ static void set_size(struct dataset *dataset, uint16_t partition, uint8_t databa
     struct database_size *old = &dataset->rows[partition].databases[database];
     struct database_size *total = &dataset->totals.databases[database];
 
+    if ((dataset->rows[partition].marked_databases >> database & 1) != 0 &&
+        (size.keys != old->keys || size.expires != old->expires || size.bytes != old->bytes)) {
+        forget_markers(dataset);
+    }
     total->keys += size.keys - old->keys;
     total->expires += size.expires - old->expires;
     total->bytes += size.bytes - old->bytes;
@@ -66,7 +120,8 @@ static void read_summary(struct dataset *dataset, uint16_t partition)
         summary_counts(&dataset->layer->summary, partition, &counts);
         for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
             set_size(dataset, partition, d,
-                     (struct database_size){counts.keys[d], counts.expires[d], counts.bytes[d]});
+                     (struct database_size){counts.keys[d], counts.expires[d],
+                                            .bytes = counts.bytes[d]});
         }
     }
 }
@@ -99,6 +154,7 @@ void dataset_on_message(struct dataset *dataset, uint16_t from, const struct mes
 
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
         set_evicted(dataset, from, d, d < report->evicted_count ? report->evicted[d] : 0);
+        set_markers(dataset, from, d, d < report->markers_count ? report->markers[d] : 0);
     }
     dataset->peers[from].is_short = report->is_short;
     dataset->peers[from].evicts_for_disk = report->evicts_for_disk;
@@ -118,7 +174,7 @@ void dataset_on_message(struct dataset *dataset, uint16_t from, const struct mes
             }
         }
         set_size(dataset, size->partition, size->database,
-                 (struct database_size){size->keys, size->expires, size->bytes});
+                 (struct database_size){size->keys, size->expires, .bytes = size->bytes});
     }
     callback_run(&dataset->on_changed, NULL);
 }
@@ -155,6 +211,11 @@ static uint64_t digest_of(const struct dataset *dataset, uint16_t member,
                                   size->expires, size->bytes};
         digest = hash_seeded((struct bytes){(const uint8_t *)words, sizeof(words)}, digest);
     }
+    for (uint32_t d = 0; d < report->markers_count; d++) {
+        digest = hash_seeded(
+            (struct bytes){(const uint8_t *)&report->markers[d], sizeof(report->markers[d])},
+            digest);
+    }
     return digest;
 }
 
@@ -189,6 +250,8 @@ static void report_to(struct dataset *dataset, uint16_t member, const uint16_t *
                     .sizes_count = (uint32_t)(sizes.size / sizeof(struct message_size)),
                     .evicted = dataset->peers[dataset->env->options.self].evicted_counts,
                     .evicted_count = count_evicting_databases(dataset),
+                    .markers = dataset->peers[dataset->env->options.self].markers_counts,
+                    .markers_count = dataset->markers.count > 0 ? QUORUM_DATABASES : 0,
                     .is_short = dataset_is_short(dataset, dataset->env->options.self),
                     .evicts_for_disk =
                         dataset_evicts_for_disk(dataset, dataset->env->options.self)}};
@@ -222,6 +285,8 @@ static void send_reports(struct dataset *dataset, const uint16_t *partitions, ui
         if (i != env->options.self && member->live &&
             (to_all || member->shares_partition || member->live_since_ns >= dataset->reported_ns)) {
             report_to(dataset, i, partitions, count);
+        } else if (i != env->options.self && !member->live) {
+            clear_markers_of(dataset, i); /* Another replica counts them now. */
         }
     }
 }
@@ -243,6 +308,9 @@ static void on_timer(void *context, struct timer *timer)
         }
         if (!dataset->rows[partition].is_local ||
             !vnode_runs_deletes(&dataset->layer->vnodes, partition)) {
+            if (dataset->rows[partition].marked_databases != 0) {
+                forget_markers(dataset);
+            }
             continue;
         }
         if (readiness_is_behind(&dataset->layer->readiness, partition)) {
@@ -334,12 +402,14 @@ void dataset_init(struct dataset *dataset, struct vnode_layer *layer)
         .timer = {.fire = on_timer, .context = dataset, .rank = TIMER_RANK_SWEEP},
         .peers = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(struct dataset_peer)),
     };
+    map_init(&dataset->markers);
     summary_watch(&layer->summary, (struct callback){on_changed, dataset, 0});
     timer_set(env->background, &dataset->timer, 0);
 }
 
 void dataset_release(struct dataset *dataset)
 {
+    map_release(&dataset->markers);
     mem_free(dataset->rows);
     mem_free(dataset->peers);
 }

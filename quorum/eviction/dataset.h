@@ -11,6 +11,7 @@
 #pragma once
 
 #include "base/callback.h"
+#include "base/map.h"
 #include "base/timers.h"
 #include "quorum/record/key.h"
 
@@ -28,6 +29,7 @@ struct database_size {
     uint64_t keys;
     uint64_t expires; /* The keys with a TTL. */
     uint64_t bytes;   /* The sum of object_logical_size. */
+    uint64_t markers; /* Only in the cluster's figures: see dataset_note_marker. */
 };
 
 /* The figures of the cluster. */
@@ -44,7 +46,8 @@ struct dataset_totals {
 
 struct dataset_row {
     struct database_size databases[QUORUM_DATABASES];
-    bool is_local; /* The figures come from this node's replica. */
+    bool is_local;             /* The figures come from this node's replica. */
+    uint16_t marked_databases; /* Those with a marker that this node has noted, as bits. */
 };
 
 /* The struct must not move after dataset_init. */
@@ -64,7 +67,9 @@ struct dataset {
         bool evicts_for_disk; /* See dataset_set_evicts_for_disk. */
         uint64_t sent_digest; /* Of the last report to the member. */
         uint64_t evicted_counts[QUORUM_DATABASES]; /* In its last report. */
+        uint32_t markers_counts[QUORUM_DATABASES];
     } *peers;
+    struct map markers; /* A set of the hashes of the markers that this node has noted. */
     struct callback on_changed;
 };
 
@@ -79,6 +84,11 @@ const struct dataset_totals *dataset_totals(struct dataset *dataset);
 void dataset_watch(struct dataset *dataset, struct callback watcher);
 /* Count a key that this node has evicted from `database`, and tell the other nodes soon. */
 void dataset_count_eviction(struct dataset *dataset, uint8_t database);
+/* Count the encoded `key` as a marker (marker.h), and tell the other nodes soon. Once only markers
+ * are left, writers are then refused instead of waiting for an eviction. Only the replica that runs
+ * the partition's deletes counts a marker. It forgets all markers when one may have been deleted,
+ * and the next samples find them again. */
+void dataset_note_marker(struct dataset *dataset, struct bytes key);
 /* Record whether this node's disk is about to reach its reserve, and tell the other nodes soon. */
 void dataset_set_short(struct dataset *dataset, bool is_short);
 /* Return true if a member, which may be this node, has last reported that. */

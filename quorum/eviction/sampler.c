@@ -4,6 +4,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
+#include "quorum/eviction/marker.h"
 #include "quorum/eviction/size_limit.h"
 #include "quorum/record/counter.h"
 #include "quorum/vnode/layer.h"
@@ -65,7 +66,13 @@ static void offer(struct sampler *sampler, struct bytes key, const struct object
     struct env *env = sampler->env;
     const struct version *shown = object_shown(object, env->now.wall_ms, &env->step);
 
-    if (shown != NULL && (!sampler->is_volatile || object_expiry(object, shown) != 0)) {
+    if (shown == NULL) {
+        return;
+    }
+    bool has_ttl = object_expiry(object, shown) != 0;
+    if (!has_ttl && marker_matches(key, shown)) {
+        dataset_note_marker(sampler->dataset, key);
+    } else if (has_ttl || !sampler->is_volatile) {
         sampler->found_count++;
         sampler->events.on_key(sampler->events.context, key, object);
     }

@@ -90,7 +90,7 @@ uint64_t size_limit_evictable(const struct env *env, uint8_t database,
 
     return policy == POLICY_NO_EVICTION ? 0
            : policy_is_volatile(policy) ? size->expires
-                                        : size->keys;
+                                        : size->keys - MIN(size->markers, size->keys);
 }
 
 /* Return the databases that have keys to evict for the limit with this index, as bits. */

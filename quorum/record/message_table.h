@@ -781,7 +781,9 @@ MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
     /* By database: the keys that the sender has evicted since its start. Missing ones are 0. */
     FIELD_NUMBERS(2, uint64_t, evicted)
     FIELD_NUMBER(3, bool, is_short) /* Its disk is about to reach the reserve. */
-    FIELD_NUMBER(4, bool, evicts_for_disk) /* It has lately evicted for lack of disk space. */)
+    FIELD_NUMBER(4, bool, evicts_for_disk) /* It has lately evicted for lack of disk space. */
+    /* By database: the markers that the sender has found and may not evict. Missing ones are 0. */
+    FIELD_NUMBERS(5, uint32_t, markers))
 
 /* Clients of the sender have used keys of which the receiver is a replica. */
 MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,

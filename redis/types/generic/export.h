@@ -8,12 +8,10 @@
  * depend on the number of elements. Pure. */
 #pragma once
 
+#include "quorum/eviction/marker.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "redis/rdb/object.h"
-
-/* The key in database 0 that exists while a restore is unfinished. */
-#define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
 
 struct exporter;
 struct snapshot_reader;
