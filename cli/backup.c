@@ -23,7 +23,7 @@ struct request {
     int64_t at_ms;
     bool allows_unauthenticated, salvages, verifies;
     struct selection selection;
-    bool has_losses; /* A salvage has missed data. */
+    bool has_losses; /* See report_losses. */
     struct location *location;
     struct layers layers;
 };
@@ -90,7 +90,6 @@ static bool request_load(struct request *request, const char *name)
         return false;
     }
     request->layers.uses_copies = true;
-    request->layers.uses_orphans = !request->verifies;
     if (!layers_load(&request->layers)) {
         return false;
     }
@@ -116,15 +115,15 @@ static struct restore_point *request_choose(struct request *request, struct acci
     return point;
 }
 
-/* Return true if a salvage has missed data, and then print what. */
-static bool report_losses(const struct restore_point *point)
+/* Return true if a salvage has missed data or a later snapshot is lost, and then print what. */
+static bool report_losses(struct restore_point *point)
 {
     bool has_losses = restore_point_print_losses(point);
 
     if (has_losses) {
         restore_point_advise(point);
     }
-    return has_losses;
+    return restore_point_print_lost_successor(point) || has_losses;
 }
 
 static void request_close(struct request *request)
@@ -263,6 +262,9 @@ int backup_main(int count, char **arguments)
         options.cluster = request.cluster;
         options.location = request.location;
         is_ok = check_export_path("backup", options.export_path) && backup_run(&options);
+    }
+    if (request.verifies) {
+        result.gaps = findings.gaps;
     }
     if (findings.has_damage) {
         report_damage(&request);

@@ -350,12 +350,12 @@ static void judge_candidates(const struct layers *layers, struct candidate *cand
     for (size_t i = count; layers->uses_copies && i-- > 0;) {
         const struct layer_name *name = &candidates[i].layer.name;
         bool is_last = layers->has_latest && !has_last && name->time_ms == layers->last_ms;
-        bool may_be_lost =
-            candidates[i].layer.lacks_file &&
-            (!layers->has_latest || (layers->uses_orphans && name->time_ms < layers->last_ms));
-        bool is_wanted = map_get(&wanted_ids, name->id) != NULL ||
-                         (name->is_complete && (is_last || may_be_lost));
-        candidates[i].counts |= is_wanted && map_get(&found_ids, name->id) == NULL &&
+        bool may_be_lost = candidates[i].layer.lacks_file &&
+                           (!layers->has_latest || name->time_ms < layers->last_ms);
+        bool is_needed = map_get(&wanted_ids, name->id) != NULL || (name->is_complete && is_last);
+        candidates[i].layer.is_orphan = !is_needed && name->is_complete && may_be_lost;
+        candidates[i].counts |= (is_needed || candidates[i].layer.is_orphan) &&
+                                map_get(&found_ids, name->id) == NULL &&
                                 (name->is_encrypted || !is_strict);
         if (candidates[i].counts) {
             (void)map_set(&wanted_ids, name->base_id, &wanted_ids);
@@ -513,6 +513,19 @@ bool layers_lack(const struct layers *layers, int64_t time_ms)
     return (found == NULL || found->name.time_ms != time_ms) && time_ms >= layers->expired_ms &&
            layers->files_count > 0 && parse_run(layers->files[0].name, &oldest) &&
            time_ms >= oldest.time_ms;
+}
+
+bool layers_have_run(const struct layers *layers, int64_t after_ms, int64_t until_ms)
+{
+    struct layer_name name;
+
+    for (size_t i = 0; i < layers->files_count; i++) {
+        if (parse_run(layers->files[i].name, &name) && name.time_ms > after_ms &&
+            name.time_ms <= until_ms) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool layers_lack_last(const struct layers *layers)

@@ -46,7 +46,10 @@ struct layer {
     const char *file;
     const char *copy; /* NULL if there is none, or unless layers->uses_copies. */
     bool lacks_file;  /* Only the copy exists. */
-    bool needs_mac;   /* It is not older than the first authenticated layer. */
+    /* Neither LATEST nor a later layer needs that copy. The snapshot can be restored, but its lack
+     * of a manifest proves no damage: a killed writer leaves the same files. */
+    bool is_orphan;
+    bool needs_mac; /* It is not older than the first authenticated layer. */
     const struct layer *base;
     const struct layer *root; /* The oldest layer of its chain that exists. */
     bool is_damaged;          /* It or a layer below it is marked as damaged. */
@@ -62,11 +65,9 @@ struct layer {
 struct layers {
     struct location *location;
     /* A reader sets this before loading. A layer that lacks one of its two files then counts, if a
-     * later layer or LATEST refers to it. A writer builds only on layers that have both. */
+     * later layer or LATEST refers to it, or if it is a snapshot before LAST. A writer builds only
+     * on layers that have both. */
     bool uses_copies;
-    /* With this too, a snapshot before LAST counts if it has only its copy, even if nothing refers
-     * to it. It can be restored, but it proves no damage: a killed writer leaves the same files. */
-    bool uses_orphans;
     size_t ignored_count; /* The layers that the key does not authenticate. */
     struct layer_name last_ignored;
     struct layer *items; /* Oldest first, without those that have expired. */
@@ -105,6 +106,8 @@ const struct layer *layers_replacement(const struct layers *layers, int64_t from
 /* Return true if the complete layer of this time is missing, although it has not expired and is not
  * older than all files. */
 bool layers_lack(const struct layers *layers, int64_t time_ms);
+/* Return true if a run with a time above `after_ms`, and of at most `until_ms`, has left a file. */
+bool layers_have_run(const struct layers *layers, int64_t after_ms, int64_t until_ms);
 /* Return true if the latest complete layer that was written is missing. */
 bool layers_lack_last(const struct layers *layers);
 

@@ -45,3 +45,6 @@ MUST_CHECK bool restore_point_read(struct restore_point *point, const char *verb
 bool restore_point_print_losses(const struct restore_point *point);
 /* Print how an earlier snapshot can replace that data. This reads about one chain. */
 void restore_point_advise(const struct restore_point *point);
+/* Return true if there are signs that a later snapshot, which the requested time would have
+ * selected, has been lost. In that case, print so. */
+bool restore_point_print_lost_successor(struct restore_point *point);

@@ -126,7 +126,8 @@ class Operator:
                                                               for own in scene.files()) for file in snapshot.files}
         scene.expect(result.status != 0 or not any(".data" in file for file in scene.damaged & needed),
                      "`backup --verify` exits with 0, and a data file is damaged")
-        scene.expect(result.status == 0 or scene.damaged, f"`backup --verify` rejects an intact backup: {result.text}")
+        is_half_restored = result.status == 3 and "kill-restore-and-back-up" in scene.played
+        scene.expect(result.status == 0 or scene.damaged or is_half_restored, f"`backup --verify` rejects an intact backup: {result.text}")
 
     def first_command(self):
         """Follow the manual up to the restore, and return its command."""
@@ -197,9 +198,6 @@ class Operator:
             self.announced.update(re.findall(r"^The user (\S+) was created", result.text, re.M))
             if result.status is None:
                 self.after_kill()
-                if "target-evicts" in scene.played and (0, MARKER) not in self.state:
-                    # The marker was evicted, so a restore of only keys follows. The libraries and users so far stay.
-                    own = {**own, **{name: entry for name, entry in self.state.items() if name[0] < 0}}
                 continue
             if result.status == 0 or result.status == 3 and not re.search(AGAIN, result.text):
                 self.judge(result, self.expected(result, own))

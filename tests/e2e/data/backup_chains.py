@@ -97,6 +97,33 @@ def the_copy_of_a_manifest_outlasts_later_snapshots(cluster, root):
         check(time in [row[0] for row in rows(cluster, directory)], "the snapshot is listed")
         check(f"is from {time}" in run(tool(cluster, "restore", "--replace", "--at", time, directory)), "that snapshot is restored")
     run(tool(cluster, "backup", "--verify", directory))  # A killed backup can leave the same files.
+    check(f"as of {time}" in run(tool(cluster, "backup", "--verify", "--at", time, directory)), "that snapshot is verified")
+    flip(files_of_run(manifests[-1], ".data")[0])
+    check_fails(tool(cluster, "backup", "--verify", directory), "1 of the 7 snapshots")
+
+
+def files_of_run(manifest, *suffixes):
+    return [name for suffix in suffixes for name in glob.glob(manifest.rsplit("-", 2)[0] + "*" + suffix)]
+
+
+def an_older_snapshot_does_not_pass_for_a_lost_one(cluster, root):
+    def statuses(*words):
+        commands = tool(cluster, "restore", "--replace", *words, directory), [cluster.binary, "export", "--from", directory, *words, root + "/dump.rdb"]
+        return {exit_of(command, 120)[0] for command in commands}
+
+    directory = root + "/lost"
+    manifest = [name for name in two_chains(cluster, directory) if name.endswith(".snapshot")][-1]
+    run(tool(cluster, "backup", "--full", directory))
+    earlier, lost, _ = (row[0] for row in rows(cluster, directory)[-3:])
+    os.remove(manifest)
+    check_fails(tool(cluster, "backup", "--verify", directory), "is missing")
+    check_equal(statuses("--at", lost), {0}, "with the copy of the manifest")
+    for name in files_of_run(manifest, ""):
+        os.remove(name)
+    check_equal([statuses("--at", lost), statuses("--at", earlier), statuses()], [{3}, {0}, {0}], "without any file of the snapshot")
+    for name in directory + "/LATEST", *files_of_run(max(glob.glob(directory + "/*.snapshot")), ".snapshot", ".copy"):
+        os.remove(name)
+    check_equal([statuses(), statuses("--at", earlier)], [{3}, {0}], "without LATEST and the last manifest")
 
 
 def damage_in_the_only_chain_is_found(cluster, root):
@@ -171,6 +198,7 @@ def the_snapshot_of_an_accident_is_refused(cluster, root):
     for at, status, count in (good, 0, 299), (unfinished, 3, 202), ("latest", 3, 202):
         write(cluster, (0, "FLUSHALL"))
         check_equal((exit_of(tool(cluster, "restore", "--at", at, directory), 120)[0], write(cluster, (0, "DBSIZE"))), (status, count), at)
+        check_equal(exit_of(tool(cluster, "backup", "--verify", "--at", at, directory), 120)[0], status, f"the verification of {at}")
 
 
 def a_drained_queue_hides_no_flush(cluster, root):
@@ -232,7 +260,7 @@ def body():
     with Cluster(arguments("skew").ringfort, 1, {"partitions": 4, "request-timeout-ms": 8000}) as cluster:
         run_claims([no_snapshot_builds_on_a_file_of_another_size, a_damaged_chain_replaces_no_other, damage_in_the_only_chain_is_found,
                     chains_that_latest_hides_can_be_read, a_failed_verification_reaches_the_next_snapshot, a_full_snapshot_waits_for_the_lock,
-                    the_copy_of_a_manifest_outlasts_later_snapshots, a_drained_queue_hides_no_flush,
+                    the_copy_of_a_manifest_outlasts_later_snapshots, an_older_snapshot_does_not_pass_for_a_lost_one, a_drained_queue_hides_no_flush,
                     the_snapshot_of_an_accident_is_refused, ever_new_locations_leave_holds_for_others,
                     a_jump_of_all_clocks_deletes_and_misdates_nothing], cluster, cluster.root)
 
