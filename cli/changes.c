@@ -145,6 +145,11 @@ static bool print_changes(struct changes *changes)
             !consumer_acknowledge(changes->consumer)) {
             return false;
         }
+        if (changes->stops_when_idle && batch.is_stalled) {
+            changes->is_incomplete = true;
+            (void)flags_refuse("changes", CONSUMER_STALLED);
+            return true;
+        }
     }
     return !changes->stops_when_idle || batch.pending_count == 0 ||
            flags_refuse("changes", "interrupted before the consumer had caught up");

@@ -483,7 +483,8 @@ static bool finish_writes(struct undo *undo)
 static bool is_complete(const struct undo *undo)
 {
     return undo->lacking_count == 0 && undo->different_count == 0 &&
-           undo->values.corrupt_keys == 0 && loader_failures_count(undo->loader) == 0;
+           undo->values.corrupt_keys == 0 && undo->values.gaps.siblings_count == 0 &&
+           loader_failures_count(undo->loader) == 0;
 }
 
 /* The restored keys need disk space, and a node that runs short of it gives up the rest. So let the
@@ -653,7 +654,7 @@ static int report(const struct undo *undo)
     }
     if (undo->has_overtaken) {
         report_slots(undo,
-                     "warning: later writes reached some replicas before the flush did. A key that "
+                     "later writes reached some replicas before the flush did. A key that "
                      "was written again then may be missing or outdated; no other key is affected",
                      undo->is_overtaken);
     }
@@ -666,7 +667,14 @@ static int report(const struct undo *undo)
                            "repeat the command with `%08" PRIx32 "`, or restore from a backup",
                            undo->flush->id);
     }
-    return is_complete(undo) && !undo->flush->may_lack_parts ? 0 : 3;
+    if (undo->values.gaps.has_marker) {
+        (void)flags_refuse("undo-flush",
+                           "a restore into the cluster had not finished at the flush, so keys may "
+                           "be missing; repeat that restore with `--keep`");
+    }
+    bool may_lack_keys =
+        undo->flush->may_lack_parts || undo->has_overtaken || undo->values.gaps.has_marker;
+    return is_complete(undo) && !may_lack_keys ? 0 : 3;
 }
 
 static int restore(struct undo *undo)

@@ -20,6 +20,7 @@ enum {
     RETRY_MS = 200,
     REFRESH_MS = 1000, /* A consumer can outlive all the members that it knew at first. */
     INTERRUPTED_ATTEMPTS = 3,
+    STALL_MS = 8000,       /* If all replicas are up, an orphan is resolved sooner. */
     WINDOW_SIZE = 4 << 20, /* The values that are fetched together. */
     TOKEN_SIZE_MAX = 64 << 20,
 };
@@ -32,6 +33,7 @@ struct consumer {
     unsigned node;               /* The node of the connection, or the one to try next. */
     struct buf token;            /* Of the last batch, until it is acknowledged. */
     uint64_t refreshed_ms;       /* When the list of nodes was last renewed. */
+    uint64_t waiting_ms; /* Since when reads have been empty with partitions pending, or 0. */
     int timeout_ms;
     struct position position;
     struct buf acknowledged; /* The last token that was acknowledged; may be empty. */
@@ -767,6 +769,40 @@ static redisReply *request_batch(struct consumer *consumer, unsigned block_ms)
     return call_changes(consumer, "READ", options + 1, count - 1);
 }
 
+/* Return true if the cluster reports logged writes or whole partitions that the consumer lacks. */
+static bool has_backlog(struct consumer *consumer)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("RF.CHANGES"), BYTES_LITERAL("LIST")};
+    redisReply *reply = call(consumer, argv, ARRAY_COUNT(argv));
+    bool is_behind = false;
+
+    for (size_t i = 0; reply != NULL && i < reply->elements; i++) {
+        redisReply *const *fields = reply->element[i]->element;
+        if (reply->element[i]->elements >= 4 &&
+            bytes_equal(redis_reply_bytes(fields[0]), bytes_of(consumer->options.name))) {
+            is_behind |= fields[2]->integer > 0 || fields[3]->integer > 0;
+        }
+    }
+    freeReplyObject(reply);
+    return is_behind;
+}
+
+/* Reads are also empty while the cursor passes deleted keys, so the time alone proves nothing. */
+static void check_stall(struct consumer *consumer, struct consumer_batch *batch)
+{
+    if (batch->changes_count > 0 || batch->pending_count == 0) {
+        consumer->waiting_ms = 0;
+    } else if (consumer->waiting_ms == 0) {
+        consumer->waiting_ms = progress_now_ms();
+    } else if (progress_now_ms() - consumer->waiting_ms >= STALL_MS) {
+        if (has_backlog(consumer)) {
+            consumer->waiting_ms = 0;
+        } else {
+            batch->is_stalled = true;
+        }
+    }
+}
+
 bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_visitor visitor,
                    struct consumer_batch *batch)
 {
@@ -792,7 +828,8 @@ bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_v
     if (is_done) {
         buf_put_bytes(&consumer->token, redis_reply_bytes(reply->element[0]));
         *batch = (struct consumer_batch){reply->element[2]->elements,
-                                         (uint64_t)reply->element[1]->integer};
+                                         .pending_count = (uint64_t)reply->element[1]->integer};
+        check_stall(consumer, batch);
     }
     freeReplyObject(reply);
     return is_done;

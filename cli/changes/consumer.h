@@ -48,7 +48,15 @@ struct consumer_batch {
     /* The partitions that had changes or could not be checked. If it is 0, every write that the
      * cluster had acknowledged before the read was in an acknowledged batch. */
     uint64_t pending_count;
+    /* Nothing has arrived for several seconds, and the pending writes are in no log. They may come
+     * only when a member returns, so a subcommand that must end reports CONSUMER_STALLED. */
+    bool is_stalled;
 };
+
+#define CONSUMER_STALLED                                                                           \
+    "changes may be missing: some writes cannot be listed while a replica is down or moving, or "  \
+    "a transaction is unfinished. See `ringfort status`, start or remove any member that is "      \
+    "down, and run the same command again"
 
 /* The pointers are borrowed. */
 struct consumer_options {

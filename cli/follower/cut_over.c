@@ -1,5 +1,7 @@
 #include "cli/follower/cut_over.h"
 
+#include <stdio.h>
+
 enum { DRAIN_READS_MAX = 8 }; /* The application may have begun to write already. */
 
 static void ignore(void *context, const struct change *change)
@@ -59,6 +61,12 @@ bool cut_over_check(const struct consumer_options *options, struct consumer *sou
         is_ok = consumer_read(consumer, 0, (struct change_visitor){examine, &examination}, &batch);
         if (is_ok && !examination.is_written) {
             is_ok = consumer_acknowledge(consumer);
+        }
+        if (is_ok && batch.is_stalled) {
+            fprintf(stderr,
+                    "ringfort %s: cannot tell whether the target has been written to, because %s\n",
+                    options->subcommand, CONSUMER_STALLED);
+            is_ok = false;
         }
     }
     *state = !exists                  ? CUT_OVER_UNKNOWN

@@ -70,10 +70,17 @@ static bool is_incomplete(const struct follower *follower)
            loader_failures_count(follower->large_loader) > 0;
 }
 
+/* Return true if the target has everything that the source can deliver at present. */
+static bool is_drained(const struct follower *follower)
+{
+    return (follower->last.pending_count == 0 || follower->last.is_stalled) &&
+           follower->last.changes_count == 0 && large_keys_count(follower->large) == 0 &&
+           !stale_keys_are_pending(&follower->stale);
+}
+
 static bool has_caught_up(const struct follower *follower)
 {
-    return follower->last.pending_count == 0 && follower->last.changes_count == 0 &&
-           large_keys_count(follower->large) == 0 && !stale_keys_are_pending(&follower->stale);
+    return is_drained(follower) && !follower->last.is_stalled;
 }
 
 /* ---- Keys ---- */
@@ -324,7 +331,7 @@ static void on_tick(void *context)
         fprintf(stderr, "catching up; a second signal ends the import at once\n");
         follower->interrupted_ms = progress_now_ms();
     }
-    if (follower->last.pending_count > 0 &&
+    if (follower->last.pending_count > 0 && !follower->last.is_stalled &&
         progress_now_ms() - follower->interrupted_ms > DRAIN_MS) {
         loader_stop(follower->loader,
                     "the target has not caught up within %d s of the signal; stop the writes to "
@@ -362,7 +369,7 @@ static void follow(struct follower *follower)
 {
     bool has_told = false;
 
-    while (!follower->has_failed && !(follower->is_last_read_final && has_caught_up(follower))) {
+    while (!follower->has_failed && !(follower->is_last_read_final && is_drained(follower))) {
         size_t large_count = large_keys_count(follower->large);
         if (large_count >= LARGE_KEYS_MAX ||
             (large_count > 0 && progress_now_ms() >= follower->next_round_ms)) {
@@ -672,6 +679,9 @@ static void report_gaps(struct follower *follower)
     const struct bytes marker = BYTES_LITERAL(RESTORE_MARKER_KEY);
     int64_t expiry;
 
+    if (follower->last.is_stalled) {
+        loader_report(follower->loader, "in the source, " CONSUMER_STALLED);
+    }
     visit_work_lists(follower, report_siblings);
     if (follower->has_failed || !loader_tick(follower->loader) ||
         !consumer_read_expiries(follower->consumer, 0, &marker, 1, &expiry)) {
@@ -714,9 +724,10 @@ static enum follower_result run(struct follower *follower)
         fprintf(stderr, "ringfort import: warning: a later run will not notice if others have "
                         "written to the target\n");
     }
-    printf("Stopped with a lag of 0 after %" PRIu64 " changes. The same command resumes. If it is "
+    printf("Stopped with %s after %" PRIu64 " changes. The same command resumes. If it is "
            "not needed again, run `ringfort changes --delete %s` on the source.\n",
-           follower->changes_count, follower->name);
+           follower->last.is_stalled ? "writes pending" : "a lag of 0", follower->changes_count,
+           follower->name);
     return is_incomplete(follower) ? FOLLOWER_INCOMPLETE : FOLLOWER_CAUGHT_UP;
 }
 

@@ -107,21 +107,16 @@ struct orphaned_partitions {
     bool *flags; /* By partition. */
 };
 
-/* An orphan is in no log until it is resolved, and after a rebuild it can be an acknowledged write.
- * Resolution needs all replicas, so a consumer waits for it only while they are live. */
+/* An orphan is in no log until it is resolved, although clients can read it. Resolution needs all
+ * replicas, so a consumer cannot catch up before one that is down has returned or is removed. */
 static void note_orphan(void *context, struct dot dot, struct bytes key)
 {
     const struct orphaned_partitions *orphaned = context;
-    uint16_t partition = partition_of_key(orphaned->env, key);
-    const struct replica_list *replicas = &orphaned->env->replicas[partition];
 
     (void)dot;
-    for (int i = 0; i < replicas->count; i++) {
-        if (i != replicas->self && !member_is_live(orphaned->env, replicas->members[i])) {
-            return;
-        }
+    if (!key_is_cursor(key) && !key_is_token(key) && !key_is_page(key)) {
+        orphaned->flags[partition_of_key(orphaned->env, key)] = true;
     }
-    orphaned->flags[partition] = true;
 }
 
 /* Return this node's response, in the step's arena. */
@@ -137,7 +132,9 @@ static struct message_poll_response answer(struct vnode_layer *layer, struct byt
         .examined = examined, .due = due, .summaries = summaries};
     struct orphaned_partitions orphaned = {env, arena_alloc_zero(&env->step, count * sizeof(bool))};
 
-    (void)orphan_set_for_each(&layer->orphans, note_orphan, &orphaned);
+    if (name.size > 0) {
+        (void)orphan_set_for_each(&layer->orphans, note_orphan, &orphaned);
+    }
     for (uint32_t i = 0; i < count; i++) {
         uint16_t partition = (uint16_t)i;
         int self = env->replicas[partition].self;
