@@ -120,7 +120,9 @@ def nothing_is_left(cluster):
 
 def body():
     given = arguments()
-    with Cluster(given.ringfort) as cluster:
+    # Each GET through the node that was down needs two syncs for its read repair, which can take over a second on a busy machine.
+    # The transcript a_returning_node_reads_flushed_keys_at_once measures that latency in virtual time.
+    with Cluster(given.ringfort, 3, {"request-timeout-ms": 20000}) as cluster:
         run_claims([
             many_keys_are_flushed_at_once,
             flushdb_leaves_other_databases,
