@@ -84,7 +84,8 @@ struct storage_stats {
     uint64_t background_errors; /* rocksdb.background-errors */
     /* Background errors that were compactions out of space. These lose no data. */
     uint64_t compactions_failed;
-    uint64_t disk_bytes;      /* Size of the table and blob files in use. */
+    uint64_t disk_bytes; /* Size of the table and blob files in use. */
+    uint64_t blob_bytes; /* The part of disk_bytes in blob files, which hold the large records. */
     uint64_t garbage_bytes;   /* The part of disk_bytes that is known garbage in blob files. */
     uint64_t unflushed_bytes; /* Size of the STORAGE_DATA memtables. */
     uint64_t memory_bytes;    /* Memtables, block cache and index blocks. */

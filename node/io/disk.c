@@ -11,6 +11,7 @@
 #include "node/io/datadir.h"
 #include "quorum/record/object.h"
 #include "storage/rocks.h"
+#include "storage/rocks_blobs.h"
 
 enum {
     SCAN_ARENA_SIZE = 64 * 1024,
@@ -20,6 +21,8 @@ enum {
     READ_NS_WEIGHT = 8,       /* A task contributes 1/8 to the moving average of the read time. */
     COLD_READS = 16,          /* See tries_memory. */
 };
+
+#define LARGEST_RECORD BYTES_LITERAL("largest-record")
 
 static const uint64_t COMPACTION_LOG_NS = 60 * NS_PER_SECOND;
 
@@ -101,13 +104,62 @@ static void marker_sync_if_due(struct disk *disk)
     }
 }
 
+/* --- The size of the largest record ----------------------------------------------------------- */
+
+/* Return the record size at which each of DISK_RUNNING_MAX tasks can read one key. */
+static size_t task_size_max(const struct disk *disk)
+{
+    return (size_t)(disk->options->memory_bytes / READ_MEMORY_DIVISOR / DISK_RUNNING_MAX);
+}
+
+/* The first reads after a start can all find large records, before any of them has told its size.
+ * A store without blob files has at most a few write buffers of those, so it starts afresh. */
+static void load_largest_size(struct disk *disk)
+{
+    struct storage_stats stats;
+    struct buf value;
+
+    disk->stored_largest_size = ROCKS_BLOB_SIZE_MIN;
+    storage_stats(disk->storage, &stats);
+    if (stats.blob_bytes == 0) {
+        return;
+    }
+    buf_init(&value, sizeof(uint32_t));
+    if (storage_get(disk->storage, STORAGE_META, LARGEST_RECORD, STORAGE_TIER_ALL, &value) == OK &&
+        value.size == sizeof(uint32_t)) {
+        disk->stored_largest_size = be32_at(value.data);
+        disk->largest_size = MAX(disk->largest_size, disk->stored_largest_size);
+    } else { /* Version 2.1 has written the store. */
+        disk->largest_size =
+            MAX(disk->largest_size, MIN(task_size_max(disk), (size_t)SIBLINGS_SIZE_MAX));
+    }
+    buf_release(&value);
+}
+
+/* Account for a record of `size` bytes in the open batch. */
+static void store_largest_size(struct disk *disk, size_t size)
+{
+    uint8_t value[sizeof(uint32_t)];
+
+    disk->largest_size = MAX(disk->largest_size, size);
+    if (disk->largest_size > disk->stored_largest_size) {
+        disk->stored_largest_size = disk->largest_size;
+        be32_set(value, (uint32_t)disk->largest_size);
+        storage_put(disk->storage, STORAGE_META, LARGEST_RECORD,
+                    (struct bytes){value, sizeof(value)});
+    }
+}
+
 /* --- The open batch --------------------------------------------------------------------------- */
 
 void disk_put(struct disk *disk, const struct effect_disk_put *effect)
 {
     disk->is_batch_open = true;
     if (effect->family == STORAGE_DATA) {
-        disk->largest_size = MAX(disk->largest_size, effect->value.size);
+        store_largest_size(disk, effect->value.size);
+        if (effect->value.size >= ROCKS_BLOB_SIZE_MIN) {
+            disk->unsynced_large_bytes += effect->value.size;
+        }
     }
     storage_put(disk->storage, effect->family, effect->key, effect->value);
 }
@@ -119,6 +171,7 @@ void disk_delete(struct disk *disk, enum storage_family family, struct bytes key
 }
 
 static void scan_start(struct disk_task *task);
+static void run_waiting_tasks(struct disk *disk);
 
 static void request_sync(struct disk *disk)
 {
@@ -190,6 +243,8 @@ static void on_synced(void *context)
     uv_mutex_lock(&disk->mutex);
     uint64_t synced = disk->synced;
     uv_mutex_unlock(&disk->mutex);
+    disk->unsynced_large_bytes = 0;
+    run_waiting_tasks(disk);
     uint64_t durable = synced >= disk->required ? MAX(disk->awaited, synced) : synced;
     if (durable > disk->reported) {
         disk->reported = durable;
@@ -277,6 +332,10 @@ static size_t reads_at_once(const struct disk *disk)
 
 static bool may_run_task(const struct disk *disk)
 {
+    if (disk->required > disk->reported &&
+        disk->unsynced_large_bytes > disk->options->memory_bytes / READ_MEMORY_DIVISOR) {
+        return false;
+    }
     return disk->running_count < DISK_RUNNING_MAX && disk->running_count < reads_at_once(disk);
 }
 
@@ -294,16 +353,20 @@ static void task_start(struct disk_task *task, uv_work_cb on_work, uv_after_work
     }
 }
 
-/* Account for a finished task and start a waiting one. */
-static void task_finished(struct disk *disk)
+static void run_waiting_tasks(struct disk *disk)
 {
-    disk->tasks_count--;
-    disk->running_count--;
-    if (!list_empty(&disk->tasks_waiting) && may_run_task(disk)) {
+    while (!list_empty(&disk->tasks_waiting) && may_run_task(disk)) {
         struct list *first = disk->tasks_waiting.next;
         list_remove(first);
         task_run(CONTAINER_OF(first, struct disk_task, link));
     }
+}
+
+static void task_finished(struct disk *disk)
+{
+    disk->tasks_count--;
+    disk->running_count--;
+    run_waiting_tasks(disk);
 }
 
 static void task_free(struct disk_task *task)
@@ -545,6 +608,7 @@ void disk_attach(struct disk *disk, struct storage *storage,
     disk->compactions_failed = 0;
     disk->committed = disk->reported = disk->required = disk->wanted = disk->synced = 0;
     disk->awaited = 0;
+    load_largest_size(disk);
     uv_mutex_init(&disk->mutex);
     uv_cond_init(&disk->wake_thread);
     int result = uv_thread_create(&disk->thread, sync_main, disk);

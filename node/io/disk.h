@@ -19,7 +19,9 @@
  * fewer keys it gets. At most DISK_RUNNING_MAX tasks run at once, because libuv delivers all
  * completions before it polls sockets. The size of a record is unknown until it has been read, so
  * both numbers fall until all running reads fit in a sixteenth of memory-bytes, if each returns the
- * largest record that the process has seen.
+ * largest record that the process has seen. The store remembers that size for the next start. A
+ * small write to a large record holds all of it in memory until the sync, so no task starts while
+ * as many bytes of large records wait for a running sync.
  *
  * The first failed commit or sync ends the process, because RocksDB may report success afterwards
  * although its log has a gap. After a full disk the process restarts (see ballast.h). */
@@ -56,10 +58,12 @@ struct disk {
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
     uint64_t cold_count;                           /* Consecutive reads that needed a worker. */
     size_t largest_size;                           /* Of the records that were written or read. */
-    struct list scans_waiting;   /* Scans that wait for the open batch to be committed. */
-    uint64_t compactions_failed; /* Failed compactions as of the last disk_check(). */
-    uint64_t compaction_log_ns;  /* Earliest time to log another failed compaction. */
-    uv_timer_t interval;         /* Requests syncs if `sync` is interval. */
+    size_t stored_largest_size;                    /* The size that the next start will assume. */
+    uint64_t unsynced_large_bytes; /* Of the large records written since the last sync ended. */
+    struct list scans_waiting;     /* Scans that wait for the open batch to be committed. */
+    uint64_t compactions_failed;   /* Failed compactions as of the last disk_check(). */
+    uint64_t compaction_log_ns;    /* Earliest time to log another failed compaction. */
+    uv_timer_t interval;           /* Requests syncs if `sync` is interval. */
 
     uv_thread_t thread;
     struct wake wake_loop;

@@ -266,7 +266,7 @@ static enum load_need need_of(const struct request *request)
 }
 
 /* Continue with the local record, now or after a disk read. */
-static void load(struct coordinator *coordinator, const struct request *request, bool from_disk)
+static void load(struct coordinator *coordinator, struct request *request, bool from_disk)
 {
     const struct op *op = &request->op;
     struct object object;
@@ -285,6 +285,9 @@ static void load(struct coordinator *coordinator, const struct request *request,
     }
     if (result == LOAD_READY) {
         on_loaded(coordinator, waiter.id, OK, &local);
+    } else if (!request->has_awaited_disk) {
+        request->has_awaited_disk = true;
+        request->large_bytes_before = store_large_bytes_read(coordinator->store);
     }
 }
 
@@ -301,7 +304,7 @@ static void on_disk_read(void *context, const struct load_waiter *waiter, struct
                          enum err err)
 {
     struct coordinator *coordinator = context;
-    const struct request *request = request_find(coordinator, waiter->id);
+    struct request *request = request_find(coordinator, waiter->id);
 
     (void)key;
     if (err != OK) {
@@ -595,7 +598,9 @@ static void on_complete(struct round *round)
 {
     if (round->kind == ROUND_WRITE) {
         replicate_finish(round->pending.context, request_of(round));
-    } else {
+    } else if (round->known_count == 0 ||
+               request_hold_values(round->pending.context, request_of(round), round->known,
+                                   round->known_count)) {
         coordinator_load(round->pending.context, request_of(round), REQUEST_DECIDING);
     }
 }
@@ -605,8 +610,34 @@ static void on_reopen(struct round *round)
     request_move(round->pending.context, request_of(round), REQUEST_QUERYING);
 }
 
+/* Large records are read a few at a time, so that they fit in memory. Admission cannot allow for
+ * that, because it does not know their sizes. A read whose deadline has passed therefore gets
+ * another timeout if it has waited in that queue, and the queue has advanced. The queue is served
+ * in order, so the extensions end. Return true if the deadline has moved. */
+static bool extend_for_large_records(struct coordinator *coordinator, struct request *request)
+{
+    struct env *env = coordinator->env;
+    uint64_t read_bytes = store_large_bytes_read(coordinator->store);
+
+    if (op_is_write(request->op.kind) || request->origin.member != QUORUM_MEMBER_NONE ||
+        env->drain_ns != UINT64_MAX || !request->has_awaited_disk ||
+        read_bytes - request->large_bytes_before < VALUE_RECORD_MAX) {
+        return false;
+    }
+    request->has_awaited_disk =
+        request->state == REQUEST_LOADING || request->state == REQUEST_DECIDING;
+    request->large_bytes_before = read_bytes;
+    pending_set_deadline(env, &request->round.pending,
+                         env->now.ns + request->op.timeout_ms * NS_PER_MS);
+    return true;
+}
+
 static void on_failed(struct round *round, enum outcome outcome)
 {
+    if (outcome == OUTCOME_SLOW_QUORUM &&
+        extend_for_large_records(round->pending.context, request_of(round))) {
+        return;
+    }
     request_give_up(round->pending.context, request_of(round), outcome);
 }
 

@@ -46,6 +46,7 @@ struct coordinator {
 
     struct list requests_free; /* Finished requests, kept for reuse. */
     size_t requests_free_count;
+    uint64_t held_bytes;                    /* The sum of request->held_bytes. */
     uint32_t suspect_waits_count;           /* The requests in state REQUEST_AWAITING_SUSPECTS. */
     struct counter_compaction *compactions; /* Those that some replica may still lack. Owned. */
     uint32_t compactions_count;

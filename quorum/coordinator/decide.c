@@ -181,6 +181,10 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
         coordinator_load(coordinator, request, REQUEST_DECIDING);
         return;
     }
+    if (!agreed && !request_hold_values(coordinator, request, found->merged.object.versions,
+                                        found->merged.object.versions_count)) {
+        return;
+    }
     get_fill_result(coordinator, request, &found->merged);
     if (agreed) {
         coordinator->env->stats.reads_without_repair++;

@@ -61,6 +61,32 @@ static bool is_plain(const struct object *object)
             (only->flags & VERSION_CAUSAL) == 0);
 }
 
+/* Return the size of the values that a read leaves out of its result, or 0 if it returns them.
+ * Siblings have been loaded in any case, but the results of many reads can wait at the same time.
+ */
+static uint32_t omitted_size(const struct request *request, const struct object *object,
+                             const struct version *winner)
+{
+    uint64_t size = 0;
+
+    if (request->op.omitted_size_min == 0 || winner == NULL || winner->type != VALUE_STRING) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_VALUE &&
+            (request->op.kind == OP_CAUSAL_GET || dot_equal(version->dot, winner->dot))) {
+            size += version_payload_size(version);
+        }
+    }
+    /* A short string may be a number, to which counters are added. */
+    bool may_omit =
+        size >= STORE_LARGE_SIZE || (object->versions_count == 1 && version_is_separate(winner));
+    return may_omit && size >= request->op.omitted_size_min
+               ? (uint32_t)MIN(size, (uint64_t)OBJECT_SIZE_MAX)
+               : 0;
+}
+
 void get_fill_result(struct coordinator *coordinator, struct request *request,
                      const struct merged *merged)
 {
@@ -102,10 +128,8 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     if (winner->type == VALUE_HASH && page_head_ttls(winner->type, winner->payload).count > 0) {
         result->wall_ms = wall_clock_reported_ms(coordinator->env); /* The caller hides fields. */
     }
-    if (version_is_separate(winner) && merged->object.versions_count == 1 &&
-        request->op.omitted_size_min > 0 &&
-        version_payload_size(winner) >= request->op.omitted_size_min) {
-        result->omitted_size = (uint32_t)version_payload_size(winner);
+    result->omitted_size = omitted_size(request, &merged->object, winner);
+    if (result->omitted_size > 0) {
         result->value = (struct bytes){NULL, 0};
         result->siblings_count = 0;
     } else if (request->op.kind == OP_GET || request->op.want_old) {
@@ -445,8 +469,11 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
     struct version shown;
     bool has_value = object_visible_value(object, request->wall_ms, &request->arena, &shown);
 
-    (void)coordinator;
     ASSERT(request->op.kind == OP_CAUSAL_GET);
+    if (omitted_size(request, object,
+                     object_shown(object, request->wall_ms, &coordinator->env->step)) > 0) {
+        return DECISION_READ;
+    }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool winner = has_value && dot_equal(version->dot, shown.dot);

@@ -13,6 +13,7 @@
 #include <string.h>
 
 enum { REQUEST_ARENA_SIZE = 1536, REQUESTS_FREE_MAX = 4096 };
+enum { HELD_MEMORY_DIVISOR = 16 }; /* The part of memory-bytes for request_hold_values. */
 
 /* -- States.
  *
@@ -187,6 +188,7 @@ static void unregister(struct coordinator *coordinator, struct request *request)
 {
     request_move(coordinator, request, REQUEST_DONE);
     round_leave(&request->round);
+    coordinator->held_bytes -= request->held_bytes;
     env_set_requests_in_flight(coordinator->env, coordinator->env->requests_in_flight - 1);
     ASSERT(coordinator->suspect_waits_count <= coordinator->env->requests_in_flight);
 }
@@ -270,7 +272,7 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     result->waits = request->round.stopwatch.waits;
     env->stats.outcome_no_quorum += outcome_lacks_responses(outcome);
     env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
-    env->stats.outcome_busy += outcome == OUTCOME_BUSY;
+    env->stats.outcome_busy += outcome == OUTCOME_BUSY && result->omitted_size == 0;
     deliver_result(env, request);
     recycle(coordinator, request);
 }
@@ -379,6 +381,28 @@ bool request_fail_if_overdue(struct coordinator *coordinator, struct request *re
     }
     request->result.needed = request->round.w.needed[0];
     request_finish(coordinator, request, OUTCOME_NO_QUORUM);
+    return true;
+}
+
+bool request_hold_values(struct coordinator *coordinator, struct request *request,
+                         const struct version *versions, uint32_t count)
+{
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        size += versions[i].payload.size;
+    }
+    if (size < STORE_LARGE_SIZE) {
+        return true;
+    }
+    if (request->op.may_postpone && request->held_bytes == 0 &&
+        coordinator->held_bytes > coordinator->env->config->memory_bytes / HELD_MEMORY_DIVISOR) {
+        request->result.omitted_size = (uint32_t)MIN(size, (uint64_t)OBJECT_SIZE_MAX);
+        request_finish(coordinator, request, OUTCOME_BUSY);
+        return false;
+    }
+    request->held_bytes += size;
+    coordinator->held_bytes += size;
     return true;
 }
 

@@ -85,6 +85,11 @@ struct request {
      * made a member suspect. The pauses between them therefore double. */
     uint64_t restart_from_ns, restart_pause_ns;
     bool wants_restart;
+    /* Whether the request has waited for a disk read since its deadline was set, and the value of
+     * store_large_bytes_read when that wait began. */
+    uint64_t large_bytes_before;
+    bool has_awaited_disk;
+    uint64_t held_bytes;    /* See request_hold_values. */
     bool needs_payload;     /* A read repair has to send the separate payload. */
     bool has_awaited_locks; /* Newer locks are ignored, and `wall_ms` stays. */
     struct request_write write;
@@ -104,6 +109,11 @@ void request_move(struct coordinator *coordinator, struct request *request,
 void request_reset(struct coordinator *coordinator, struct request *request);
 /* Fail a write with OUTCOME_NO_QUORUM if it has met a long pause, and then return true. */
 bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request);
+/* Count large payloads of which the request keeps copies until it ends. If the requests of this
+ * node already hold their share of memory-bytes and the operation has `may_postpone`, end the
+ * request instead, and return false. */
+MUST_CHECK bool request_hold_values(struct coordinator *coordinator, struct request *request,
+                                    const struct version *versions, uint32_t count);
 /* Deliver the result to the waiter or to the forwarding member, and free the request. */
 void request_finish(struct coordinator *coordinator, struct request *request, enum outcome outcome);
 /* Finish a request that reached only `got` of `needed` replicas. For OUTCOME_NO_QUORUM before the

@@ -77,8 +77,12 @@ struct op {
     struct bytes value;
     const struct seen_dot *context;
     uint32_t context_count;
-    /* A read: a separate value of at least this size need not be loaded or returned; 0: none. */
+    /* A read: strings of at least this size need not be loaded or returned; 0: none. */
     uint32_t omitted_size_min;
+    /* A read: if a repair has no room for its large values, end with OUTCOME_BUSY and their size in
+     * `omitted_size`. The caller repeats the read in its turn. This is not sent to other members.
+     */
+    bool may_postpone;
     enum op_step step;
     struct rank rank;
 };

@@ -61,8 +61,8 @@ struct round_owner {
     /* The quorum has responded. Further responses are kept until round_stop. */
     void (*on_complete)(struct round *round);
     /* The quorum is out of reach, or the deadline has passed. The owner must stop the round, and
-     * must release it after the deadline. `outcome` follows from the last refusal of a query, and
-     * is OUTCOME_SLOW_QUORUM at the deadline. */
+     * after the deadline must release it or set a later one. `outcome` follows from the last
+     * refusal of a query, and is OUTCOME_SLOW_QUORUM at the deadline. */
     void (*on_failed)(struct round *round, enum outcome outcome);
     /* What the owner has learned about the key is void, and the round has been reset. */
     void (*on_restart)(struct round *round);

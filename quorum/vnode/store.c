@@ -149,6 +149,11 @@ void store_for_each_loading(const struct store *store,
     }
 }
 
+uint64_t store_large_bytes_read(const struct store *store)
+{
+    return store->large_bytes_read;
+}
+
 bool store_is_loading(struct store *store, struct bytes key)
 {
     return load_find(store, key, hash_seeded(key, store->env->options.hash_seed)) != NULL;
@@ -645,6 +650,9 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
         return;
     }
     struct bytes key = {load->key, load->key_size};
+    if (record.size >= STORE_LARGE_SIZE) {
+        store->large_bytes_read += record.size;
+    }
     if (load->metadata.size > 0) {
         err = err == OK              ? load_on_payload(store, load, record)
               : err == ERR_NOT_FOUND ? ERR_CORRUPT

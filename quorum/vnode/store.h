@@ -34,6 +34,9 @@ struct quarantine;
 struct summary;
 struct vnodes;
 
+/* From this size on, the number of requests no longer bounds the memory of their records. */
+enum { STORE_LARGE_SIZE = 64 * 1024 };
+
 enum load_result {
     LOAD_READY,   /* The object is filled in. */
     LOAD_WAITING, /* The waiter will be called. */
@@ -97,6 +100,7 @@ struct store {
     struct map loads_by_id, loads_by_key;
     uint64_t load_next;
     size_t loads_count;
+    uint64_t large_bytes_read;
     struct preloads preloads;
     uint64_t uncached_sequence; /* The last batch with a write that bypassed the cache. */
     uint64_t shrinkage[QUORUM_RANGES_COUNT]; /* See quorum_shrinkage. */
@@ -131,6 +135,9 @@ bool store_is_stale(struct store *store, struct bytes key);
 /* Return true if a disk read of `key` is in flight. The key must not be changed until then, because
  * the read would restore the old record. */
 bool store_is_loading(struct store *store, struct bytes key);
+/* Return the total size of the records and payloads of STORE_LARGE_SIZE or more that loads have
+ * read. */
+uint64_t store_large_bytes_read(const struct store *store);
 /* Call `visit` for the key of each disk read in flight. It must not load a record. */
 void store_for_each_loading(const struct store *store,
                             void (*visit)(void *context, struct bytes key), void *context);

@@ -82,6 +82,8 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
     const struct applied applied = apply(call, result, &reply);
     if (applied.is_done) {
         call_finish(call);
+    } else if (result->has_siblings && result->omitted_size > 0) {
+        large_read_fetch(call, OP_GET, result->omitted_size);
     } else if (options_is_quorum_database(call->clients->options, call->database)) {
         convergent_read(call, result);
     } else if (result->found) {
@@ -125,6 +127,7 @@ enum run run_read_metadata(struct invocation *in)
     struct op op = operation_for_request(in, OP_GET);
 
     operation_omit_value(in->call, &op, large_read_prepare_metadata(in));
+    op.may_postpone = true;
     return start_read(in, &op, in->argc > 2);
 }
 

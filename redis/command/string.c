@@ -34,7 +34,11 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
         return;
     }
     if (result->outcome == OUTCOME_DONE && result->omitted_size > 0) {
-        read_pages(call, result->omitted_size);
+        if (result->plain) {
+            read_pages(call, result->omitted_size);
+        } else {
+            large_read_fetch(call, OP_GET, result->omitted_size);
+        }
         return;
     }
     struct reply reply = call_reply(call);

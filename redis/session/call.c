@@ -15,7 +15,8 @@ enum {
     RETAINED_BYTES = 1024,        /* Memory that each buffer of a pooled call keeps. */
     COUNTED_REQUEST_BYTES = 1024, /* requests-max bounds the sum of smaller requests. */
     SHARED_REPLY_MIN = 64 * 1024,
-    FETCH_BYTES_MAX = 2 * VALUE_RECORD_MAX, /* No further fetch begins beyond this sum. */
+    FETCH_BYTES_MAX = 2 * VALUE_RECORD_MAX, /* No further fetch begins beyond this sum, */
+    FETCH_MEMORY_DIVISOR = 32,              /* or beyond this part of memory-bytes. */
     TYPICAL_DECAY = 8,                      /* typical_bytes loses an eighth with each call. */
 };
 
@@ -309,8 +310,10 @@ static void on_room(struct call *call)
 static void begin_fetches(struct clients *clients)
 {
     struct calls *calls = clients->calls;
+    uint64_t bytes_max =
+        MIN(clients->options->memory_bytes / FETCH_MEMORY_DIVISOR, (uint64_t)FETCH_BYTES_MAX);
 
-    while (!list_empty(&calls->awaiting_room) && calls->fetch_bytes < FETCH_BYTES_MAX) {
+    while (!list_empty(&calls->awaiting_room) && calls->fetch_bytes < bytes_max) {
         struct call *call = CONTAINER_OF(calls->awaiting_room.next, struct call, sleep_link);
         list_remove(&call->sleep_link);
         calls->fetch_bytes += call->fetch_bytes;

@@ -24,6 +24,7 @@ struct op large_read_operation(const struct invocation *in, enum op_kind kind)
     struct op op = operation_for_request(in, kind);
 
     operation_omit_value(in->call, &op, large_read_prepare(in, kind));
+    op.may_postpone = true;
     return op;
 }
 
@@ -41,13 +42,22 @@ static void fetch(struct call *call)
     operation_start(call, 0, &op);
 }
 
+void large_read_fetch(struct call *call, enum op_kind kind, uint32_t size)
+{
+    enum op_kind *kept = call_set_state(call, mem_alloc(sizeof(*kept)), NULL);
+
+    *kept = kind;
+    call_await_fetch(call, size, fetch);
+}
+
 bool large_read_fetch_omitted(struct call *call, enum op_kind kind, const struct op_result *result)
 {
-    if (result->omitted_size == 0 || result->outcome != OUTCOME_DONE || !call->fetches_omitted) {
+    bool must_repeat = result->outcome == OUTCOME_BUSY ||
+                       (result->outcome == OUTCOME_DONE && call->fetches_omitted);
+
+    if (result->omitted_size == 0 || !must_repeat) {
         return false;
     }
-    enum op_kind *kept = call_set_state(call, mem_alloc(sizeof(*kept)), NULL);
-    *kept = kind;
-    call_await_fetch(call, result->omitted_size, fetch);
+    large_read_fetch(call, kind, result->omitted_size);
     return true;
 }

@@ -17,6 +17,8 @@ struct noting_store {
     atomic_uint commits, syncs, scans;
     atomic_bool sync_waits; /* Syncs block while this is set. */
     unsigned puts_open;
+    uint64_t blob_bytes;
+    uint32_t largest_record; /* The record of that name, unless 0. */
     unsigned commits_at_scan;
     bool commit_fails, sync_fails;
     unsigned commit_ms; /* Duration of the next call. */
@@ -47,6 +49,10 @@ static enum err store_get(struct storage *storage, enum storage_family family, s
     (void)family;
     if (tier == STORAGE_TIER_MEMORY) {
         memory_lookups++;
+    }
+    if (bytes_equal(key, BYTES_LITERAL("largest-record"))) {
+        buf_put_be32(value, store.largest_record);
+        return store.largest_record > 0 ? OK : ERR_NOT_FOUND;
     }
     if (bytes_equal(key, BYTES_LITERAL("huge"))) {
         return ERR_TOO_LARGE;
@@ -79,8 +85,9 @@ static void store_put(struct storage *storage, enum storage_family family, struc
                       struct bytes value)
 {
     (void)family;
-    (void)key;
-    (void)value;
+    if (bytes_equal(key, BYTES_LITERAL("largest-record"))) {
+        store.largest_record = be32_at(value.data);
+    }
     noting(storage)->puts_open++;
 }
 
@@ -121,8 +128,7 @@ static enum err store_scan(struct storage *storage, const struct storage_range *
 
 static void store_stats(struct storage *storage, struct storage_stats *out)
 {
-    (void)storage;
-    *out = (struct storage_stats){0};
+    *out = (struct storage_stats){.blob_bytes = noting(storage)->blob_bytes};
 }
 
 static const char *store_failure(struct storage *storage)
@@ -505,6 +511,54 @@ TEST(large_records_are_read_a_few_at_a_time)
     ck_assert_uint_ge(events_count, 10);
 }
 
+static unsigned first_tasks_count;
+
+static void ten_reads(void)
+{
+    for (uint64_t id = 0; id < 10; id++) {
+        disk_read(&disk, id, STORAGE_DATA, BYTES_LITERAL("cold"));
+    }
+    disk_start_reads(&disk);
+    first_tasks_count = disk.running_count;
+}
+
+TEST(the_first_reads_after_a_start_allow_for_large_records)
+{
+    run(reads_after_a_large_write, 10);
+    store.blob_bytes = 1;
+    run(ten_reads, 10);
+    ck_assert_uint_eq(first_tasks_count, 4);
+    store.blob_bytes = 0; /* The large records are gone, so the reads share a task. */
+    run(ten_reads, 10);
+    ck_assert_uint_eq(first_tasks_count, 1);
+    store.blob_bytes = 1;
+    store.largest_record = 0; /* Their size is unknown, so each task reads one. */
+    run(ten_reads, 10);
+    ck_assert_uint_eq(first_tasks_count, 10);
+}
+
+static void a_read_behind_unsynced_large_records(void)
+{
+    static const uint8_t RECORD[256 * 1024];
+
+    options.memory_bytes = 64 * sizeof(RECORD);
+    for (unsigned i = 0; i < 5; i++) {
+        disk_put(&disk, &(struct effect_disk_put){STORAGE_DATA, BYTES_LITERAL("cold"),
+                                                  (struct bytes){RECORD, sizeof(RECORD)}});
+    }
+    one_commit();
+    disk_read(&disk, 1, STORAGE_DATA, BYTES_LITERAL("cold"));
+    disk_start_reads(&disk);
+    ck_assert_uint_eq(disk.running_count, 0);
+}
+
+TEST(reads_do_not_outrun_the_sync_of_large_records)
+{
+    run(a_read_behind_unsynced_large_records, 2);
+    ck_assert_int_eq(events[0].type, EVENT_DURABLE);
+    ck_assert_int_eq(events[1].type, EVENT_DISK_READ);
+}
+
 static void reads_that_wait_for_each_other(void)
 {
     disk.read_ns = 1000000;
@@ -613,6 +667,8 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
           reads_are_looked_up_in_memory_only_while_that_succeeds,
           large_records_are_read_a_few_at_a_time,
+          the_first_reads_after_a_start_allow_for_large_records,
+          reads_do_not_outrun_the_sync_of_large_records,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
           a_scan_waits_for_the_commit_of_a_delete_but_for_no_sync,
           a_scan_sees_the_batch_that_precedes_it, the_first_failed_commit_or_sync_ends_the_process)
