@@ -93,7 +93,7 @@ static uint64_t digest_input(const struct configuration *configuration, bool is_
     return is_direct ? (digest | 1) << 1 : digest | 1;
 }
 
-bool change_target_is_direct(const struct configuration *configuration)
+static bool record_is_direct(const struct configuration *configuration)
 {
     return configuration->target_digest != 0 && configuration->target_digest % 2 == 0;
 }
@@ -121,7 +121,7 @@ static uint32_t count_pending(const struct configuration *configuration, const s
 static bool record_holds(const struct configuration *configuration)
 {
     bool holds = configuration->target_digest ==
-                 digest_input(configuration, change_target_is_direct(configuration));
+                 digest_input(configuration, record_is_direct(configuration));
 
     for (uint32_t p = 0; p < configuration->partitions_count && holds; p++) {
         const struct configured_set *set = &configuration->partitions[p].target;
@@ -303,7 +303,7 @@ static bool read_record(const struct configuration *configuration, const uint32_
         memcpy(&target->replicas[p * count], configuration->partitions[p].target.members,
                count * sizeof(uint16_t));
     }
-    if (change_target_is_direct(configuration) && !can_continue(configuration, target, room)) {
+    if (record_is_direct(configuration) && !can_continue(configuration, target, room)) {
         place_release(target);
         return false;
     }
@@ -344,7 +344,7 @@ bool change_target_fit(const struct configuration *configuration, const uint32_t
     struct fitted_target fitted = {0};
 
     if (read_record(configuration, room, &fitted.table)) {
-        fitted.is_direct = change_target_is_direct(configuration);
+        fitted.is_direct = record_is_direct(configuration);
     } else if (!plan_in_slices(configuration, NULL, planner, &fitted.table)) {
         return false;
     }
@@ -355,6 +355,9 @@ bool change_target_fit(const struct configuration *configuration, const uint32_t
         }
         place_release(&fitted.table);
         fitted.is_direct = true;
+        if (planner != NULL) {
+            planner->shortages++;
+        }
         if (!plan_in_slices(configuration, is_full, planner, &fitted.table)) {
             return false;
         }

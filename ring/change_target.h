@@ -26,6 +26,7 @@ enum {
 struct planner {
     uint32_t slice_work;
     uint64_t deferrals; /* The calls of change_target that have returned false. */
+    uint64_t shortages; /* The calls of change_target_fit in which the usual target did not fit. */
     struct planning *running;
     struct planned {
         uint64_t digest; /* Of the input; 0 if the entry is unused. */
@@ -64,8 +65,6 @@ bool change_target_fit(const struct configuration *configuration, const uint32_t
 /* Record the result of change_target_fit for `configuration` in it. The record is encoded only if
  * the configuration uses copysets. */
 void change_target_record(struct configuration *configuration, const struct fitted_target *target);
-/* Return whether the recorded target is a direct one, which more disk space may improve. */
-bool change_target_is_direct(const struct configuration *configuration);
 /* Write each member's fair share of partitions, rounded up, to `fair`, which must be zeroed and
  * have an entry for each member. Return the number of members that have a share. */
 unsigned change_target_shares(const struct configuration *configuration, uint32_t *fair);

@@ -241,6 +241,11 @@ static void count_expected(struct progress_tracker *progress)
     progress->recount_ns = node_env_after_ns(env, RECOUNT_MS);
 }
 
+void progress_on_planned(struct progress_tracker *progress, bool lacks_space)
+{
+    progress->lacks_space = lacks_space;
+}
+
 void progress_on_tick(struct progress_tracker *progress)
 {
     struct node_env *env = progress->env;
@@ -265,8 +270,7 @@ void progress_on_tick(struct progress_tracker *progress)
     if (eta_s != 0 && env->now.ns >= progress->recount_ns) {
         count_expected(progress);
     }
-    const struct configuration *latest = &progress->topology->latest;
-    if ((latest->copies > 0 || change_target_is_direct(latest)) &&
+    if ((progress->topology->latest.copies > 0 || progress->lacks_space) &&
         node_env_since_ms(env, progress->rechecked_ns) >= RECHECK_MS) {
         progress->rechecked_ns = env->now.ns;
         node_env_mark(env, DIRTY_PROPOSAL);

@@ -27,6 +27,7 @@ struct progress_tracker {
     uint64_t ends_ns[CONFIGURATION_MEMBERS_MAX];
     uint64_t recount_ns;   /* When the partitions that will move here are next counted. */
     uint64_t rechecked_ns; /* When the moves that have not begun were last considered. */
+    bool lacks_space;      /* See progress_on_planned. */
     struct member_counts member_counts;
 };
 
@@ -52,6 +53,9 @@ const struct control_report *progress_own_reports(const struct progress_tracker 
                                                   uint32_t *count);
 /* Return whether this node had handoff reports or incoming transfers at the last tick. */
 bool progress_is_reporting(const struct progress_tracker *progress);
+/* Record whether this node's last plan has left out moves for lack of disk space. If so, they are
+ * considered again periodically, even after the change has ended. */
+void progress_on_planned(struct progress_tracker *progress, bool lacks_space);
 /* Refresh this node's own reports, and set the dirty flags for any progress. */
 void progress_on_tick(struct progress_tracker *progress);
 

@@ -204,8 +204,10 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         }
     }
     topology_complete(proposer->topology);
-    uint64_t deferrals = proposer->planner->deferrals;
-    if (!change_next(latest, &facts, request, &next)) {
+    uint64_t deferrals = proposer->planner->deferrals, shortages = proposer->planner->shortages;
+    bool has_next = change_next(latest, &facts, request, &next);
+    progress_on_planned(proposer->progress, proposer->planner->shortages != shortages);
+    if (!has_next) {
         if (proposer->planner->deferrals == deferrals) {
             return false;
         }
