@@ -714,18 +714,23 @@ static enum txn_role role_of(const struct txn_executor *executor, const struct t
     return number == PAGE_DESCRIPTOR ? TXN_ROLE_GUARD : TXN_ROLE_DIRECT;
 }
 
-/* End an attempt that has read two versions of one key, as if the voters had found it stale. */
+/* End an attempt that has read two versions of one key, as if the voters had found it stale. The
+ * failed program may need any key of the view, so a reservation has to cover them all. */
 static void end_as_conflict(struct txn_executor *executor)
 {
     uint32_t index = executor->changed - 1;
     struct bytes key = txn_view_entry(executor->view, index)->base.key;
 
-    executor->accessed = arena_copy(txn_view_arena(executor->view), &index, sizeof(index));
-    executor->accessed_count = 1;
+    executor->accessed_count = txn_view_count(executor->view);
+    executor->accessed =
+        ARENA_ARRAY(txn_view_arena(executor->view), uint32_t, executor->accessed_count);
+    for (uint32_t i = 0; i < executor->accessed_count; i++) {
+        executor->accessed[i] = i;
+    }
     executor->phase = TXN_EXECUTOR_COMMITTING;
     on_commit(executor, 0 /* token */,
               &(struct txn_commit_result){.outcome = OUTCOME_CONFLICT,
-                                          .stale = &(uint32_t){0},
+                                          .stale = &index,
                                           .stale_count = 1,
                                           .blocker = QUORUM_MEMBER_NONE,
                                           .partition = partition_of_key(executor->env, key)});

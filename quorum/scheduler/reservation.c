@@ -310,19 +310,18 @@ void txn_reservations_drain(struct txn_reservations *reservations)
     }
 }
 
-bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_job *job,
-                            int64_t started_ms)
+bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_key *keys,
+                            uint32_t count, int64_t started_ms)
 {
     uint16_t self = reservations->env->options.self;
 
-    ASSERT(!job->read_only);
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
         const struct txn_reservation *other = &active->reservation;
         bool is_older = other->started_ms < started_ms ||
                         (other->started_ms == started_ms && other->member < self);
-        for (uint32_t i = 0; other->member != self && is_older && i < job->keys_count; i++) {
-            if (covers(active, job->keys[i].hash)) {
+        for (uint32_t i = 0; other->member != self && is_older && i < count; i++) {
+            if (covers(active, keys[i].hash)) {
                 return true;
             }
         }

@@ -64,7 +64,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
                                   struct callback waiter);
 /* Start all delayed writes soon, because a graceful shutdown has begun. */
 void txn_reservations_drain(struct txn_reservations *reservations);
-/* Return true if another node has reserved a key of `job` for a transaction that began before
+/* Return true if another node has reserved one of `keys` for a transaction that began before
  * `started_ms`. The member index breaks a tie. */
-bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_job *job,
-                            int64_t started_ms);
+bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_key *keys,
+                            uint32_t count, int64_t started_ms);
