@@ -9,6 +9,7 @@
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/tally.h"
 
 /* Return the replicas in `among` that are much slower than the best for this kind of request. */
 static uint32_t slow_at(const struct env *env, uint16_t partition, uint32_t among,
@@ -149,6 +150,20 @@ void snitch_on_probe(struct env *env, uint16_t from, const struct message *messa
     }
 }
 
+/* Return the mask of the replicas with which `member` is compared. If every commit has to leave
+ * this region, a member of another region is not slow merely because it is distant. Otherwise each
+ * region would insist on its own coordinator for a hot key, and these would keep conflicting. */
+static uint32_t comparable_replicas(const struct env *env, uint16_t member, uint16_t partition)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct tally quorum = tally_of_r_and_w(replicas, &env->replica_sets[partition]);
+
+    if (env->members[member].is_remote && !tally_is_met(quorum, replicas->local)) {
+        return ~replicas->local;
+    }
+    return UINT32_MAX;
+}
+
 bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
 {
     const struct replica_list *replicas = &env->replicas[partition];
@@ -159,9 +174,11 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
         !is_recent(&env->members[member].probes, now_ns) || MUTANT(slow_coordinator_selected)) {
         return false;
     }
+    uint32_t comparable = comparable_replicas(env, member, partition);
     for (unsigned i = 0; i < replicas->count; i++) {
         const struct member *other = &env->members[replicas->members[i]];
-        if (other->live && other->probes.received_ns != 0 && is_recent(&other->probes, now_ns)) {
+        if ((comparable >> i & 1) != 0 && other->live && other->probes.received_ns != 0 &&
+            is_recent(&other->probes, now_ns)) {
             best_ns = MIN(best_ns, latency_expected_ns(&other->probes, now_ns));
         }
     }
