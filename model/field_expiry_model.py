@@ -14,6 +14,9 @@ the TTLs in `h` that end next, or creates or deletes `x`, or writes nothing.
   5. An attempt with a lead waits until T. If it writes, it then commits, and the message that ends its locks tells T.
      Otherwise a last round tells T, and validates its reads without rule 2.
 
+The same rules apply to keys with TTLs, each of which is like a hash with one field. For example, an MGET of a thousand
+cached keys would never end without a lead, if one of them expired during each attempt.
+
 The checker requires an order of the committed transactions that agrees with real time and with the versions read, and
 in which no transaction finds a field that an earlier one has found expired.
 

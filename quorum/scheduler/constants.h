@@ -49,7 +49,7 @@ enum {
     RESERVATION_PATIENCE_MS = 250,
     /* Each plain write searches all reservations, so further ones are ignored. */
     RESERVATIONS_MAX = 256,
-    /* A single field that expires needs only a second attempt. */
+    /* A single key or field that expires needs only a second attempt. */
     LEAD_AFTER_EXPIRIES = 2,
     /* Expiry times and clocks are rounded to milliseconds. */
     LEAD_MIN_NS = 2000000,

@@ -863,9 +863,13 @@ void txn_executor_release(struct txn_executor *executor)
 
 bool txn_executor_has_met_expiry(const struct txn_executor *executor)
 {
+    int64_t now_ms = executor->env->now.wall_ms;
+
     for (uint32_t i = 0; i < executor->accessed_count; i++) {
-        int64_t stale_ms = txn_view_entry(executor->view, executor->accessed[i])->stale_ms;
-        if (stale_ms != 0 && stale_ms <= executor->env->now.wall_ms) {
+        const struct txn_view_entry *entry = txn_view_entry(executor->view, executor->accessed[i]);
+        int64_t expiry_ms = entry->read && entry->base.live ? entry->base.expiry_ms : 0;
+        if ((expiry_ms != 0 && expiry_ms <= now_ms) ||
+            (entry->stale_ms != 0 && entry->stale_ms <= now_ms)) {
             return true;
         }
     }

@@ -8,9 +8,9 @@
  * A retry also loads the other keys that the failed attempt has read, before it executes anything.
  * It reads the keys that caused the conflict through a quorum.
  *
- * An attempt conflicts if a hash field that it has found expires before it is prepared. If fields
- * keep expiring, only an attempt with a *lead* can succeed. Its programs run at a time in the near
- * future, and its commit waits for that time (model/field_expiry_model.py).
+ * An attempt conflicts if a key or hash field that it has found expires before it is prepared. If
+ * they keep expiring, only an attempt with a *lead* can succeed. Its programs run at a time in the
+ * near future, and its commit waits for that time (model/field_expiry_model.py).
  *
  * All programs share one view. Each has its own savepoint, limits and result, so a program that
  * fails leaves the others intact. A program with a token also reads and writes the token's records.
@@ -115,7 +115,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
 void txn_executor_release(struct txn_executor *executor);
 /* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
 enum txn_executor_progress txn_executor_run(struct txn_executor *executor);
-/* Return true if a hash field that the attempt has found has expired by now. */
+/* Return true if a key or hash field that the attempt has found has expired by now. */
 bool txn_executor_has_met_expiry(const struct txn_executor *executor);
 /* Return a lead that would have been enough for an attempt that has just ended with a conflict. */
 struct txn_lead txn_executor_lead_needed(const struct txn_executor *executor);

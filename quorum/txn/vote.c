@@ -352,10 +352,9 @@ static void recheck(struct check *check)
         const struct attempt_item *it = &CONTAINER_OF(watch, const struct entry_item, lock)->it;
         const struct lock_holder *rival = locks_find_rival(
             &check->voter->layer->locks, &entry->holder, it->key, LOCK_SHARED, it->read_rank);
-        bool has_expired =
-            (it->expiry_ms != 0 && it->expiry_ms <= now_ms) ||
-            (it->stale_ms != 0 && it->stale_ms <= now_ms && !check->part->ignores_fields);
-        if (rival != NULL || has_expired) {
+        bool has_expired = (it->expiry_ms != 0 && it->expiry_ms <= now_ms) ||
+                           (it->stale_ms != 0 && it->stale_ms <= now_ms);
+        if (rival != NULL || (has_expired && !check->part->ignores_fields)) {
             note_objection(check, OUTCOME_CONFLICT);
             check->no.blocker = rival != NULL ? rival->coordinator : check->no.blocker;
         }
