@@ -81,6 +81,8 @@ add_test(NAME topology_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/mode
 add_test(NAME topology_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/topology_model.py --mutants)
 add_test(NAME rebuild_lock_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py)
 add_test(NAME rebuild_lock_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py --mutants)
+add_test(NAME set_aside_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/set_aside_model.py)
+add_test(NAME set_aside_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/set_aside_model.py --mutants)
 add_test(NAME stale_store_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/stale_store_model.py)
 add_test(NAME stale_store_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/stale_store_model.py --mutants)
 add_test(NAME kept_value_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/kept_value_model.py)
