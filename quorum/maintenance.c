@@ -56,6 +56,13 @@ uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uin
     return disk_scan_request_range(&quorum->disk_scan, first, last);
 }
 
+void quorum_on_corrupt_file(struct quorum *quorum, struct now now)
+{
+    env_enter(&quorum->env, now);
+    disk_scan_on_corrupt_file(&quorum->disk_scan);
+    env_leave(&quorum->env);
+}
+
 unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
                              struct large_key out[LARGEST_KEYS_MAX])
 {

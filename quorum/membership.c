@@ -262,3 +262,10 @@ bool quorum_partition_behind(struct quorum *quorum, uint16_t partition)
     ASSERT(partition < quorum->env.options.partitions_count);
     return readiness_is_behind(&quorum->vnode.readiness, partition);
 }
+
+bool quorum_partition_damaged(const struct quorum *quorum, uint16_t partition)
+{
+    ASSERT(partition < quorum->env.options.partitions_count);
+    return health_any_has_gap(&quorum->vnode.health, partition) ||
+           transfer_is_blocked(&quorum->transfers, partition);
+}

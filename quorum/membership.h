@@ -99,6 +99,8 @@ unsigned quorum_partition_local_count(const struct quorum *quorum, uint16_t part
 /* Return true if this node is a replica of a partition and has not caught up
  * (vnode/readiness.h). */
 bool quorum_partition_behind(struct quorum *quorum, uint16_t partition);
+/* Return true if damage on some replica may keep the partition from ever catching up. */
+bool quorum_partition_damaged(const struct quorum *quorum, uint16_t partition);
 /* Return a number that increases whenever a partition may have got other replicas, lost its quorum
  * or fallen behind. It need not increase when a partition recovers. */
 uint64_t quorum_status_changes(const struct quorum *quorum);

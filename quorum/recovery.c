@@ -191,6 +191,11 @@ void quorum_accept_loss(struct quorum *quorum, struct now now)
     env_leave(&quorum->env);
 }
 
+bool quorum_rebuild_is_running(const struct quorum *quorum)
+{
+    return data_loss_is_running(&quorum->transfers);
+}
+
 bool quorum_has_lost_data(const struct quorum *quorum)
 {
     return vnodes_lost_data(&quorum->vnode.vnodes);

@@ -89,6 +89,8 @@ bool quorum_rebuild_is_deadlocked(const struct quorum *quorum);
 void quorum_accept_loss(struct quorum *quorum, struct now now);
 /* Return true while any vnode is being rebuilt after a data loss. */
 bool quorum_has_lost_data(const struct quorum *quorum);
+/* Return true if one of those partitions is not blocked by records that its sources cannot read. */
+bool quorum_rebuild_is_running(const struct quorum *quorum);
 /* Restore a range tombstone (meta key "f" + partition + database). */
 MUST_CHECK enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition,
                                                    uint8_t database, struct bytes record);

@@ -30,6 +30,15 @@ void quorum_average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATA
     }
 }
 
+static void list_partition(struct partition_list *list, uint16_t partition)
+{
+    if (list->count < ARRAY_COUNT(list->first)) {
+        list->first[list->count] = partition;
+    }
+    list->count++;
+    list->last = partition;
+}
+
 /* Compute the figures that are a sum or a maximum over the partitions. */
 static void add_partitions(const struct quorum *quorum, struct quorum_stats *stats)
 {
@@ -48,6 +57,12 @@ static void add_partitions(const struct quorum *quorum, struct quorum_stats *sta
             stats->scrub_undecided += quorum->scrub.comparisons[partition].undecided;
             stats->scrub_scans_pending += disk_scan_is_due(&quorum->disk_scan, partition);
         }
+        if (transfer_is_blocked(&quorum->transfers, partition)) {
+            list_partition(&stats->blocked_transfers, partition);
+        }
+        if (set_aside_is_blocked_by(&quorum->scrub.set_aside, partition)) {
+            list_partition(&stats->blocking_store, partition);
+        }
         if (is_replica || vnode->transfer != NULL) {
             stats->by_reason[vnode_transfer_reason(&quorum->vnode.vnodes, partition)]++;
         }
@@ -59,6 +74,7 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats)
     *stats = quorum->env.stats;
     stats->sync_eta_s =
         quorum->transfers.catching_up_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
+    stats->has_corrupt_file = quorum->vnode.health.file_corrupt;
     add_partitions(quorum, stats);
 #define SAMPLE(name, value, ...) stats->name = (value);
     QUORUM_METRICS(METRIC_SKIP, SAMPLE, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)

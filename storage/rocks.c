@@ -44,6 +44,7 @@ struct rocks {
     struct rocks_counters counters;
     struct rocks_failures failures;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
+    atomic_bool is_stopped_by_corruption;
 };
 
 static struct rocks *rocks_of(struct storage *storage)
@@ -185,6 +186,20 @@ static size_t batch_clear(struct rocks *rocks)
     return size;
 }
 
+/* Handle and free the `status` of a write that RocksDB has rejected. Return ERR_CORRUPT if the
+ * cause is a corrupt file that a compaction has read, which leaves the WAL intact. Any other
+ * failure is permanent, and so is corruption that stops the writes even without compaction. */
+static enum err on_rejected_write(struct rocks *rocks, const char *what, char *status)
+{
+    if (strstr(status, "Corruption: ") == NULL || rocks->db.has_corrupt_file) {
+        return rocks_failure_on_write(&rocks->failures, what, status);
+    }
+    rocks_failure_note(&rocks->failures, "compaction", status);
+    rocksdb_free(status);
+    atomic_store(&rocks->is_stopped_by_corruption, true);
+    return ERR_CORRUPT;
+}
+
 static enum err commit(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
@@ -198,9 +213,12 @@ static enum err commit(struct storage *storage)
         return OK;
     }
     rocksdb_write(rocks->db.handle, rocks->write, rocks->batch, &status);
+    enum err err = status == NULL ? OK : on_rejected_write(rocks, "write", status);
+    if (err == ERR_CORRUPT) {
+        return err;
+    }
     size_t size = batch_clear(rocks);
-    if (status != NULL) {
-        enum err err = rocks_failure_on_write(&rocks->failures, "write", status);
+    if (err != OK) {
         return MUTANT(disk_write_error_ignored) ? OK : err;
     }
     count(&rocks->counters.commits, 1);
@@ -229,7 +247,11 @@ static enum err check_background(struct rocks *rocks)
     rocksdb_write(rocks->db.handle, rocks->write, nothing, &status);
     rocksdb_writebatch_destroy(nothing);
     if (status != NULL) {
-        return rocks_failure_on_write(&rocks->failures, "flush or compaction", status);
+        return on_rejected_write(rocks, "flush or compaction", status);
+    }
+    if (rocks->db.has_corrupt_file) { /* No compaction runs, and RocksDB may ignore the error. */
+        rocks_failure_set_fatal(&rocks->failures, "flush", ROCKS_CAUSE_UNKNOWN);
+        return ERR_IO;
     }
     atomic_store(&rocks->compactions_failed, errors);
     return OK;
@@ -251,7 +273,7 @@ static enum err sync_locked(struct rocks *rocks)
     }
     count(&rocks->counters.syncs, 1);
     enum err err = check_background(rocks);
-    if (err != OK) {
+    if (err == ERR_IO) { /* A corrupt table file does not affect the WAL that was just synced. */
         return err;
     }
     /* A concurrent commit may have failed. No sync may succeed after that, including this one. */
@@ -272,9 +294,11 @@ static enum err sync(struct storage *storage)
 struct scanned {
     struct storage_entry *entries;
     size_t count, capacity, bytes;
+    bool more;
 };
 
-static void scanned_add(struct scanned *scanned, struct arena *arena, rocksdb_iterator_t *iterator)
+static void scanned_add(struct scanned *scanned, struct arena *arena, struct bytes key,
+                        struct bytes value)
 {
     if (scanned->count == scanned->capacity) {
         size_t capacity = MAX((size_t)SCAN_ENTRIES_FIRST, scanned->capacity * 2);
@@ -285,9 +309,6 @@ static void scanned_add(struct scanned *scanned, struct arena *arena, rocksdb_it
         scanned->entries = entries;
         scanned->capacity = capacity;
     }
-    struct bytes key = {0}, value = {0};
-    key.data = (const uint8_t *)rocksdb_iter_key(iterator, &key.size);
-    value.data = (const uint8_t *)rocksdb_iter_value(iterator, &value.size);
     scanned->entries[scanned->count++] = (struct storage_entry){
         .key = arena_copy_bytes(arena, key),
         .value = arena_copy_bytes(arena, value),
@@ -369,19 +390,123 @@ static bool find_selected(rocksdb_iterator_t *iterator, struct prefix_filter *fi
     return false;
 }
 
+/* Finding the end of a gap.
+ *
+ * An iterator cannot step over a corrupt block, and RocksDB does not tell which keys the block
+ * holds. But a seek fails only if it needs that block, so a search finds the first position after
+ * it. The position of a key is its first eight bytes, which in STORAGE_DATA include its hash. */
+
+enum { GAP_END_SIZE = 32 };
+
+static uint64_t position_of(struct bytes key)
+{
+    uint8_t prefix[sizeof(uint64_t)] = {0};
+
+    for (size_t i = 0; i < MIN(key.size, sizeof(prefix)); i++) {
+        prefix[i] = key.data[i];
+    }
+    return be64_at(prefix);
+}
+
+static bool can_seek(struct rocks *rocks, struct storage_range range,
+                     rocksdb_readoptions_t *options, uint64_t position)
+{
+    uint8_t key[sizeof(position)];
+    char *status = NULL;
+
+    be64_set(key, position);
+    range.from = (struct bytes){key, sizeof(key)};
+    rocksdb_iterator_t *iterator = iterator_of(rocks, &range, options);
+    rocksdb_iter_get_error(iterator, &status);
+    rocksdb_iter_destroy(iterator);
+    bool has_succeeded = status == NULL;
+    rocksdb_free(status);
+    return has_succeeded;
+}
+
+/* Add the end of the gap that follows the scanned entries, using at most 128 seeks. Return false if
+ * the gap reaches the end of the range. */
+static bool scanned_add_gap_end(struct scanned *scanned, struct arena *arena, struct rocks *rocks,
+                                const struct storage_range *range, rocksdb_readoptions_t *options)
+{
+    struct bytes last = scanned->count > 0 ? scanned->entries[scanned->count - 1].key : range->from;
+    uint64_t limit = range->to.size > 0 ? position_of(range->to) : UINT64_MAX;
+    uint64_t inside = position_of(last), after = limit;
+    uint8_t end[GAP_END_SIZE];
+
+    /* The steps begin small, so that they seldom pass over readable keys into another gap. */
+    for (uint64_t step = 1; after - inside > 1; step *= 2) {
+        step = MIN(step, (after - inside) / 2);
+        if (can_seek(rocks, *range, options, inside + step)) {
+            after = inside + step;
+        } else {
+            inside += step;
+        }
+    }
+    memset(end, 0xff, sizeof(end));
+    be64_set(end, inside);
+    if (after == limit || bytes_compare((struct bytes){end, sizeof(end)}, last) <= 0) {
+        return false;
+    }
+    scanned_add(scanned, arena, (struct bytes){end, sizeof(end)}, (struct bytes){NULL, 0});
+    return true;
+}
+
+/* Read the entries of `range` into `scanned`. The results are those of storage_scan. */
+static enum err scan_locked(struct rocks *rocks, const struct storage_range *range,
+                            rocksdb_readoptions_t *options, struct arena *arena,
+                            struct scanned *scanned)
+{
+    rocksdb_perfcontext_t *context = rocksdb_perfcontext_create(); /* Of this thread. */
+    uint64_t skipped = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
+    rocksdb_iterator_t *iterator = iterator_of(rocks, range, options);
+    struct prefix_filter filter = prefix_filter_of(range->prefixes);
+    char *status = NULL;
+
+    while (status == NULL && find_selected(iterator, &filter) &&
+           scanned->count < range->entries_max &&
+           scanned->bytes + skipped_bytes(scanned, context, skipped) <= range->bytes_max) {
+        struct bytes key = {0}, value = {0};
+        key.data = (const uint8_t *)rocksdb_iter_key(iterator, &key.size);
+        value.data = (const uint8_t *)rocksdb_iter_value(iterator, &value.size);
+        scanned_add(scanned, arena, key, value);
+        struct bytes payload_key =
+            storage_payload_key(range, &scanned->entries[scanned->count - 1], arena);
+        if (payload_key.size > 0) {
+            status = scanned_add_payload(scanned, arena, rocks, options, payload_key);
+        }
+        uint8_t next[STORAGE_SKIP_SIZE];
+        if (storage_skips_after(range, key, next)) {
+            rocksdb_iter_seek(iterator, (const char *)next, sizeof(next));
+        } else {
+            rocksdb_iter_next(iterator);
+        }
+    }
+    bool lacks_payload = status != NULL;
+    scanned->more = find_selected(iterator, &filter);
+    /* An iterator becomes invalid both at the end and at a corrupt block. */
+    rocksdb_iter_get_error(iterator, &status);
+    rocksdb_iter_destroy(iterator);
+    rocksdb_perfcontext_destroy(context);
+    enum err err = status == NULL ? OK : rocks_failure_on_read(&rocks->failures, "scan", status);
+    if (err == ERR_CORRUPT) {
+        /* The key of an unreadable payload is a gap by itself, and is the last entry already. */
+        scanned->more = lacks_payload || scanned_add_gap_end(scanned, arena, rocks, range, options);
+    } else if (err != OK) {
+        *scanned = (struct scanned){0};
+    }
+    return err;
+}
+
 static enum err scan(struct storage *storage, const struct storage_range *range,
                      struct arena *arena, struct storage_entry **entries, size_t *entries_count,
                      bool *more)
 {
     struct rocks *rocks = rocks_of(storage);
     struct scanned scanned = {0};
-    char *status = NULL;
 
     count(&rocks->counters.scans, 1);
     if (range->to.size > 0 && bytes_compare(range->from, range->to) >= 0) {
-        *entries = NULL;
-        *entries_count = 0;
-        *more = false;
         return OK;
     }
     pthread_rwlock_rdlock(&rocks->db_lock);
@@ -389,8 +514,6 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         pthread_rwlock_unlock(&rocks->db_lock);
         return ERR_IO; /* rocks_reopen has ended the snapshot. */
     }
-    rocksdb_perfcontext_t *context = rocksdb_perfcontext_create(); /* Of this thread. */
-    uint64_t skipped = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
     /* The payloads are read beside the iterator, and must be from the same commit. */
     const rocksdb_snapshot_t *snapshot =
@@ -398,40 +521,16 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
             ? rocksdb_create_snapshot(rocks->db.handle)
             : NULL;
     rocksdb_readoptions_set_snapshot(options, snapshot);
-    rocksdb_iterator_t *iterator = iterator_of(rocks, range, options);
-    struct prefix_filter filter = prefix_filter_of(range->prefixes);
-    while (status == NULL && find_selected(iterator, &filter) &&
-           scanned.count < range->entries_max &&
-           scanned.bytes + skipped_bytes(&scanned, context, skipped) <= range->bytes_max) {
-        scanned_add(&scanned, arena, iterator);
-        struct bytes key = storage_payload_key(range, &scanned.entries[scanned.count - 1], arena);
-        if (key.size > 0) {
-            status = scanned_add_payload(&scanned, arena, rocks, options, key);
-        }
-        uint8_t next[STORAGE_SKIP_SIZE];
-        if (storage_skips_after(range, scanned.entries[scanned.count - 1].key, next)) {
-            rocksdb_iter_seek(iterator, (const char *)next, sizeof(next));
-        } else {
-            rocksdb_iter_next(iterator);
-        }
-    }
-    bool valid = find_selected(iterator, &filter);
-    /* An iterator becomes invalid both at the end and at a corrupt block. */
-    rocksdb_iter_get_error(iterator, &status);
-    rocksdb_iter_destroy(iterator);
+    enum err err = scan_locked(rocks, range, options, arena, &scanned);
     if (snapshot != NULL) {
         rocksdb_release_snapshot(rocks->db.handle, snapshot);
     }
     pthread_rwlock_unlock(&rocks->db_lock);
     rocksdb_readoptions_destroy(options);
-    rocksdb_perfcontext_destroy(context);
-    if (status != NULL) {
-        return rocks_failure_on_read(&rocks->failures, "scan", status);
-    }
     *entries = scanned.entries;
     *entries_count = scanned.count;
-    *more = valid;
-    return OK;
+    *more = scanned.more;
+    return err;
 }
 
 /* RocksDB offers this property only as text. */
@@ -495,11 +594,16 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
         .compactions_running = property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions"),
         .level0_files = level0_files(rocks),
+        .has_corrupt_file = rocks->db.has_corrupt_file,
         .cache_bytes = rocks_filters_count_bytes(&rocks->db),
         .blob_bytes = property(rocks, STORAGE_DATA, "rocksdb.live-blob-file-size"),
         .garbage_bytes = property(rocks, STORAGE_DATA, "rocksdb.live-blob-file-garbage-size"),
         .unflushed_bytes = property(rocks, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables"),
     };
+    /* Without compaction, RocksDB lets level 0 grow, although every scan opens all its files. */
+    if (rocks->db.has_corrupt_file && out->level0_files >= rocks->db.options.files_open_max / 2) {
+        out->write_stopped = true;
+    }
     out->memory_bytes = out->cache_bytes;
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
         out->deletes += atomic_load(&counters->deletes[family]);
@@ -547,7 +651,7 @@ bool rocks_needs_reopen(struct storage *storage)
            rocks_filters_exceed(&rocks->db, has_snapshot ? 2 : 1);
 }
 
-void rocks_reopen(struct storage *storage)
+static void reopen(struct storage *storage, enum rocks_filters filters)
 {
     struct rocks *rocks = rocks_of(storage);
     struct buf message;
@@ -558,7 +662,8 @@ void rocks_reopen(struct storage *storage)
     }
     release_snapshots(storage);
     buf_init(&message, ROCKS_MESSAGE_SIZE_MIN);
-    if (rocks_db_reopen(&rocks->db, ROCKS_FILTERS_REWRITING, &message) != OK) {
+    rocks->db.has_corrupt_file |= atomic_exchange(&rocks->is_stopped_by_corruption, false);
+    if (rocks_db_reopen(&rocks->db, filters, &message) != OK) {
         char text[ROCKS_MESSAGE_SIZE_MIN];
         (void)snprintf(text, sizeof(text), "%.*s", (int)message.size, (const char *)message.data);
         rocks_failure_exit(text);
@@ -567,6 +672,22 @@ void rocks_reopen(struct storage *storage)
     rocks->writes_blobs = false;
     atomic_store(&rocks->compactions_failed, 0); /* RocksDB's count of errors has restarted. */
     pthread_rwlock_unlock(&rocks->db_lock);
+}
+
+void rocks_reopen(struct storage *storage)
+{
+    reopen(storage, ROCKS_FILTERS_REWRITING);
+}
+
+bool rocks_is_stopped_by_corruption(struct storage *storage)
+{
+    return atomic_load(&rocks_of(storage)->is_stopped_by_corruption);
+}
+
+void rocks_reopen_corrupt(struct storage *storage)
+{
+    ASSERT(rocks_is_stopped_by_corruption(storage));
+    reopen(storage, rocks_of(storage)->db.filters);
 }
 
 bool rocks_needs_rewrite(struct storage *storage)
@@ -752,10 +873,11 @@ uint64_t rocks_count_deletes(struct storage *storage, enum storage_family family
 enum err rocks_on_failed_write(struct storage *storage, const char *what, char *status)
 {
     struct rocks *rocks = rocks_of(storage);
-    enum err err = rocks_failure_on_write(&rocks->failures, what, status);
 
-    atomic_fetch_add(&rocks->counters.failed_writes, 1);
-    return err;
+    if (on_rejected_write(rocks, what, status) == ERR_IO) {
+        atomic_fetch_add(&rocks->counters.failed_writes, 1);
+    }
+    return ERR_IO;
 }
 
 const struct rocks_db *rocks_db_of(struct storage *storage)

@@ -73,6 +73,11 @@ bool rocks_needs_reopen(struct storage *storage);
  * The open batch is kept, but scans of earlier snapshots fail with ERR_IO. A failure ends the
  * process through the store's watcher. */
 void rocks_reopen(struct storage *storage);
+/* Return true if RocksDB takes no more writes because a compaction has met a corrupt file. */
+bool rocks_is_stopped_by_corruption(struct storage *storage);
+/* Make such a store take writes again, by reopening it without compaction. Compaction then stays
+ * off until the store is closed. The conditions and effects are those of rocks_reopen. */
+void rocks_reopen_corrupt(struct storage *storage);
 /* Return true if the store may have whole filters that its files do not hold. Uncached reads can
  * then be slow until all files are rewritten. */
 bool rocks_needs_rewrite(struct storage *storage);

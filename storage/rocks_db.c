@@ -436,7 +436,7 @@ static void set_blob_options(rocksdb_options_t *options, const struct rocks_db *
 }
 
 /* Open db->handle and db->families. Return NULL, or a RocksDB status that the caller frees. */
-static char *open_database(struct rocks_db *db, const struct rocks_options *from)
+static char *open_database(struct rocks_db *db, const struct rocks_options *from, bool checks_files)
 {
     const char *names[STORAGE_FAMILIES_COUNT];
     rocksdb_options_t *options[STORAGE_FAMILIES_COUNT];
@@ -447,6 +447,7 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     rocksdb_options_t *global = rocksdb_options_create();
     rocksdb_block_based_table_options_t *table = table_options(db);
     set_process_wide(global, from, write_buffer_bytes);
+    rocksdb_options_set_paranoid_checks(global, checks_files);
     rocksdb_options_set_max_open_files(global, (int)from->files_open_max);
     if (db->filters == ROCKS_FILTERS_HELD) { /* A full shard would close files below the limit. */
         rocksdb_options_set_table_cache_numshardbits(global, 0);
@@ -454,7 +455,8 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
         options[i] = family_options(&families[i], write_buffer_bytes, table);
-        rocksdb_options_set_disable_auto_compactions(options[i], from->low_space);
+        rocksdb_options_set_disable_auto_compactions(options[i],
+                                                     from->low_space || db->has_corrupt_file);
         if (db->filters == ROCKS_FILTERS_HELD) {
             options[i] = pin_partitions(options[i]);
         }
@@ -473,11 +475,35 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     return status;
 }
 
+/* Return true if an open may have failed because the footer, the properties or the index of a table
+ * file have changed. RocksDB reads those of some files at once, and often names only the MANIFEST.
+ * A missing or truncated file is a loss of data instead, and a corrupt MANIFEST fails every open.
+ */
+static bool is_corrupt_table(const char *status)
+{
+    static const char *const LOSSES[] = {"No such file", "size mismatch", "too short", "truncated"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(LOSSES); i++) {
+        if (strstr(status, LOSSES[i]) != NULL) {
+            return false;
+        }
+    }
+    return strstr(status, "Corruption") != NULL &&
+           (strstr(status, ".sst") != NULL || strstr(status, "MANIFEST") != NULL);
+}
+
 static enum err open_as(struct rocks_db *db, enum rocks_filters filters, struct buf *message)
 {
     db->filters = filters;
     db->cache = make_cache(db);
-    char *status = open_database(db, &db->options);
+    char *status = open_database(db, &db->options, true /* checks_files */);
+    /* Without its checks, RocksDB fails only the reads that need the file. It would also skip
+     * corrupt records of the WAL, and so recover no prefix of the commits. */
+    if (status != NULL && is_corrupt_table(status) && rocks_wal_is_intact(db->directory)) {
+        rocksdb_free(status);
+        db->has_corrupt_file = true;
+        status = open_database(db, &db->options, false /* checks_files */);
+    }
     if (status != NULL) {
         enum err err = open_failed(db->directory, status, message);
         rocksdb_free(status);
@@ -517,6 +543,7 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
     start_compaction_threads((int)MAX(options->compactions_max, 1U));
     (void)snprintf(db->directory, sizeof(db->directory), "%s", options->directory);
     db->options = *options;
+    db->has_corrupt_file = false;
     db->options.directory = NULL;
     if (options->files_open_max == 0) {
         db->options.files_open_max = FILES_OPEN_MAX;

@@ -137,6 +137,29 @@ struct rocks_wal_gap rocks_wal_find_gap(const char *directory)
     return gap;
 }
 
+bool rocks_wal_is_intact(const char *directory)
+{
+    struct wal_files files;
+    struct buf contents;
+    bool is_intact = list_files(directory, 0, &files) == 0;
+
+    buf_init(&contents, SIZE_MAX);
+    for (size_t i = 0; is_intact && i < files.count; i++) {
+        char path[PATH_MAX];
+        struct bytes head;
+        path_of(directory, files.numbers[i], path);
+        buf_clear(&contents);
+        is_intact = rocks_log_read_file(path, &contents);
+        struct rocks_log log = {.file = buf_bytes(&contents), .verifies = true};
+        while (rocks_log_next(&log, &head)) {
+        }
+        is_intact = is_intact && !log.is_torn;
+    }
+    buf_release(&contents);
+    mem_free(files.numbers);
+    return is_intact;
+}
+
 int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap)
 {
     char path[PATH_MAX], aside[PATH_MAX];

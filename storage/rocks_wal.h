@@ -32,3 +32,5 @@ MUST_CHECK int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap);
 /* Delete the files that rocks_wal_cut has set aside up to the Unix time `until_s`. They hold values
  * that may have been deleted since. Errors are ignored, because a later call tries again. */
 void rocks_wal_delete_dropped(const char *directory, uint64_t until_s);
+/* Return true if all WAL files can be read, and no record in them has a wrong checksum. */
+bool rocks_wal_is_intact(const char *directory);

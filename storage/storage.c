@@ -37,7 +37,7 @@ void storage_delete(struct storage *storage, enum storage_family family, struct 
 enum err storage_commit(struct storage *storage)
 {
     enum err err = storage->functions->commit(storage);
-    ASSERT(err == OK || err == ERR_IO);
+    ASSERT(err == OK || err == ERR_IO || err == ERR_CORRUPT);
     return err;
 }
 
@@ -56,6 +56,9 @@ enum err storage_scan(struct storage *storage, const struct storage_range *range
     ASSERT(range->entries_max > 0);
     ASSERT(range->bytes_max > 0);
     ASSERT(range->skipped_database < UINT8_MAX);
+    *entries = NULL;
+    *entries_count = 0;
+    *more = false;
     return storage->functions->scan(storage, range, arena, entries, entries_count, more);
 }
 

@@ -13,7 +13,8 @@
  *
  * Failures: the next sync reports a failed flush or compaction as ERR_IO. After the first ERR_IO
  * from a commit or sync, all later commits and syncs fail too. The caller must acknowledge nothing
- * more and stop the process. */
+ * more and stop the process. A compaction that meets a corrupt file is no such failure, because it
+ * has changed nothing: see storage_commit. */
 #pragma once
 
 #include "base/arena.h"
@@ -96,7 +97,8 @@ struct storage_stats {
     uint64_t compactions_running;
     uint64_t
         level0_files;   /* Of the data family. A flush adds one, and a compaction removes them. */
-    bool write_stopped; /* RocksDB has stopped writes. */
+    bool write_stopped; /* Compaction is so far behind that the store should get no more writes. */
+    bool has_corrupt_file;       /* A compaction or the opening has met one. Compaction is off. */
     uint64_t write_delayed_rate; /* Write rate limit in bytes per second; 0 if not throttled. */
 };
 
@@ -136,12 +138,19 @@ void storage_put(struct storage *storage, enum storage_family family, struct byt
                  struct bytes value);
 /* Add a delete to the open batch, copying `key`. The key need not exist. */
 void storage_delete(struct storage *storage, enum storage_family family, struct bytes key);
-/* Write the open batch atomically, without waiting for the disk. Return OK or ERR_IO. */
+/* Write the open batch atomically, without waiting for the disk. Return OK, ERR_IO or ERR_CORRUPT.
+ * The latter means that a compaction has met a corrupt file. Nothing is written then, and the batch
+ * stays open, to be committed after rocks_reopen_corrupt. */
 MUST_CHECK enum err storage_commit(struct storage *storage);
 /* Make every commit that returned before this call durable. Return OK or ERR_IO. */
 MUST_CHECK enum err storage_sync(struct storage *storage);
 /* Read a range in key order, copying the entries into `arena`. Set *more if the range has further
- * entries. Return OK, ERR_IO or ERR_CORRUPT; an error never appears as a short result. */
+ * entries. Return OK, ERR_IO or ERR_CORRUPT; an error never appears as a short result.
+ *
+ * ERR_CORRUPT means that the scan has reached a gap: a range of keys that it cannot read. The
+ * entries are then those before the gap. If *more is set, one further entry follows, which is not a
+ * record. Its key is the end of the gap, after which another scan can continue. Otherwise the gap
+ * may reach the end of the range. After ERR_IO, there are no entries. */
 MUST_CHECK enum err storage_scan(struct storage *storage, const struct storage_range *range,
                                  struct arena *arena, struct storage_entry **entries,
                                  size_t *entries_count, bool *more);

@@ -262,7 +262,8 @@ static void fill_partitions(struct view_cache *cache)
         }
         bool is_behind = quorum_partition_behind(quorum, (uint16_t)p);
         view->partitions_behind += is_behind;
-        cache->catching_up += is_behind && is_served;
+        cache->catching_up +=
+            is_behind && is_served && !quorum_partition_damaged(quorum, (uint16_t)p);
         view->unserved += !is_served;
         view->local_n = MAX(view->local_n, quorum_partition_local_count(quorum, (uint16_t)p));
         view->lost += !reachable;

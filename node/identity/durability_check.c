@@ -287,9 +287,17 @@ void durability_on_tick(struct durability *durability)
                      "or see `ringfort help recover`");
     }
     durability->deadlocked = deadlocked;
-    if (can_rebuild && !quorum_has_lost_data(env->quorum)) {
-        durability->rebuilding = durability->is_unsynced = false;
-        node_env_mark(env, DIRTY_VIEW);
+    if (!can_rebuild || quorum_rebuild_is_running(env->quorum)) {
+        return;
+    }
+    durability->rebuilding = durability->is_unsynced = false;
+    node_env_mark(env, DIRTY_VIEW);
+    if (quorum_has_lost_data(env->quorum)) {
+        node_env_log(env, LOG_WARNING,
+                     "this node serves again, but the rebuild of %u partitions needs an operator: "
+                     "see `ringfort status`",
+                     quorum_lost_data_count(env->quorum));
+    } else {
         node_env_log(env, LOG_INFO,
                      "rebuild complete: all partitions have caught up, and this node serves again");
     }

@@ -307,6 +307,14 @@ void compactor_cancel(struct compactor *compactor)
     }
 }
 
+void compactor_fail_request(struct compactor *compactor)
+{
+    if (compactor->report.state == COMPACTION_RUNNING) {
+        compactor->is_requested = false;
+        compactor->report.state = COMPACTION_FAILED;
+    }
+}
+
 void compactor_release(struct compactor *compactor)
 {
     if (compactor->is_running) {

@@ -68,5 +68,8 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
 void compactor_request(struct compactor *compactor);
 /* End the work of compactor_request after its current step. */
 void compactor_cancel(struct compactor *compactor);
+/* Make a pending RF.COMPACT fail. Call this in place of compactor_tick if the store cannot be
+ * compacted, even after compactor_release. */
+void compactor_fail_request(struct compactor *compactor);
 /* Abort the running step and wait for the thread. Call before closing the storage. */
 void compactor_release(struct compactor *compactor);

@@ -1,9 +1,9 @@
 /* node/io/datadir.h - creates and opens the data directory, and replaces a corrupt store.
  *
  *     DATA-DIR/store                the RocksDB store
- *     DATA-DIR/store/corrupt        if present, the reason why the next start replaces the store
  *     DATA-DIR/store/checked        if present, the store is known not to be of version 1.0
  *     DATA-DIR/commit-marker        the commit marker; see commit_marker.h
+ *     DATA-DIR/configuration        the cluster's configuration, while the store is being replaced
  *     DATA-DIR/ballast              the ballast file; see ballast.h
  *     DATA-DIR/store.damaged-TIME   a corrupt store that was moved aside */
 #pragma once
@@ -32,18 +32,18 @@ struct datadir {
     uint64_t compactions_failed; /* For lack of space, as of the last tick. */
     unsigned low_space_ticks;    /* Recent ticks at which the disk was nearly full. */
     struct compactor compactor;
+    bool is_quiesced;        /* The compactor has been released. */
     struct commit_shm *shm;  /* NULL if shared memory is unavailable. */
     struct last_commit last; /* The content of `shm` at startup. */
 };
 
-/* Create the directory if necessary, and open the store and the commit marker. A corrupt store is
- * moved aside and replaced by an empty one, provided that peers can rebuild it or a commit marker
- * will reveal the loss. Return false after logging an error. On success the caller takes
- * ownership of `storage`. */
+/* Create the directory if necessary, and open the store and the commit marker. A store that
+ * cannot be opened is replaced as by datadir_replace_store. Return false after logging an error. On
+ * success the caller takes ownership of `storage`. */
 bool datadir_open(struct datadir *datadir, struct log *log, const struct options *options);
 /* Close the commit marker and delete the shared memory page, after the store has been closed. */
 void datadir_close(struct datadir *datadir);
-/* Stop background work on the store. Call before closing the store. */
+/* Stop background work on the store. Call at least once before closing the store. */
 void datadir_quiesce(struct datadir *datadir);
 /* Adapt compaction to the free disk space, which is UINT64_MAX if unknown, and remove deleted data.
  * Call about once a second. `shrinkage` is that of compactor_tick, and `feature_level` is the
@@ -53,9 +53,16 @@ void datadir_tick(struct datadir *datadir, uint64_t free_bytes, uint64_t *shrink
 /* End the process if the open store has been deleted or moved, because later writes would be lost.
  * Call periodically. */
 void datadir_check(const struct datadir *datadir);
-/* Mark the store as corrupt, so that the next start replaces it if the node has peers. Return 0 or
- * an errno value. */
-int datadir_mark_corrupt(const char *data_dir, const char *why);
+/* If a compaction has met a corrupt file, reopen the store without compaction, so that it takes
+ * writes again. This blocks while the write-ahead log is replayed. A failure ends the process. */
+void datadir_resume_writes(struct datadir *datadir);
+/* Keep the cluster's configuration for the store that will replace the open one. The node then
+ * finds its peers whatever its options are. Nothing is kept if the store has no readable
+ * configuration. Return false after logging an error. */
+bool datadir_keep_configuration(struct datadir *datadir);
+/* Move the closed store aside, so that the next start finds none; `why` goes to the log. Return
+ * false after logging an error. */
+bool datadir_set_aside(struct datadir *datadir, const char *why);
 /* Check that the store is not of version 1.0, without changing any file. Call this before the store
  * is opened, which rewrites some. Return ERR_UNSUPPORTED with a message in `error`, or else OK,
  * even for a missing or corrupt store. */
@@ -65,7 +72,9 @@ MUST_CHECK enum err datadir_check_closed(const char *data_dir, struct buf *error
  */
 MUST_CHECK enum err datadir_check_format(struct storage *storage, const char *data_dir,
                                          struct buf *error);
-/* Move the closed store aside and open an empty one; `why` goes to the log. Return false after
- * logging an error, also if the node could not rebuild its data. */
+/* Move aside a closed store that cannot be opened or loaded, and open an empty one; `why` goes to
+ * the log. Such a store can serve no record, so nothing is gained by keeping it in place. For every
+ * other store, quorum/scrub/set_aside.h decides. Return false after logging an error, also if the
+ * node would take the empty store for that of a new cluster. */
 bool datadir_replace_store(struct datadir *datadir, struct log *log, const struct options *options,
                            const char *why);

@@ -8,7 +8,6 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "node/io/ballast.h"
-#include "node/io/datadir.h"
 #include "quorum/record/object.h"
 #include "storage/rocks.h"
 #include "storage/rocks_blobs.h"
@@ -50,19 +49,20 @@ struct disk_task {
 /* End the process after a failure of the store. All acknowledged writes are already durable. */
 NORETURN static void die(struct disk *disk, const char *what)
 {
-    const char *why = storage_failure(disk->storage);
-    if (strstr(why, "Corruption") != NULL) { /* It would recur after every restart. */
-        int error = datadir_mark_corrupt(disk->options->data_dir, why);
-        MAYBE(error != 0);
-    }
-    ballast_exit(disk->log, disk->options, why,
+    ballast_exit(disk->log, disk->options, storage_failure(disk->storage),
                  "%s %s failed, so this node stops and acknowledges nothing more", what,
                  disk->options->data_dir);
 }
 
 static void commit_or_die(struct disk *disk)
 {
-    if (storage_commit(disk->storage) != OK) {
+    enum err err = storage_commit(disk->storage);
+
+    if (err == ERR_CORRUPT) {
+        disk->on_corrupt_file(disk->context);
+        err = storage_commit(disk->storage);
+    }
+    if (err != OK) {
         die(disk, "a write to");
     }
     disk->is_batch_open = false;
@@ -514,12 +514,12 @@ static void scan_done(uv_work_t *work, int status)
 {
     struct disk_task *task = work->data;
     ASSERT(status == 0);
-    struct event event = {.type = EVENT_DISK_SCAN, .disk_scan = {.id = task->id, .err = task->err}};
-    if (task->err == OK) {
-        event.disk_scan.entries = task->entries;
-        event.disk_scan.entries_count = task->entries_count;
-        event.disk_scan.more = task->more;
-    }
+    struct event event = {.type = EVENT_DISK_SCAN,
+                          .disk_scan = {.id = task->id,
+                                        .err = task->err,
+                                        .more = task->more,
+                                        .entries = task->entries,
+                                        .entries_count = task->entries_count}};
     task_finished(task->disk);
     loop_event(task->disk->loop, &event);
     task_free(task);

@@ -65,6 +65,11 @@ struct disk {
     uint64_t compaction_log_ns;    /* Earliest time to log another failed compaction. */
     uv_timer_t interval;           /* Requests syncs if `sync` is interval. */
 
+    /* Called when a commit returns ERR_CORRUPT, to make the store take writes again. The owner sets
+     * both fields after disk_init(). */
+    void (*on_corrupt_file)(void *context);
+    void *context;
+
     uv_thread_t thread;
     struct wake wake_loop;
     uv_mutex_t mutex; /* Protects the following fields. */

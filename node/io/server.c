@@ -69,6 +69,7 @@ struct server {
     bool is_stopping;           /* EVENT_STOP was sent. */
     bool is_stopped;            /* EFFECT_STOPPED was received; no more steps run. */
     bool restarts;              /* The node starts again after it has stopped. */
+    bool sets_store_aside;      /* It restarts with an empty store. */
     bool has_noted_member;      /* departure_note_member has run. */
     uint64_t founding_until_ms; /* The end of FOUNDING_MS, or 0. */
     char rejoin_address[128];   /* The member to join through after the restart, or "". */
@@ -98,10 +99,17 @@ static void peers_on_listen(struct server *server, bool only_if_free)
 static void on_corrupt(struct server *server, const struct effect_disk_corrupt *effect)
 {
     if (effect->stop_first) {
-        server->restarts = datadir_mark_corrupt(server->options->data_dir, effect->what) == 0;
+        /* The decision is not stored. After a crash, the other members may need this store. */
+        server->sets_store_aside = !server->is_stopping;
+        server->restarts |= server->sets_store_aside;
     } else {
         server->corruption = effect->what;
     }
+}
+
+static void on_corrupt_file(void *context)
+{
+    datadir_resume_writes(context);
 }
 
 static void execute_disk(struct server *server, const struct effect *effect)
@@ -457,8 +465,10 @@ static void restart_with_empty_store(struct server *server)
     server->corruption = NULL;
     systemd_keeper_start(&server->keeper);
     datadir_quiesce(&server->datadir);
+    bool is_prepared = datadir_keep_configuration(&server->datadir);
     disk_detach(&server->disk);
-    if (!datadir_replace_store(&server->datadir, &server->log, server->options, why)) {
+    if (!is_prepared ||
+        !datadir_replace_store(&server->datadir, &server->log, server->options, why)) {
         log_tick(&server->log, true /* all */);
         log_fatal(&server->log, "this node cannot start without a store");
     }
@@ -555,9 +565,10 @@ static void on_iteration_end(void *context)
     }
     if (server->restarts && !server->is_stopping) {
         if (server->rejoin_address[0] == '\0') {
-            log_line(&server->log, LOG_WARNING,
-                     "a table file is corrupt and all other members are up: this node restarts "
-                     "with an empty store");
+            log_line(
+                &server->log, LOG_WARNING,
+                "a table file is corrupt and other members have all its data: this node restarts "
+                "with an empty store");
         }
         stop_gracefully(server);
     }
@@ -683,7 +694,12 @@ static void server_finish(struct server *server)
 {
     loop_flush(&server->loop); /* Send the last replies. */
     datadir_quiesce(&server->datadir);
+    bool sets_store_aside = server->restarts && server->sets_store_aside &&
+                            datadir_keep_configuration(&server->datadir);
     disk_close(&server->disk);
+    if (sets_store_aside) { /* After a failure, the node starts with the same store. */
+        (void)datadir_set_aside(&server->datadir, "a table file");
+    }
     datadir_close(&server->datadir);
     client_set_close(&server->clients);
     peer_set_close(&server->peers);
@@ -849,6 +865,8 @@ int server_run(struct options *options, const struct redis_client_options *clien
         (has_peers || !knows_peers(server) || peers_listen(server) == OK)) {
         disk_init(&server->disk, loop, &server->log, options, server->datadir.storage,
                   &server->datadir.file, server->datadir.shm);
+        server->disk.on_corrupt_file = on_corrupt_file;
+        server->disk.context = &server->datadir;
         create_node(server);
         server_start(server);
         systemd_keeper_stop(&server->keeper);

@@ -403,5 +403,11 @@ struct quorum_stats {
     uint64_t transfer_bytes_by_reason[TRANSFER_REASONS];
     /* One request of each kind per member is timed at a time: see latency.h. */
     struct duration_histogram round_trips[LATENCY_KINDS], ping_round_trips;
+    bool has_corrupt_file;
+    /* The partitions that wait for an operator: transfer_is_blocked and set_aside_is_blocked_by. */
+    struct partition_list {
+        uint32_t count;
+        uint16_t first[16], last; /* The lowest ones, and the highest. */
+    } blocked_transfers, blocking_store;
     uint32_t sync_eta_s; /* Time until no vnode is catching up; or ETA_UNKNOWN. */
 };

@@ -8,6 +8,7 @@
 struct scan {
     struct scan_waiter waiter;
     uint64_t span;
+    bool takes_gap;
 };
 
 void range_scans_init(struct env *env)
@@ -28,7 +29,7 @@ static uint64_t add_waiter(struct env *env, struct scan_waiter waiter)
 {
     struct scan *scan = mem_alloc(sizeof(*scan));
 
-    *scan = (struct scan){waiter, tracer_suspend(&env->tracer, "disk scan")};
+    *scan = (struct scan){.waiter = waiter, .span = tracer_suspend(&env->tracer, "disk scan")};
     void *replaced = map_set(&env->scans, ++env->scan_last, scan);
     ASSERT(replaced == NULL);
     return env->scan_last;
@@ -40,6 +41,26 @@ void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range ra
 
     io->scan(io->context, add_waiter(env, waiter), range.from, range.to, range.entries_max,
              range.bytes_max, false /* skips_pages */);
+}
+
+void range_scan_to_gap(struct env *env, struct scan_waiter waiter, struct scan_range range)
+{
+    range_scan(env, waiter, range);
+    struct scan *scan = map_get(&env->scans, env->scan_last);
+    scan->takes_gap = true;
+}
+
+struct bytes range_scan_take_gap(struct env *env, const struct quorum_scanned **entries,
+                                 size_t *count, bool more)
+{
+    struct bytes end = {NULL, 0};
+
+    if (more && *count > 0) {
+        end = (*entries)[--*count].key;
+    }
+    enum err err = range_scan_omit_malformed(env, OK, entries, count, false /* more */);
+    ASSERT(err == OK);
+    return key_has_slot(end) ? end : (struct bytes){NULL, 0};
 }
 
 void range_scan_keys(struct env *env, struct scan_waiter waiter, struct scan_range range)
@@ -66,6 +87,10 @@ void range_scan_on_result(struct env *env, uint64_t id, enum err err,
 
     env->stats.records_scanned += err == OK ? count : 0;
     if (scan != NULL) {
+        if (err != OK && !scan->takes_gap) {
+            count = 0;
+            more = false;
+        }
         uint64_t outer = tracer_resume(&env->tracer, scan->span);
         scan->waiter.on_scan(scan->waiter.context, scan->waiter.id, err, entries, count, more);
         tracer_leave(&env->tracer, outer);

@@ -92,6 +92,10 @@ STRUCT(message_catching_up, true,
     FIELD_NUMBER(2, bool, rebuilding) /* Its contents are not trusted. */
     FIELD_NUMBER(3, bool, behind)     /* It is only behind, and still counts toward quorums. */)
 
+/* A partition of which a member cannot read all records, because a file is corrupt. */
+STRUCT(message_gap, true,
+    FIELD_NUMBER(1, uint16_t, partition))
+
 /* What a member remembers of another member's last report about a partition. */
 STRUCT(message_report_digest, true,
     FIELD_NUMBER(1, uint16_t, partition)
@@ -140,7 +144,8 @@ STRUCT(message_slot_digest, true,
 STRUCT(message_digests, true,
     FIELD_NUMBER(1, bool, usable)              /* If false, no slot counts as equal. */
     FIELD_CUSTOM(2, dotset, dots, .min = 1)    /* All that the sender has applied or stores. */
-    FIELD_LIST(3, message_slot_digest, slots)  /* In ascending order, without the empty ones. */)
+    FIELD_LIST(3, message_slot_digest, slots)  /* In ascending order, without the empty ones. */
+    FIELD_NUMBER(4, bool, sends_past_gaps)     /* The sender knows `accepts_gaps`: not in 2.1. */)
 
 /* The contents of one slot, for scrubbing. */
 STRUCT(message_slot_checksum, true,
@@ -411,7 +416,8 @@ MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
     FIELD_LIST(3, message_report_digest, digests) /* Of the receiver's last reports. */
     /* To another region, in place of `vectors`: a partition (varint) and its dot set for each. The
      * dot sets share one table of actors (dotset_pack). */
-    FIELD_BYTES(4, packed))
+    FIELD_BYTES(4, packed)
+    FIELD_LIST(5, message_gap, gaps) /* Those of the partitions in `vectors`. */)
 
 /* Anti-entropy: asks for the writes that a dot set lacks. */
 MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
@@ -508,7 +514,9 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
     FIELD_NUMBER(8, uint32_t, units_max)
     /* The sender will take the place of a voter. The response waits for the locks in the partition,
      * and has `handed`. */
-    FIELD_NUMBER(9, bool, takes_over))
+    FIELD_NUMBER(9, bool, takes_over)
+    /* If a file is corrupt, the sender wants a chunk with `has_gap` instead of a refusal. */
+    FIELD_NUMBER(10, bool, accepts_gaps))
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
@@ -524,7 +532,9 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
     FIELD_BYTES(8, handed) /* The commits and receipts of the partition: txn/voter.h. */
     /* The dot set of a corrupt sender, whose `vector` is empty. The receiver gains none of these
      * dots, but drops a sibling among them that a listed version can have replaced. */
-    FIELD_POINTER(9, message_vector, withheld))
+    FIELD_POINTER(9, message_vector, withheld)
+    /* The sender cannot read a part of the partition, so keys may be missing. `vector` is empty. */
+    FIELD_NUMBER(10, bool, has_gap))
 
 /* A write of the key, to be stored for an unreachable replica. The response is ACKS, or
  * REFUSE_BUSY if the hint store is full. */
@@ -539,7 +549,12 @@ MESSAGE(34, HINT, hint, KEY, EPOCH_FENCED,
 MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
         scrub_on_request, &quorum->scrub, true,
     FIELD_NUMBER(2, bool, wants_rebuild)
-    FIELD_NUMBER(3, bool, no_majority) /* The replicas differ: the receiver should compare too. */)
+    FIELD_NUMBER(3, bool, no_majority) /* The replicas differ: the receiver should compare too. */
+    /* With `wants_rebuild`: the sender wants to set its whole store aside (scrub/set_aside.h). */
+    FIELD_NUMBER(4, bool, is_for_store)
+    FIELD_NUMBER(5, bool, is_final) /* It will do so if all requests of this round are granted. */
+    /* Not 0: the receiver should scan the partition, unless it began to within this time. */
+    FIELD_NUMBER(6, uint64_t, scan_age_max_ms))
 
 /* The slot checksums of a partition, or the permission to rebuild. */
 MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
@@ -548,7 +563,11 @@ MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
     FIELD_POINTER(2, message_vector, vector) /* The sender's dot set, only with a permission. */
     FIELD_NUMBER(3, uint64_t, digest)      /* Of the sender's dot set. */
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* The latest Unix ms that the sender knows. */
-    FIELD_STRUCT(5, message_checksums, checksums))
+    FIELD_STRUCT(5, message_checksums, checksums)
+    FIELD_NUMBER(6, bool, is_scanning) /* The scan for `scan_age_max_ms` has not ended. */
+    /* One bit for each slot of the partition, lowest first: the sender cannot read all its records.
+     * Missing bits are 0. */
+    FIELD_BYTES(7, unreadable_slots))
 
 /* Asks a voter to check and lock its keys of one part of an attempt. The response is ACKS for a
  * plain yes, and otherwise TXN_VOTE. record/attempt.h has the encodings. */

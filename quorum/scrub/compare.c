@@ -131,6 +131,9 @@ static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
             return false;
         }
     }
+    if (health_has_gap(scrub->health, partition)) {
+        return false; /* The transfer could not read the local records. */
+    }
     return health->corrupt && !is_rebuilding(scrub, partition) &&
            vnode_transfer_reason(scrub->vnodes, partition) != TRANSFER_DROPPING &&
            placement_has_other_copy(env, partition) && health->not_before_ns <= env->now.ns &&
@@ -205,7 +208,8 @@ static void rebuild_turn_next(struct scrub *scrub)
         return;
     }
     for (uint32_t p = 0; p < partitions; p++) {
-        if (is_rebuilding(scrub, (uint16_t)p)) {
+        if (is_rebuilding(scrub, (uint16_t)p) &&
+            !transfer_is_blocked(scrub->transfers, (uint16_t)p)) {
             return; /* A node rebuilds one partition at a time. */
         }
     }
@@ -223,7 +227,8 @@ static void rebuild_turn_on_request(struct scrub *scrub, uint16_t from,
                                     const struct message *request)
 {
     struct rebuild_turn *turn = &scrub->turn;
-    bool asking = turn->request.id != 0 && turn->partition == request->partition;
+    bool is_survey = request->scrub.is_for_store && !request->scrub.is_final;
+    bool asking = turn->request.id != 0 && turn->partition == request->partition && !is_survey;
     struct message response = {.type = MESSAGE_SCRUB_RESPONSE,
                                .partition = request->partition,
                                .request = request->request,
@@ -231,8 +236,10 @@ static void rebuild_turn_on_request(struct scrub *scrub, uint16_t from,
     struct message_vector vector = {.partition = request->partition,
                                     .vector = scrub->vnodes->partitions[request->partition].vector};
 
-    if ((is_rebuilding(scrub, request->partition) || (asking && scrub->env->options.self < from)) &&
-        !MUTANT(rebuild_concurrent)) {
+    bool goes_first =
+        is_rebuilding(scrub, request->partition) || (asking && scrub->env->options.self < from);
+    if ((goes_first && !MUTANT(rebuild_concurrent)) ||
+        !set_aside_on_request(&scrub->set_aside, from, request, &response.scrub_response)) {
         response.scrub_response.reason = REFUSE_CATCHING_UP;
     } else if (asking) {
         pending_remove(scrub->env, &turn->request);
@@ -245,6 +252,10 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition)
 {
     struct env *env = scrub->env;
 
+    if (set_aside_accept_loss(&scrub->set_aside, partition) ||
+        transfer_accept_loss(scrub->transfers, partition)) {
+        return true;
+    }
     if (replica_index(env, partition, env->options.self) < 0) {
         return false;
     }
@@ -257,6 +268,9 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition)
             health_note_discarded(scrub->health, partition);
         }
         return discarded > 0;
+    }
+    if (scrub->health->file_corrupt || transfers_have_blocked(scrub->transfers)) {
+        return false;
     }
     health_allow_rebuild(scrub->health, partition);
     health_mark_corrupt(scrub->health, partition, "an operator requested the rebuild");
@@ -610,6 +624,7 @@ static void on_recheck(void *context)
     struct scrub *scrub = context;
 
     timer_set(scrub->env->background, &scrub->timer, MAX(scrub->env->now.ns, (uint64_t)1));
+    set_aside_check(&scrub->set_aside);
 }
 
 void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entropy *anti_entropy,
@@ -630,6 +645,7 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
         .timer = {.fire = on_timer, .context = scrub, .rank = TIMER_RANK_SCRUB},
     };
     timer_set(scrub->env->background, &scrub->timer, 0);
+    set_aside_init(&scrub->set_aside, layer, disk_scan);
     scrub->comparisons =
         mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
     scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
@@ -644,6 +660,7 @@ void scrub_release(struct scrub *scrub)
     for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         mem_free((void *)scrub->checksums[i].slots);
     }
+    set_aside_release(&scrub->set_aside);
     mem_free(scrub->comparisons);
     mem_free(scrub->verdicts);
     mem_free(scrub->differences);

@@ -5,6 +5,7 @@
 #include "quorum/env/pending.h"
 #include "quorum/record/message.h"
 #include "quorum/record/replicas.h"
+#include "quorum/scrub/set_aside.h"
 
 struct anti_entropy;
 struct disk_scan;
@@ -72,6 +73,7 @@ struct scrub {
     struct message_checksums checksums[QUORUM_REPLICAS_MAX]; /* By replica. The slots are owned. */
 
     struct rebuild_turn turn;
+    struct set_aside set_aside;
 };
 
 /* Initialize the module. All arguments must outlive it. */
@@ -92,5 +94,9 @@ void scrub_on_member_live(struct scrub *scrub, uint16_t member);
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
 /* Mark a vnode for rebuild on an operator's order, and return true. Return false if this node is
  * not a replica. On the only replica, discard the unreadable records instead, unless a leaving
- * member may still have them, and return whether any were discarded. */
+ * member may still have them, and return whether any were discarded.
+ *
+ * While a file is corrupt or a transfer is blocked, the order only accepts the loss in the
+ * partitions that the alerts name, and returns false for all others. One range of slots can thus
+ * cover them. */
 bool rebuild_request(struct scrub *scrub, uint16_t partition);

@@ -36,9 +36,8 @@ enum {
     IDLE_MS = 250,    /* The polling interval while there is no work. */
     BUSY = 64,        /* With this many requests in flight, the scan is BUSY_TIMES slower. */
     BUSY_TIMES = 4,
-    FAILURES_MAX = 3, /* After this many failures in a row, a table file counts as corrupt. */
-    /* Members take turns of this length, and may discard their store in the first half. */
-    TURN_MS = 4000,
+    FAILURES_MAX = 3,   /* After this many failures in a row, a table file counts as corrupt. */
+    URGENT_DIVISOR = 4, /* An urgent scan may use this part of transfer-bytes-per-second. */
     SAVE_BYTES = 1024 * 1024, /* The position is stored only after reading this much. */
     SAVE_MS = 5000,           /* Inside a partition, it is stored at this interval. */
     POSITION_SIZE = 12,
@@ -67,7 +66,7 @@ static void disk_scan_request(void *context, uint16_t partition)
 
 /* Handle a failed scan. A corrupt block in a table file cannot be repaired record by record,
  * because it breaks every scan and compaction of that file. The node serves its other records until
- * the store can be discarded. */
+ * the store can be set aside (set_aside.h). */
 static void disk_scan_on_failure(void *context, enum err err)
 {
     struct disk_scan *disk_scan = context;
@@ -79,14 +78,7 @@ static void disk_scan_on_failure(void *context, enum err err)
         return;
     }
     disk_scan->failures = 0;
-    disk_scan->reading = disk_scan->scan_id != 0; /* The failure may be that of another module. */
-    if (!disk_scan->health->file_corrupt) {
-        env_log(env, LOG_ERROR, "a table file of the store is corrupt; %s",
-                env->n == 1
-                    ? "there is no other copy: restore a backup"
-                    : "the store will be discarded and rebuilt once all other members are up");
-    }
-    health_set_file_corrupt(disk_scan->health, true);
+    disk_scan_on_corrupt_file(disk_scan);
 }
 
 void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
@@ -105,6 +97,7 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
     timer_set(layer->env->background, &disk_scan->timer, 0);
     disk_scan->read_ns = mem_alloc_zero(partitions, sizeof(disk_scan->read_ns[0]));
     disk_scan->due = mem_alloc_zero(partitions, sizeof(disk_scan->due[0]));
+    disk_scan->verified_ns = mem_alloc_zero(partitions, sizeof(disk_scan->verified_ns[0]));
     disk_scan->next = partitions;
     recount_init(&disk_scan->recount, disk_scan->summary);
     recount_init(&disk_scan->saved, disk_scan->summary);
@@ -120,6 +113,7 @@ void disk_scan_release(struct disk_scan *disk_scan)
 {
     mem_free(disk_scan->read_ns);
     mem_free(disk_scan->due);
+    mem_free(disk_scan->verified_ns);
     recount_release(&disk_scan->recount);
     recount_release(&disk_scan->saved);
     buf_release(&disk_scan->stored_key);
@@ -219,6 +213,10 @@ static void save_position(struct disk_scan *disk_scan, uint32_t partition, struc
         env->now.wall_ms - ((int64_t)env->now.ns - disk_scan->pass_ns) / (int64_t)NS_PER_MS;
     struct buf record;
 
+    if (disk_scan->health->file_corrupt) { /* A restart must find the file again. */
+        partition = 0;
+        next_key = (struct bytes){NULL, 0};
+    }
     buf_init(&record, SIZE_MAX);
     buf_put_be32(&record, partition);
     buf_put_be64(&record, (uint64_t)pass_ms);
@@ -228,6 +226,15 @@ static void save_position(struct disk_scan *disk_scan, uint32_t partition, struc
     save_largest(disk_scan);
     disk_scan->unsaved_bytes = 0;
     disk_scan->saved_ns = env->now.ns;
+}
+
+void disk_scan_on_corrupt_file(struct disk_scan *disk_scan)
+{
+    if (!disk_scan->health->file_corrupt) {
+        health_on_corrupt_file(disk_scan->health);
+        discard_sum(disk_scan);
+        save_position(disk_scan, 0, (struct bytes){NULL, 0});
+    }
 }
 
 /* Store the position inside the partition from time to time, but never one beyond a finding. */
@@ -386,7 +393,9 @@ static void partition_end(struct disk_scan *disk_scan)
     }
     if (!disk_scan->is_resumed) {
         largest_forget_partition(&disk_scan->largest, partition);
+        disk_scan->verified_ns[partition] = disk_scan->began_ns;
     }
+    disk_scan->is_urgent &= disk_scan->due_count > 0;
     env->stats.scrub_scanned_partitions++;
     disk_scan->read_ns[partition] = (int64_t)env->now.ns;
     disk_scan->reading = false;
@@ -395,6 +404,46 @@ static void partition_end(struct disk_scan *disk_scan)
         discard_sum(disk_scan);
         save_position(disk_scan, disk_scan->next, (struct bytes){NULL, 0});
     }
+}
+
+/* Return true if the scan has read all that the checksum of its current slot describes. */
+static bool has_read_whole_slot(const struct disk_scan *disk_scan)
+{
+    const struct recounted_slot *found = recount_current(&disk_scan->recount);
+    uint32_t slot = disk_scan->recount.checked_slot;
+    const struct content *written = &disk_scan->summary->sums[slot];
+
+    return !found->is_spoiled && !disk_scan->summary->unreliable[slot] &&
+           found->sum.all == written->all && found->sum.tombstones == written->tombstones;
+}
+
+/* Record the slots of the gap from the scan's position to `gap_end`, and continue after them. Their
+ * checksums stay valid, so a transfer can still tell whether it needs those slots. */
+static void skip_gap(struct disk_scan *disk_scan, struct bytes gap_end)
+{
+    uint32_t first, end;
+
+    partition_slots(disk_scan->env, disk_scan->partition, &first, &end);
+    uint32_t next = gap_end.size > 0 ? MIN(key_slot(gap_end) + 1U, end) : end;
+    health_on_gap(disk_scan->health, disk_scan->partition,
+                  disk_scan->recount.checked_slot + has_read_whole_slot(disk_scan), next);
+    disk_scan->has_unreadable = true;
+    if (next < end) {
+        recount_begin(&disk_scan->recount, next);
+    } else {
+        partition_end(disk_scan);
+    }
+}
+
+/* Return the limit of the scan in bytes per second. */
+static uint64_t scan_rate(const struct disk_scan *disk_scan)
+{
+    const struct options *config = disk_scan->env->config;
+
+    if (!disk_scan->is_urgent) {
+        return config->scrub_bytes_per_second;
+    }
+    return MAX(config->scrub_bytes_per_second, config->transfer_bytes_per_second / URGENT_DIVISOR);
 }
 
 static void disk_scan_on_result(void *context, uint64_t id, enum err err,
@@ -409,7 +458,12 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     }
     disk_scan->scan_id = 0;
     err = range_scan_omit_malformed(env, err, &entries, &count, more);
-    if (err != OK) {
+    bool has_gap = err == ERR_CORRUPT && disk_scan->health->file_corrupt;
+    struct bytes gap_end = {NULL, 0};
+    if (has_gap) {
+        gap_end = range_scan_take_gap(env, &entries, &count, more);
+        bytes += SCAN_BYTES_MAX; /* For the search for the end of the gap. */
+    } else if (err != OK) {
         recount_cancel_scan(&disk_scan->recount);
         disk_scan_on_failure(disk_scan, err);
         return;
@@ -421,14 +475,19 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     }
     env->stats.scrub_scanned_bytes += bytes;
     disk_scan->unsaved_bytes += bytes;
-    if (more && count > 0) {
+    if (has_gap) {
+        if (count > 0) {
+            check_slots(disk_scan, entries[count - 1].key);
+        }
+        skip_gap(disk_scan, gap_end);
+    } else if (more && count > 0) {
         check_slots(disk_scan, entries[count - 1].key);
         save_progress(disk_scan);
     } else {
         check_slots(disk_scan, (struct bytes){NULL, 0});
         partition_end(disk_scan);
     }
-    uint64_t wait_ns = bytes * NS_PER_SECOND / env->config->scrub_bytes_per_second;
+    uint64_t wait_ns = bytes * NS_PER_SECOND / scan_rate(disk_scan);
     wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
     timer_set(env->background, &disk_scan->timer, env->now.ns + wait_ns);
 }
@@ -447,8 +506,8 @@ static void scan_next(struct disk_scan *disk_scan)
     recount_begin_scan(&disk_scan->recount);
     disk_scan->scan_id = ++disk_scan->scan_next;
     timer_cancel(env->background, &disk_scan->timer);
-    range_scan(env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
-               (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
+    range_scan_to_gap(env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
+                      (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
 }
 
 static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_regular)
@@ -460,7 +519,7 @@ static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_
     disk_scan->due_count -= disk_scan->due[partition];
     disk_scan->due[partition] = false;
     disk_scan->has_unreadable = disk_scan->has_mismatch = false;
-    disk_scan->saved_ns = disk_scan->env->now.ns;
+    disk_scan->began_ns = disk_scan->saved_ns = disk_scan->env->now.ns;
     largest_begin_partition(&disk_scan->largest, partition);
     disk_scan->is_resumed = is_regular && is_saved_in(disk_scan, partition);
     if (disk_scan->is_resumed) {
@@ -508,32 +567,7 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
     return false;
 }
 
-/* Return true if the store may be discarded: all other replicas are ready, every write has reached
- * another node, and the turn is this node's, so that no other node discards its store now. This
- * node's own vnodes need not be ready, because the corrupt file can keep them from catching up. */
-static bool may_discard_store(const struct disk_scan *disk_scan)
-{
-    const struct env *env = disk_scan->env;
-    unsigned count;
-    int64_t turn = env->now.wall_ms / TURN_MS % env->options.members_count;
-
-    if (env->n == 1 || env->w == 1 || turn != env->options.self ||
-        env->now.wall_ms % TURN_MS > TURN_MS / 2) {
-        return false;
-    }
-    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        const uint16_t *replicas = replicas_of(env, (uint16_t)p, &count);
-        for (unsigned i = 0; i < count; i++) {
-            if (replicas[i] != env->options.self &&
-                !replica_is_current(disk_scan->vnodes, (uint16_t)p, i)) {
-                return false;
-            }
-        }
-    }
-    return true;
-}
-
-/* Start the next scan. If a table file is corrupt, call io.discard_store once that is safe. */
+/* Start the next scan. */
 static void on_timer(void *context, struct timer *timer)
 {
     struct disk_scan *disk_scan = context;
@@ -543,14 +577,10 @@ static void on_timer(void *context, struct timer *timer)
         return; /* The result of the scan sets the timer. */
     }
     timer_set(env->background, timer, env->now.ns + IDLE_MS * NS_PER_MS);
-    if (disk_scan->health->file_corrupt && may_discard_store(disk_scan)) {
-        health_set_file_corrupt(disk_scan->health, false);
-        env->options.io.discard_store(env->options.io.context);
-        return;
-    }
     if (disk_scan->reading) {
         scan_next(disk_scan);
     } else if (!begin_next_partition(disk_scan)) {
+        disk_scan->is_urgent = false; /* The partitions that are still due have moved away. */
         save_largest(disk_scan);
     }
 }
@@ -566,4 +596,25 @@ uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, ui
         }
     }
     return count;
+}
+
+static bool is_within(const struct disk_scan *disk_scan, uint64_t at_ns, uint64_t age_max_ms)
+{
+    return at_ns != 0 && (disk_scan->env->now.ns - at_ns) / NS_PER_MS <= age_max_ms;
+}
+
+bool disk_scan_require(struct disk_scan *disk_scan, uint16_t partition, uint64_t age_max_ms)
+{
+    if (is_within(disk_scan, disk_scan->verified_ns[partition], age_max_ms)) {
+        return true;
+    }
+    if (!disk_scan->is_urgent) {
+        disk_scan->is_urgent = true;
+        disk_scan_wake(disk_scan);
+    }
+    /* If the running scan is too old, a later call schedules another. */
+    if (!disk_scan_is_due(disk_scan, partition)) {
+        disk_scan_request(disk_scan, partition);
+    }
+    return false;
 }

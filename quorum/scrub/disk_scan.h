@@ -26,6 +26,8 @@ struct disk_scan {
     int64_t *read_ns; /* By partition: when its last scan ended. It can precede the start. */
     bool *due;        /* By partition: it is scanned before the others. */
     uint32_t due_count;
+    uint64_t *verified_ns; /* By partition: when its last whole scan began; 0: there was none. */
+    bool is_urgent;        /* Another member waits for the partitions that are due. */
     uint32_t next;   /* The next partition of the pass; partitions_count: the pass has ended. */
     int64_t pass_ns; /* When the pass began. */
     int64_t stored_pass_ms; /* That time as a start has found it, in Unix ms; 0: there was none. */
@@ -42,6 +44,7 @@ struct disk_scan {
     /* The partition that is being read. */
     bool reading;
     uint16_t partition;
+    uint64_t began_ns;
     struct recount recount;
     uint64_t scan_id, scan_next; /* scan_id 0: no scan is in flight. */
     bool is_regular;             /* The partition is read as a part of the pass. */
@@ -72,6 +75,11 @@ void disk_scan_serve(struct disk_scan *disk_scan);
 /* Schedule partitions `first` to `last` inclusive to be read next. Return how many of them this
  * node replicates. */
 uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, uint16_t last);
+/* Return true if a whole scan of the partition has ended that began at most `age_max_ms` ago.
+ * Otherwise schedule one at a higher rate, unless it is running. This node must be a replica. */
+bool disk_scan_require(struct disk_scan *disk_scan, uint16_t partition, uint64_t age_max_ms);
+/* Record that a table or blob file is corrupt. Further calls have no effect. */
+void disk_scan_on_corrupt_file(struct disk_scan *disk_scan);
 /* Return true if a partition is being read, or is scheduled ahead of the regular pass. */
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition);
 /* Return the time since a partition was last read completely. After a start, that is at first the

@@ -18,11 +18,12 @@ enum {
     GAP_DIVISOR = 16,
 };
 
-/* Return true if the digests describe what a scan would return: all records are
- * readable, and no range tombstone hides any. */
+/* Return true if the digests describe what was written: no record is quarantined, and no range
+ * tombstone hides any. A corrupt file does not change them. A receiver with the same digest
+ * therefore has the very records that the sender can no longer read. */
 static bool digests_are_usable(const struct vnode_layer *layer, uint16_t partition)
 {
-    return layer->quarantine.records.count == 0 && !layer->health.file_corrupt &&
+    return layer->quarantine.records.count == 0 &&
            layer->vnodes.partitions[partition].range_tombstones_held == 0;
 }
 
@@ -57,6 +58,7 @@ const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t pa
     struct message_slot_digest *slots =
         ARENA_ARRAY(&env->step, struct message_slot_digest, end - first);
     list->slots = slots;
+    list->sends_past_gaps = true;
     list->dots = known_dots(&layer->vnodes.partitions[partition], &env->step);
     for (uint32_t slot = first; slot < end; slot++) {
         uint64_t digest = summary_slot_digest(&layer->summary, slot);
@@ -73,17 +75,20 @@ const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t pa
 }
 
 /* Return false if every local record must be read. The only replica looks for unreadable ones, of
- * which a leaving member may hold the last intact copy. */
+ * which a leaving member may hold the last intact copy. It has done so before a comparison is
+ * exact. */
 static bool may_skip(const struct vnode_layer *layer, const struct digest_comparison *comparison)
 {
-    return !comparison->copies_all && placement_has_other_copy(layer->env, comparison->partition) &&
+    return !comparison->copies_all &&
+           (comparison->is_exact || placement_has_other_copy(layer->env, comparison->partition)) &&
            digests_are_usable(layer, comparison->partition);
 }
 
 /* Compare the entries of a list with the local slots of `all`. Without `usable`, all differ. */
 static struct slot_difference compare_slots(const struct vnode_layer *layer,
                                             struct slot_difference all,
-                                            const struct message_digests *list, bool usable)
+                                            const struct message_digests *list, bool usable,
+                                            bool is_exact)
 {
     uint64_t gap_max = layer->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
     struct slot_difference difference = {all.end, all.end, 0};
@@ -98,7 +103,7 @@ static struct slot_difference compare_slots(const struct vnode_layer *layer,
         at += listed;
         if (usable && digest != DIGEST_UNKNOWN &&
             digest == summary_slot_digest(&layer->summary, slot)) {
-            gap += cost;
+            gap += is_exact ? gap_max + 1 : cost;
             difference.end = gap > gap_max ? MIN(difference.end, gap_begin) : difference.end;
             continue;
         }
@@ -131,5 +136,5 @@ struct slot_difference digest_compare(const struct vnode_layer *layer,
     if (usable && comparison->is_drain && dotset_covers(&vnode->vector, &list->dots)) {
         return (struct slot_difference){all.end, all.end, 0};
     }
-    return compare_slots(layer, all, list, usable);
+    return compare_slots(layer, all, list, usable, comparison->is_exact);
 }

@@ -22,7 +22,8 @@ struct digest_comparison {
     uint16_t partition;
     struct bytes cursor; /* The slots before it are left out. */
     bool copies_all;     /* No slot counts as equal. */
-    bool is_drain;       /* The sender is a leaving member. */
+    bool is_exact; /* No equal slot is copied along with its neighbours: it may be unreadable. */
+    bool is_drain; /* The sender is a leaving member. */
 };
 
 /* The result of a comparison. The slots before `first` are equal. */

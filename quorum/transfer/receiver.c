@@ -93,6 +93,14 @@ struct receiver {
     uint32_t slot_end;  /* The keys before this slot must be copied; 0: there was no comparison. */
     uint64_t cost_left; /* Of the differing slots. */
 
+    /* For corrupt files. */
+    struct dotset sender_dots; /* Of the sender's first response. */
+    bool has_sender_dots;
+    bool has_gained_dots; /* From an earlier sender. */
+    bool sends_past_gaps; /* The sender does. */
+    bool has_gap;         /* A chunk of this copy had one. */
+    bool is_exact;        /* A scan has failed on either side: see struct digest_comparison. */
+
     struct chunk_merge merge;
     struct pending_request scan;  /* The latest local scan, and the loads that follow it. */
     bool scanning;                /* The local keys have not been read yet. */
@@ -128,6 +136,7 @@ static void rewind_position(struct receiver *receiver)
 {
     buf_clear(&receiver->position.cursor);
     receiver->position.vector.count = 0;
+    receiver->has_sender_dots = receiver->has_gap = false;
 }
 
 /* Return the receiver whose latest local scan has this id, or NULL. */
@@ -240,23 +249,32 @@ bool receiver_has_unsynced_keys(const struct receiver *receiver)
     return receiver->commit->durable < (open ? receiver->saved_before : receiver->saved);
 }
 
-/* Log a lost record: the last source lists the key but cannot read it, and this node has nothing
- * either. */
-static void log_if_lost(const struct receiver *receiver, struct bytes key,
-                        const struct object *object)
+/* Return true if the chunk lists `key` as one that the sender cannot read. */
+static bool lists_as_unreadable(const struct message_chunk *chunk, struct bytes key)
 {
-    const struct message_chunk *chunk = receiver->merge.chunk;
-
-    if (!object_is_empty(object) || chunk->vector->vector.count > 0 ||
-        find_in_chunk(chunk, key).versions_count > 0) {
-        return;
+    if (chunk->vector->vector.count > 0 || find_in_chunk(chunk, key).versions_count > 0) {
+        return false;
     }
     for (uint32_t i = 0; i < chunk->keys_count; i++) {
         if (bytes_equal(chunk->keys[i].key, key)) {
-            env_log(receiver->env, LOG_ERROR, "a record in slot %u is lost: no replica can read it",
-                    key_slot(key));
-            return;
+            return true;
         }
+    }
+    return false;
+}
+
+/* Handle a record that the last source cannot read. `object` is what the other sources have
+ * supplied. If the record may be the last copy of a write, it counts as a gap, so that the owner
+ * compares the dots. If all sources are corrupt, there are no dots, and any readable copy has to
+ * suffice. */
+static void on_unreadable_at_source(struct receiver *receiver, struct sender_role role,
+                                    struct bytes key, const struct object *object)
+{
+    if (role.may_have_last_copy && (receiver->has_gained_dots || object_is_empty(object))) {
+        receiver->has_gap = true;
+    } else if (object_is_empty(object)) {
+        env_log(receiver->env, LOG_ERROR, "a record in slot %u is lost: no replica can read it",
+                key_slot(key));
     }
 }
 
@@ -450,8 +468,8 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
                     vnode_resolve_orphans(receiver->vnodes, receiver->partition,
                                           &receiver->merge.chunk->vector->vector, key, &object);
     orphan_set_note(receiver->orphans, key, &object, &receiver->merge.chunk->vector->vector);
-    if (role.is_last) {
-        log_if_lost(receiver, key, &object);
+    if (role.is_last && lists_as_unreadable(receiver->merge.chunk, key)) {
+        on_unreadable_at_source(receiver, role, key, &object);
     }
     if (resolved || !object_same(&object, before) || receiver->rules.rewrites_all) {
         receiver->merge.applying = true; /* This write must not queue the key again. */
@@ -511,6 +529,7 @@ static void sender_done(struct receiver *receiver, bool is_corrupt)
                   receiver->hooks->sender_role(receiver->context).deletes_orphans;
     log_archive_note_unlogged(receiver->vnodes, receiver->partition, &receiver->position.vector);
     vnode_join_vector(partition, &receiver->position.vector);
+    receiver->has_gained_dots |= receiver->position.vector.count > 0;
     vnode_checkpoint(receiver->vnodes, receiver->partition);
     receiver->sender = QUORUM_MEMBER_NONE;
     receiver->retry = false;
@@ -518,6 +537,18 @@ static void sender_done(struct receiver *receiver, bool is_corrupt)
     receiver->cost_left = 0;
     rewind_position(receiver);
     receiver->hooks->on_copied(receiver->context, sender, is_corrupt);
+}
+
+/* Finish with a sender that could not read its whole copy. */
+static void sender_done_with_gap(struct receiver *receiver)
+{
+    uint16_t sender = receiver->sender;
+
+    receiver->is_exact = true;
+    receiver->cost_left = 0;
+    receiver_restart(receiver);
+    receiver->hooks->on_gap(receiver->context, sender, &receiver->sender_dots,
+                            receiver->sends_past_gaps);
 }
 
 /* Advance the cursor to `until`, or past the last key if that is empty. The keys in between are
@@ -536,10 +567,13 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
     }
     buf_clear(&receiver->position.cursor);
     buf_put_bytes(&receiver->position.cursor, until);
+    receiver->has_gap |= chunk->has_gap;
     release_chunk(receiver);
     transfer_schedule_by(receiver->schedule, 0);
     if (until.size == 0 && receiver->needs_other_source) {
         receiver->hooks->on_postponed(receiver->context);
+    } else if (until.size == 0 && receiver->has_gap) {
+        sender_done_with_gap(receiver);
     } else if (until.size == 0) {
         sender_done(receiver, is_corrupt);
     } else if (!receiver->needs_other_source) { /* Otherwise a restart reads this range again. */
@@ -556,6 +590,7 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
         .partition = receiver->partition,
         .cursor = buf_bytes(&receiver->position.cursor),
         .copies_all = receiver->rules.rewrites_all,
+        .is_exact = receiver->is_exact,
         .is_drain = receiver->rules.is_drain,
     };
     struct slot_difference difference =
@@ -564,6 +599,11 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
 
     ASSERT(receiver->merge.chunk == NULL);
     ASSERT(difference.first >= next);
+    if (!receiver->has_sender_dots) {
+        dotset_copy(&receiver->sender_dots, &response->vector->vector);
+        receiver->has_sender_dots = true;
+    }
+    receiver->sends_past_gaps = response->digests != NULL && response->digests->sends_past_gaps;
     receiver->hooks->on_compared(receiver->context, difference.cost);
     receiver->slot_end = difference.end;
     receiver->cost_left = difference.cost;
@@ -797,6 +837,7 @@ static void send_request(struct receiver *receiver, struct bytes after)
         env->stats.transfer_batches_retried += receiver->retry;
         receiver->retry = true;
         message.chunk_request.slot_end = receiver->slot_end;
+        message.chunk_request.accepts_gaps = receiver->rules.accepts_gaps;
         /* The only replica wants all values, in case it cannot read its own. */
         message.chunk_request.vector = placement_has_other_copy(env, partition) ? &vector : NULL;
     }
@@ -835,6 +876,10 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
                 "transfer of partition %u cannot read the local records, and will retry: %s",
                 receiver->partition, err_text(err));
         vnodes_notify_suspect(receiver->vnodes, receiver->partition);
+        if (err == ERR_CORRUPT) { /* Another comparison may avoid the corrupt file. */
+            receiver->is_exact = true;
+            receiver->slot_end = 0;
+        }
         retry_later(receiver);
         return;
     }
@@ -1029,7 +1074,15 @@ static void on_response(struct pending_request *pending, uint16_t from,
     }
     receiver->request.awaited = false;
     /* A refused prefetch is repeated when the previous chunk has been merged. */
-    if (receiver->merge.chunk == NULL) {
+    if (receiver->merge.chunk != NULL) {
+        return;
+    }
+    bool is_unreadable = message->refusal.reason == REFUSE_UNREADABLE;
+    receiver->is_exact |= is_unreadable && !receiver->rules.accepts_gaps;
+    if (is_unreadable && receiver->rules.accepts_gaps && receiver->has_sender_dots &&
+        !receiver->sends_past_gaps) {
+        sender_done_with_gap(receiver);
+    } else {
         receiver->hooks->on_refused(receiver->context, message->refusal.reason);
     }
 }
@@ -1076,6 +1129,7 @@ void receiver_free(struct receiver *receiver)
 {
     buf_release(&receiver->position.cursor);
     dotset_release(&receiver->position.vector);
+    dotset_release(&receiver->sender_dots);
     release_chunk(receiver);
     release_request(receiver);
     buf_release(&receiver->request.after);
@@ -1127,6 +1181,11 @@ void receiver_on_member_lost(struct receiver *receiver, uint16_t member)
 const struct transfer_position *receiver_position(const struct receiver *receiver)
 {
     return &receiver->position;
+}
+
+bool receiver_has_gap(const struct receiver *receiver)
+{
+    return receiver->has_gap;
 }
 
 uint16_t receiver_sender(const struct receiver *receiver)

@@ -30,8 +30,9 @@ struct vnode_layer;
 struct receiver_rules {
     bool rewrites_all; /* No local record is trusted, so none is skipped or left as it is. */
     bool takes_over; /* The vnode needs the sender's transactions: rule 12 of model/txn_model.py. */
-    bool is_join;    /* The vnode is a new replica, and the sender an old one. */
-    bool is_drain;   /* The sender is a leaving member. */
+    bool accepts_gaps; /* A sender with a corrupt file should send what it can read. */
+    bool is_join;      /* The vnode is a new replica, and the sender an old one. */
+    bool is_drain;     /* The sender is a leaving member. */
 };
 
 /* What the current sender means to the transfer. It can change at any time. */
@@ -39,6 +40,7 @@ struct sender_role {
     bool is_last;            /* No further copy can supply a record that this one lacks. */
     bool resolves_orphans;   /* Its dot set decides about the orphans of the merged keys. */
     bool deletes_orphans;    /* If `is_last`, a record with an orphan is deleted instead. */
+    bool may_have_last_copy; /* A write may have been stored only by it and by a lost disk. */
     bool may_have_lost_data; /* It is asked for what it has left, even while it is being rebuilt. */
 };
 
@@ -58,6 +60,10 @@ struct receiver_hooks {
      * owner must write that to the open batch. `is_corrupt` means that the sender has withheld its
      * dot set. */
     void (*on_copied)(void *context, uint16_t sender, bool is_corrupt);
+    /* Like on_copied, but the sender could not read all records, and the vnode has gained no dots.
+     * `dots` is borrowed, and is what the sender had applied when this process began to copy from
+     * it. Without `has_readable`, the sender runs version 2.1, and has stopped at the first gap. */
+    void (*on_gap)(void *context, uint16_t sender, const struct dotset *dots, bool has_readable);
     /* A drain has reached the end, but a key needs another leaving member first. The owner must
      * change the sender, and return to this one later. */
     void (*on_postponed)(void *context);
@@ -110,6 +116,9 @@ void receiver_on_member_lost(struct receiver *receiver, uint16_t member);
 
 /* Return the position, which keeps its address and stays current until the receiver is freed. */
 const struct transfer_position *receiver_position(const struct receiver *receiver);
+/* Return true if the current copy has had a gap. Its position must then not be stored, because a
+ * restart would not know of the gap. */
+bool receiver_has_gap(const struct receiver *receiver);
 /* Return the sender, or QUORUM_MEMBER_NONE. */
 uint16_t receiver_sender(const struct receiver *receiver);
 /* Return the monotonic time from which the latest request's timeout runs, or 0 if there was none.

@@ -47,6 +47,7 @@ struct send_job {
     bool hands_over;          /* The response has the commits and receipts of the partition. */
     bool awaits_locks;        /* It waits for the locks that the partition had at the request. */
     bool rebuilding;          /* The requester has discarded its own dot set. */
+    bool accepts_gaps;        /* The requester wants what is readable even if a file is corrupt. */
     bool vnode_was_reset;     /* The local dot set was discarded after the request arrived. */
     bool suspended;           /* The requester cannot be sent anything at the moment. */
     bool awaits_durable;      /* The chunk is built, and waits until its contents are durable. */
@@ -99,6 +100,7 @@ struct send_check {
     uint32_t slot;      /* A request that goes back before this slot begins a new recount. */
     uint32_t ahead_end; /* Nothing is sent until the slots before this one are checked. */
     bool has_mismatch;
+    bool has_gap; /* A scan has met a corrupt file. The remaining chunks have no dots. */
 };
 
 static uint64_t check_id(uint16_t member, uint16_t partition)
@@ -384,6 +386,7 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                              .slot_end = request->chunk_request.slot_end,
                              .units_max = units_max != 0 ? units_max : UINT32_MAX,
                              .rebuilding = request->chunk_request.rebuilding,
+                             .accepts_gaps = request->chunk_request.accepts_gaps,
                              .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
     if (request->chunk_request.vector != NULL) {
@@ -425,6 +428,9 @@ static void job_prepare(const struct transfers *transfers, struct send_job *job)
     pin_residual(transfers, job);
     if (job->check != NULL) {
         check_begin_scan(transfers, job);
+        if (job->check->has_gap) {
+            job->vector.count = 0;
+        }
     }
 }
 
@@ -599,16 +605,15 @@ static void job_send_when_durable(struct transfers *transfers, struct send_job *
     }
 }
 
-/* Set where a chunk ends. `all` means that it holds the rest of the requested range. */
-static void set_chunk_end(struct transfers *transfers, const struct send_job *job, bool all,
-                          struct message_chunk *chunk)
+/* Set where a chunk ends: at `last`, or with the requested range if that is empty. */
+static void set_chunk_end(struct transfers *transfers, const struct send_job *job,
+                          struct bytes last, struct message_chunk *chunk)
 {
     uint32_t first, end;
 
     partition_slots(transfers->env, job->partition, &first, &end);
-    if (!all) {
-        ASSERT(chunk->keys_count > 0);
-        chunk->last = chunk->keys[chunk->keys_count - 1].key;
+    if (last.size > 0) {
+        chunk->last = last;
     } else if (job->slot_end < end) {
         chunk->last = transfer_slot_cursor(transfers->env, job->slot_end - 1);
     } else {
@@ -666,10 +671,10 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
     job_send_when_durable(transfers, job, &response);
 }
 
-/* Send `end` scanned entries as a chunk, or refuse the request if the range is corrupt. `all` means
- * that they are the rest of the requested range. */
+/* Send `end` scanned entries as a chunk, or refuse the request if the range is corrupt. `last` is
+ * as for set_chunk_end. */
 static void job_send(struct transfers *transfers, struct send_job *job,
-                     const struct quorum_scanned *entries, size_t end, bool all)
+                     const struct quorum_scanned *entries, size_t end, struct bytes last)
 {
     struct message_vector vector = {.partition = job->partition, .vector = job->vector};
     const struct message_vector withheld = vector;
@@ -698,7 +703,8 @@ static void job_send(struct transfers *transfers, struct send_job *job,
         refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         return;
     }
-    set_chunk_end(transfers, job, all, &chunk.chunk);
+    chunk.chunk.has_gap = job->check->has_gap;
+    set_chunk_end(transfers, job, last, &chunk.chunk);
     if (chunk.chunk.complete) {
         job->check = NULL;
         check_remove(transfers, job->member, job->partition);
@@ -718,7 +724,9 @@ static bool job_respond(struct transfers *transfers, struct send_job *job,
     size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
 
     if (check_scan(transfers, job, entries, end, count, more)) {
-        job_send(transfers, job, entries, end, !more && end == count);
+        bool is_all = !more && end == count;
+        job_send(transfers, job, entries, end,
+                 is_all ? (struct bytes){NULL, 0} : entries[end - 1].key);
         return true;
     }
     for (size_t i = 0; i < count; i++) {
@@ -726,6 +734,35 @@ static bool job_respond(struct transfers *transfers, struct send_job *job,
     }
     throttle_end(&transfers->sender.stream, count + bytes / 1024);
     return false;
+}
+
+/* Respond with the records before a gap, in a chunk that ends after the gap. Return false if the
+ * job needs another scan first, because this one had a dot set and may only have read ahead. */
+static bool job_respond_to_gap(struct transfers *transfers, struct send_job *job,
+                               const struct quorum_scanned *entries, size_t count, bool more)
+{
+    if (!job->check->has_gap) {
+        job->check->has_gap = true;
+        return false;
+    }
+    struct bytes last = range_scan_take_gap(transfers->env, &entries, &count, more);
+    size_t end = transfer_chunk_end(transfers, entries, count, false /* more */);
+    job_send(transfers, job, entries, end, end < count ? entries[end - 1].key : last);
+    return true;
+}
+
+static void report_failed_scan(struct transfers *transfers, uint16_t partition, enum err err)
+{
+    if (!transfers->health->file_corrupt) {
+        env_log(transfers->env, LOG_ERROR,
+                "cannot read partition %u to send it to another replica: %s", partition,
+                err_text(err));
+    }
+    if (transfers->vnodes->handoffs[partition].keeps) { /* No scrub reads it. */
+        vnodes_notify_scan_failed(transfers->vnodes, err);
+    } else {
+        vnodes_notify_suspect(transfers->vnodes, partition);
+    }
 }
 
 static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
@@ -743,23 +780,20 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             job_restart(transfers, job);
             return;
         }
-        if (err != OK) {
-            env_log(transfers->env, LOG_ERROR,
-                    "cannot read partition %u to send it to another replica: %s", job->partition,
-                    err_text(err));
-            if (transfers->vnodes->handoffs[job->partition].keeps) { /* No scrub reads it. */
-                vnodes_notify_scan_failed(transfers->vnodes, err);
-            } else {
-                vnodes_notify_suspect(transfers->vnodes, job->partition);
-            }
+        bool is_gap = err == ERR_CORRUPT && job->accepts_gaps;
+        if (err != OK && !job->check->has_gap) {
+            report_failed_scan(transfers, job->partition, err);
+        }
+        if (err != OK && !is_gap) {
             refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
-        } else if (count > 0 &&
+        } else if (count > 0 && key_has_slot(entries[0].key) &&
                    range_tombstone_changed(transfers->vnodes, entries[0].key, job->sequence)) {
             job_restart(transfers, job);
             return;
         } else if (job->vnode_was_reset) {
             refuse(transfers, job->member, job->partition, job->request, REFUSE_CATCHING_UP);
-        } else if (!job_respond(transfers, job, entries, count, more)) {
+        } else if (is_gap ? !job_respond_to_gap(transfers, job, entries, count, more)
+                          : !job_respond(transfers, job, entries, count, more)) {
             job_restart(transfers, job);
             transfer_send_step(transfers);
             return;
@@ -788,7 +822,8 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     transfer_limit_range(transfers->env, &range, job->units_max,
                          (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES));
     range.entries_max++; /* One more key shows whether the last slot ends. */
-    range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id}, range);
+    range_scan_to_gap(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id},
+                      range);
 }
 
 /* Respond to all waiting requests for digests. */

@@ -72,6 +72,7 @@ static struct receiver_rules rules_of(enum transfer_reason reason)
     return (struct receiver_rules){
         .rewrites_all = reason == TRANSFER_CORRUPT,
         .takes_over = !has_kept_data,
+        .accepts_gaps = !transfer_fetches_missed_writes(reason),
         .is_join = reason == TRANSFER_JOINING,
         .is_drain = reason == TRANSFER_DRAINING,
     };
@@ -119,6 +120,19 @@ static struct transfer *transfer_new(struct transfers *transfers, uint16_t parti
     return transfer;
 }
 
+static void forget_gaps(struct transfers *transfers, struct transfer *transfer)
+{
+    if (transfer->gaps == NULL) {
+        return;
+    }
+    transfers->blocked_count -= transfer->gaps->is_blocked;
+    for (size_t i = 0; i < ARRAY_COUNT(transfer->gaps->dots); i++) {
+        dotset_release(&transfer->gaps->dots[i]);
+    }
+    mem_free(transfer->gaps);
+    transfer->gaps = NULL;
+}
+
 /* Free a transfer. Its durable record stays. */
 static void transfer_free(struct transfers *transfers, struct transfer *transfer)
 {
@@ -128,6 +142,7 @@ static void transfer_free(struct transfers *transfers, struct transfer *transfer
     vnode_set_transfer(transfers->vnodes, transfer->partition, NULL);
     receiver_free(transfer->receiver);
     deleter_free(transfer->deleter);
+    forget_gaps(transfers, transfer);
     dotset_release(&transfer->goal);
     dotset_release(&transfer->interrupted_goal);
     (*count_of(transfers, transfer->progress.reason))--;
@@ -139,7 +154,9 @@ static void transfer_free(struct transfers *transfers, struct transfer *transfer
  * of the chunks, the goal. */
 static void transfer_save(struct transfers *transfers, const struct transfer *transfer)
 {
-    const struct transfer_position *position = receiver_position(transfer->receiver);
+    static const struct transfer_position START;
+    const struct transfer_position *position =
+        receiver_has_gap(transfer->receiver) ? &START : receiver_position(transfer->receiver);
     struct buf value;
 
     ASSERT(transfer->merged_count <= QUORUM_REPLICAS_MAX);
@@ -390,6 +407,7 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         receiver_restart(transfer->receiver);
         transfer->merged_count = 0;
         transfer->lock_serial = 0;
+        forget_gaps(transfers, transfer);
         transfer->refused = transfer->rebuilding = transfer->waiting = transfer->repeats = 0;
         transfer_save(transfers, transfer);
         return;
@@ -984,6 +1002,17 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     rounds_on_discard(transfers->rounds, ROUND_ALL_PARTITIONS); /* Last, as in rebuild_discard. */
 }
 
+bool data_loss_is_running(const struct transfers *transfers)
+{
+    for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
+        if (vnode_transfer_reason(transfers->vnodes, (uint16_t)p) == TRANSFER_DATA_LOSS &&
+            !transfer_is_blocked(transfers, (uint16_t)p)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool data_loss_is_unsynced(const struct transfers *transfers)
 {
     bool any = false;
@@ -1259,6 +1288,11 @@ static uint64_t source_score(const struct transfers *transfers, const struct tra
         (transfer->refused >> replica & 1) != 0) {
         return 0;
     }
+    if (transfer->gaps != NULL && (transfer->gaps->known >> replica & 1) != 0) {
+        bool is_done = (transfer->gaps->uncounted >> replica & 1) != 0 ||
+                       transfer_has_merged(transfer, member);
+        return is_done ? 0 : 1; /* It comes last, because the others must supply its writes. */
+    }
     if (transfer->progress.reason == TRANSFER_DRAINING) {
         return handoff_has_drained(transfers->vnodes, transfer->partition, member) ? 0 : 1;
     }
@@ -1337,6 +1371,9 @@ static struct sender_role sender_role(void *context)
         .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
                             is_last && !transfer_restores_dots(transfer),
         .deletes_orphans = is_stale(transfer->all, transfer),
+        .may_have_last_copy =
+            reason == TRANSFER_DATA_LOSS && !transfer->merges_all && !transfer->is_unsynced &&
+            placement_authoritative_set(transfer->all->env, transfer->partition)->w <= 2,
         .may_have_lost_data = transfer->merges_all,
     };
 }
@@ -1397,6 +1434,144 @@ static void on_copied(void *context, uint16_t sender, bool is_corrupt)
     transfer_save(transfer->all, transfer);
 }
 
+/* Sources with corrupt files (model/set_aside_model.py).
+ *
+ * Such a source sends what it can read. An acknowledged write may have had its only other copy on
+ * the disk that is being replaced, so the source counts only if its gaps are known to hide nothing
+ * that the vnode lacks. There are two ways to know that:
+ *
+ *   - The slots of the gaps have the same digests here. They are then not read at all.
+ *   - The vnode has gained all of the source's dots from other sources. These are the dots of the
+ *     first copy, which steady writers cannot outrun.
+ *
+ * Otherwise the transfer passes over all its sources again, at growing intervals, because
+ * anti-entropy may yet bring the missing writes to an intact one. */
+
+enum {
+    GAP_RETRY_MS = 500,     /* The pause doubles with each pass. */
+    GAP_PASSES_BLOCKED = 4, /* After so many, the transfer counts as blocked. */
+    GAP_PASSES_MAX = 7,     /* After so many, the pause grows no further. */
+};
+
+static void on_gap(void *context, uint16_t sender, const struct dotset *dots, bool has_readable)
+{
+    struct transfer *transfer = context;
+    const struct vnode *vnode = &transfer->all->vnodes->partitions[transfer->partition];
+    unsigned count, source = 0;
+    const uint16_t *sources = transfer_sources(transfer->all, transfer, &count);
+
+    while (source < count && sources[source] != sender) {
+        source++;
+    }
+    ASSERT(source < count); /* A change of the sources restarts the receiver. */
+    if (transfer->gaps == NULL) {
+        transfer->gaps = mem_alloc_zero(1, sizeof(*transfer->gaps));
+    }
+    struct source_gaps *gaps = transfer->gaps;
+    uint32_t bit = 1U << source;
+    if ((gaps->known & bit) == 0) {
+        gaps->known |= bit;
+        dotset_copy(&gaps->dots[source], dots);
+    }
+    if (dotset_covers(&vnode->vector, &gaps->dots[source]) || transfer->is_accepted ||
+        MUTANT(gap_ignored)) {
+        on_copied(transfer, sender, false /* is_corrupt */);
+        return;
+    }
+    gaps->uncounted |= bit;
+    gaps->unread |= has_readable ? 0 : bit;
+    transfer_save(transfer->all, transfer);
+}
+
+/* Count the sources with gaps, after a pass over all sources. The vnode takes their dots, so that
+ * the lost writes are never asked for again, and the corrupt stores can be set aside. */
+static void give_up_gaps(struct transfers *transfers, struct transfer *transfer)
+{
+    const struct source_gaps *gaps = transfer->gaps;
+    uint16_t partition = transfer->partition;
+    unsigned count;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (((gaps->uncounted & ~gaps->unread) >> i & 1) != 0) {
+            log_archive_note_unlogged(transfers->vnodes, partition, &gaps->dots[i]);
+            vnode_join_vector(&transfers->vnodes->partitions[partition], &gaps->dots[i]);
+        }
+        if ((gaps->uncounted >> i & 1) != 0) {
+            on_copied(transfer, sources[i], false /* is_corrupt */);
+        }
+    }
+    vnode_checkpoint(transfers->vnodes, partition);
+    forget_gaps(transfers, transfer);
+    env_log(
+        transfers->env, LOG_WARNING,
+        "partition %u: an operator has accepted the loss of the records that no replica can read",
+        partition);
+}
+
+/* Handle a transfer that has no source left to ask, if that is because of gaps. */
+static void end_pass(struct transfers *transfers, struct transfer *transfer)
+{
+    struct env *env = transfers->env;
+    struct source_gaps *gaps = transfer->gaps;
+
+    if (gaps == NULL || gaps->uncounted == 0 ||
+        receiver_sender(transfer->receiver) != QUORUM_MEMBER_NONE) {
+        return;
+    }
+    unsigned copies =
+        transfer->merged_count + replica_count(gaps->uncounted) + replica_count(transfer->repeats);
+    if (copies < transfer_sources_needed(transfers, transfer)) {
+        return; /* The pass waits for a source that is down or has refused. */
+    }
+    bool has_read_all = transfer->refused == 0 && transfer_sources_are_live(transfers, transfer);
+    if (has_read_all && gaps->is_accepted) {
+        give_up_gaps(transfers, transfer);
+        return;
+    }
+    if (has_read_all && gaps->passes >= GAP_PASSES_BLOCKED && !gaps->is_blocked) {
+        gaps->is_blocked = true;
+        transfers->blocked_count++;
+        uint32_t first, end;
+        partition_slots(env, transfer->partition, &first, &end);
+        env_log(
+            env, LOG_ERROR,
+            "partition %u cannot be copied: a corrupt file of a replica may hold the only copy of "
+            "acknowledged writes. To give them up, run `ringfort repair --rebuild --slots %u-%u` "
+            "on this node",
+            transfer->partition, first, end - 1);
+    }
+    if (env->now.ns >= gaps->retry_ns) {
+        gaps->retry_ns = env->now.ns + ((uint64_t)GAP_RETRY_MS << gaps->passes) * NS_PER_MS;
+        gaps->passes = MIN(gaps->passes + 1, (unsigned)GAP_PASSES_MAX);
+        gaps->uncounted = gaps->unread = 0;
+        transfer->merged_count = 0;
+        transfer->repeats = 0;
+    }
+}
+
+bool transfer_is_blocked(const struct transfers *transfers, uint16_t partition)
+{
+    const struct transfer *transfer = transfers->by_partition[partition];
+
+    return transfer != NULL && transfer->gaps != NULL && transfer->gaps->is_blocked;
+}
+
+bool transfers_have_blocked(const struct transfers *transfers)
+{
+    return transfers->blocked_count > 0;
+}
+
+bool transfer_accept_loss(struct transfers *transfers, uint16_t partition)
+{
+    if (!transfer_is_blocked(transfers, partition)) {
+        return false;
+    }
+    transfers->by_partition[partition]->gaps->is_accepted = true;
+    transfer_schedule_by(&transfers->schedule, 0);
+    return true;
+}
+
 static void on_postponed(void *context)
 {
     struct transfer *transfer = context;
@@ -1445,6 +1620,7 @@ static const struct receiver_hooks RECEIVER_HOOKS = {
     .on_merged = on_merged,
     .on_advanced = on_advanced,
     .on_copied = on_copied,
+    .on_gap = on_gap,
     .on_postponed = on_postponed,
     .on_refused = on_refused,
     .on_unreadable = on_unreadable,
@@ -1611,7 +1787,11 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
         finish(transfers, transfer);
         return;
     }
-    if (!may_request(transfer) || !transfer_choose_sender(transfers, transfer)) {
+    if (!may_request(transfer)) {
+        return;
+    }
+    if (!transfer_choose_sender(transfers, transfer)) {
+        end_pass(transfers, transfer);
         return;
     }
     bool copies = receiver_wants_keys(transfer->receiver);

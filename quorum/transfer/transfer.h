@@ -39,6 +39,18 @@ struct txn_voter;
 struct vnode_layer;
 struct vnodes;
 
+/* The sources of a transfer that cannot read their whole copy. Bit i of a mask is source i. */
+struct source_gaps {
+    struct dotset dots[QUORUM_REPLICAS_MAX]; /* What each had applied when it was first copied. */
+    uint32_t known;                          /* The sources that have an entry in `dots`. */
+    uint32_t uncounted; /* In this pass over the sources, their copy did not count. */
+    uint32_t unread;    /* They run version 2.1, and have not sent their readable records either. */
+    unsigned passes;    /* The passes that have failed, up to a limit. */
+    uint64_t retry_ns;  /* The next pass begins no sooner. */
+    bool is_blocked;    /* An alert names the partition. The passes continue. */
+    bool is_accepted;   /* An operator has accepted the loss of the unreadable records. */
+};
+
 /* The transfer into one vnode. transfer_save writes the durable fields. */
 struct transfer {
     struct transfers *all;
@@ -65,14 +77,15 @@ struct transfer {
     bool was_suspect;                             /* The phase has interrupted TRANSFER_SUSPECT. */
     struct dotset interrupted_goal; /* That of the catch-up which the phase has interrupted. */
 
-    uint64_t absent_at_ns;   /* If is_accepted: from then on, a source that is down is left out. */
-    uint64_t lock_serial;    /* When it had enough sources: 1 + the serial of the newest lock. */
-    uint64_t sender_down_ns; /* When the sender became unavailable; 0: it is available. */
-    uint32_t refused;        /* Bit i: source i has refused recently. */
-    uint32_t rebuilding;     /* Bit i: replica i has refused, because it has lost data too. */
-    uint32_t waiting;        /* Bit i: this vnode has refused replica i for the same reason. */
-    uint32_t repeats;        /* Bit i: replica i is corrupt, and must be merged once more. */
-    bool is_second_pass;     /* Of the rebuild of a stale store. A restart repeats both passes. */
+    uint64_t absent_at_ns;    /* If is_accepted: from then on, a source that is down is left out. */
+    uint64_t lock_serial;     /* When it had enough sources: 1 + the serial of the newest lock. */
+    uint64_t sender_down_ns;  /* When the sender became unavailable; 0: it is available. */
+    uint32_t refused;         /* Bit i: source i has refused recently. */
+    uint32_t rebuilding;      /* Bit i: replica i has refused, because it has lost data too. */
+    uint32_t waiting;         /* Bit i: this vnode has refused replica i for the same reason. */
+    uint32_t repeats;         /* Bit i: replica i is corrupt, and must be merged once more. */
+    struct source_gaps *gaps; /* Owned; NULL: no source has had a gap. */
+    bool is_second_pass;      /* Of the rebuild of a stale store. A restart repeats both passes. */
     uint64_t first_cost; /* What the first comparison has found to differ. estimate.c sets it. */
 };
 
@@ -97,6 +110,7 @@ struct transfers {
     struct transfer **by_partition; /* Owned; NULL: the vnode has no transfer. */
     uint32_t catching_up_count;     /* The vnodes that catch up or are rebuilt. */
     uint32_t moving_count;          /* The vnodes that join, drain or are deleted. */
+    uint32_t blocked_count;         /* See transfer_is_blocked. */
     bool paused;                    /* No transfer for a change of replicas begins a new chunk. */
     uint32_t rebuild_epoch;         /* QUORUM_REBUILD_EPOCH_RECORD; 0: unknown. */
     struct transfer_schedule schedule;
@@ -127,6 +141,17 @@ MUST_CHECK enum err transfer_recover(struct transfers *transfers, uint16_t parti
 /* Discard a vnode's dot set, dot log and unreadable records, in one batch. The counter of this
  * node's own dots is kept, so that no dot is issued twice. */
 void transfer_discard_vnode(struct transfers *transfers, uint16_t index);
+
+/* Sources with corrupt files. */
+
+/* Return true if the partition's transfer cannot end without a possible loss of acknowledged
+ * writes, because a source cannot read records that no other source is known to have. */
+bool transfer_is_blocked(const struct transfers *transfers, uint16_t partition);
+/* Return true if that holds for any partition. */
+bool transfers_have_blocked(const struct transfers *transfers);
+/* On an operator's order, let a blocked transfer end without those records. Return false, and do
+ * nothing, unless the transfer is blocked. The order is not stored. */
+bool transfer_accept_loss(struct transfers *transfers, uint16_t partition);
 
 /* Catch-up of a vnode that has missed writes. */
 
@@ -172,6 +197,8 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition);
 void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsynced);
 /* Restore the meta record QUORUM_REBUILD_EPOCH_RECORD. A malformed one is ignored. */
 void data_loss_recover(struct transfers *transfers, struct bytes value);
+/* Return true if a vnode is in TRANSFER_DATA_LOSS, and is not blocked. */
+bool data_loss_is_running(const struct transfers *transfers);
 /* Return true if vnodes are being rebuilt, and all of them lack only unsynced commits. */
 bool data_loss_is_unsynced(const struct transfers *transfers);
 /* Return true if a vnode that has lost synced data has too few sources, because it and other

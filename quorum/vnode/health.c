@@ -34,6 +34,7 @@ void health_init(struct health *health, struct quarantine *quarantine, struct or
 void health_release(struct health *health)
 {
     mem_free(health->partitions);
+    mem_free(health->gaps);
 }
 
 void health_mark_corrupt(struct health *health, uint16_t partition, const char *what)
@@ -127,6 +128,7 @@ void health_on_replicas(struct health *health, uint16_t partition)
     struct partition_health *state = &health->partitions[partition];
 
     state->since_ns = 0;
+    state->peer_gaps = 0;
     bool is_replica = env->replicas[partition].self >= 0;
     if (!is_replica ||
         (state->loss == LOSS_MISMATCH && !placement_has_other_copy(env, partition))) {
@@ -317,7 +319,54 @@ void health_reset_backoff(struct health *health, uint16_t partition)
     health->partitions[partition].tries = 0;
 }
 
-void health_set_file_corrupt(struct health *health, bool corrupt)
+void health_on_corrupt_file(struct health *health)
 {
-    health->file_corrupt = corrupt;
+    health->file_corrupt = true;
+    env_log(health->env, LOG_ERROR, "a table file of the store is corrupt; %s",
+            health->env->n == 1
+                ? "there is no other copy: restore a backup"
+                : "the store will be discarded and rebuilt once all other members are up");
+    vnodes_notify_recheck(health->vnodes);
+}
+
+void health_on_gap(struct health *health, uint16_t partition, uint32_t first, uint32_t end)
+{
+    ASSERT(end <= SLOTS_COUNT);
+    if (!health->partitions[partition].has_gap) {
+        health->partitions[partition].has_gap = true;
+        vnode_mark_changed(&health->vnodes->partitions[partition]); /* The next report says so. */
+    }
+    if (health->gaps == NULL) {
+        health->gaps = mem_alloc_zero(SLOTS_COUNT, sizeof(health->gaps[0]));
+    }
+    for (uint32_t slot = first; slot < end; slot++) {
+        health->gaps[slot] = true;
+    }
+}
+
+bool health_slot_has_gap(const struct health *health, uint32_t slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    return health->gaps != NULL && health->gaps[slot];
+}
+
+bool health_has_gap(const struct health *health, uint16_t partition)
+{
+    return health->partitions[partition].has_gap;
+}
+
+void health_note_peer_gap(struct health *health, uint16_t partition, uint16_t member, bool on)
+{
+    int replica = peer_replica_index(health, partition, member);
+
+    if (replica >= 0 && on) {
+        health->partitions[partition].peer_gaps |= 1U << replica;
+    } else if (replica >= 0) {
+        health->partitions[partition].peer_gaps &= ~(1U << replica);
+    }
+}
+
+bool health_any_has_gap(const struct health *health, uint16_t partition)
+{
+    return health_has_gap(health, partition) || health->partitions[partition].peer_gaps != 0;
 }

@@ -26,6 +26,8 @@ struct partition_health {
     uint8_t tries;          /* The exponent of the rebuild backoff. */
     bool corrupt;           /* Marked for rebuild, which starts once all replicas permit it. */
     bool discarded;         /* New replicas may have records that were discarded here. */
+    bool has_gap;           /* A corrupt file fails the scans of some keys. */
+    uint32_t peer_gaps;     /* Bit i: replica i has reported the same. */
     enum loss loss;         /* Stored durably: coordinator/query.c explains why. */
 };
 
@@ -40,7 +42,9 @@ struct health {
 
     struct partition_health *partitions; /* By partition. */
     uint32_t corrupt_count;
-    bool file_corrupt; /* A table file cannot be read. */
+    /* A table or blob file is corrupt, whoever has found it. This lasts until the process ends. */
+    bool file_corrupt;
+    bool *gaps; /* By slot: that file hides records from a scan. NULL until there is such a slot. */
 };
 
 /* Initialize all partitions as healthy. */
@@ -98,5 +102,17 @@ void health_note_discarded(struct health *health, uint16_t partition);
 void health_allow_rebuild(struct health *health, uint16_t partition);
 /* Make the next wait between two rebuilds of a partition the shortest one. */
 void health_reset_backoff(struct health *health, uint16_t partition);
-/* Record whether a table file is corrupt. */
-void health_set_file_corrupt(struct health *health, bool corrupt);
+/* Record that a table or blob file is corrupt, log it, and wake the scrub. */
+void health_on_corrupt_file(struct health *health);
+/* Record that a corrupt file hides records of a partition, in the slots from `first` to before
+ * `end`. */
+void health_on_gap(struct health *health, uint16_t partition, uint32_t first, uint32_t end);
+/* Return true if that is known of the slot. */
+bool health_slot_has_gap(const struct health *health, uint32_t slot);
+/* Return true if that is known of the local copy of the partition. */
+bool health_has_gap(const struct health *health, uint16_t partition);
+/* Record whether `member` has reported a gap in its copy. The call has no effect unless both
+ * `member` and this node are replicas. */
+void health_note_peer_gap(struct health *health, uint16_t partition, uint16_t member, bool on);
+/* Return true if this or any other replica of the partition is known to have a gap. */
+bool health_any_has_gap(const struct health *health, uint16_t partition);

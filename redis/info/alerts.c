@@ -6,6 +6,7 @@
 #include "ring/change_request.h"
 #include "ring/change_target.h"
 #include "ring/redundancy.h"
+#include "ring/slot.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -292,6 +293,48 @@ static void check_options(struct collector *to)
     }
 }
 
+/* Add an alert that names `problem`, its partitions, and the command that accepts their loss. */
+static void add_blocked(struct collector *to, const struct partition_list *list,
+                        const char *problem)
+{
+    uint32_t partitions = to->view->place->partitions_count;
+    uint32_t named = MIN(list->count, (uint32_t)ARRAY_COUNT(list->first));
+    const char *names =
+        arena_printf(to->arena, "partition%s %u", named > 1 ? "s" : "", list->first[0]);
+
+    for (uint32_t i = 1; i < named; i++) {
+        names = arena_printf(to->arena, "%s, %u", names, list->first[i]);
+    }
+    if (named < list->count) {
+        names = arena_printf(to->arena, "%s and %u more", names, list->count - named);
+    }
+    add(to, ALERT_NEEDS_RECOVERY,
+        arena_printf(to->arena,
+                     "%s may hold the only copy of acknowledged writes in %s: to give them up, run "
+                     "`ringfort repair --rebuild --slots %u-%u` on this node",
+                     problem, names, (unsigned)slot_partition_first(list->first[0], partitions),
+                     (unsigned)slot_partition_first(list->last + 1U, partitions) - 1));
+}
+
+static void check_corrupt_files(struct collector *to, const struct quorum_stats *stats)
+{
+    if (stats->blocked_transfers.count > 0) {
+        add_blocked(to, &stats->blocked_transfers,
+                    "a transfer cannot finish, because a corrupt file of another replica");
+    }
+    if (stats->blocking_store.count > 0) {
+        add_blocked(to, &stats->blocking_store,
+                    "the corrupt store of this node is not rebuilt, because it");
+    }
+    if (stats->has_corrupt_file) {
+        add(to, ALERT_CORRUPTION,
+            to->view->n == 1
+                ? "a data file is corrupt, and no other replica exists: restore a backup"
+                : "a data file is corrupt: check the disk. This node serves its other records, and "
+                  "rebuilds its store once all other members are up and can supply its data");
+    }
+}
+
 static void check_local_data(struct collector *to)
 {
     const struct cluster_view *view = to->view;
@@ -302,6 +345,7 @@ static void check_local_data(struct collector *to)
             arena_printf(to->arena, "this node is %s", view->waiting));
     }
     to->clients->io.quorum_stats(to->clients->io.context, &stats);
+    check_corrupt_files(to, &stats);
     if (stats.scrub_rebuilds_pending + stats.records_quarantined > 0) {
         add(to, ALERT_CORRUPTION,
             arena_printf(to->arena,

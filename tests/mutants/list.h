@@ -235,6 +235,10 @@
     X(corrupt_sender_ignored, 4,                                                                   \
       "a rebuild drops the siblings that a corrupt source has replaced")                           \
     X(corrupt_copy_merged_once, 4, "a corrupt copy is merged again after the other sources")       \
+    X(gap_ignored, 1, "a copy with a gap counts only if other sources have supplied its writes")   \
+    X(set_aside_trusts_peers, 7, "a store stays if no other replica can read one of its slots")    \
+    X(set_aside_ignores_dots, 7, "a store stays until an intact replica has all its writes")       \
+    X(set_aside_concurrent, 7, "only one store is set aside at a time")                            \
     X(stale_store_merged, 5, "a disk that returns after its replacement revives no key")           \
     X(stale_store_one_pass, 6, "the rebuild of that disk fetches what its writes had outranked")   \
     X(transfer_applies_late_write, 5, "a late write that the transfer covered is dropped")         \

@@ -160,18 +160,10 @@ def end_exposure(clients):
         truth.is_exposed = False
 
 
-def is_stopped_by_compaction(node):
-    """RocksDB accepts no more writes after a compaction has read a corrupt file."""
-    return node.has_ended() and "Corruption" in read_text(node.log).splitlines()[-1]
-
-
 def is_healed(cluster):
     """Return whether every node serves all its partitions and has compared them with the other
-    replicas. Start a node again if a compaction of a corrupt file has stopped it."""
+    replicas."""
     for node in cluster:
-        if is_stopped_by_compaction(node):
-            node.wait_end(status=1)
-            node.start()  # As systemd does. The node then discards its store.
         check(node.is_running(), f"{node.name} has exited; its log:\n{tail(node.log)}")
     for node in cluster:
         try:
@@ -188,12 +180,12 @@ def is_healed(cluster):
 
 
 def repair(cluster, node):
-    """Scrub the node. If that or a compaction finds a corrupt file, the command fails, and the node restarts or stops."""
+    """Scrub the node. If that or a compaction finds a corrupt file, the command fails, and the node restarts."""
     log_from = len(read_text(node.log))
     try:
         run([cluster.binary, "repair", "-p", str(node.port)], ROUND_S)
     except Failed as failure:
-        wait_until(lambda: "this node restarts with an empty store" in read_text(node.log)[log_from:] or is_stopped_by_compaction(node),
+        wait_until(lambda: "this node restarts with an empty store" in read_text(node.log)[log_from:],
                    f"a restart explains this failure: {failure}", ROUND_S)
 
 

@@ -318,9 +318,6 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     struct memory_place place = memory_table_seek(table, range->from);
     const struct memory_record *record = find_selected(table, &place, &filter);
     while (!is_past(range, record) && count < range->entries_max && bytes <= range->bytes_max) {
-        if (record->is_unreadable) {
-            return ERR_CORRUPT;
-        }
         if (record->is_lost) {
             memory_table_next(table, &place);
             record = find_selected(table, &place, &filter);
@@ -335,7 +332,11 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         };
         const struct memory_record *payload =
             append_payload(memory, range, &found[count - 1], arena);
-        if (payload != NULL && payload->is_unreadable) {
+        if (record->is_unreadable || (payload != NULL && payload->is_unreadable)) {
+            found[count - 1].value = (struct bytes){NULL, 0}; /* The entry is the end of the gap. */
+            *entries = found;
+            *entries_count = count;
+            *more = true;
             return ERR_CORRUPT;
         }
         bytes += record->key_size + found[count - 1].value.size;

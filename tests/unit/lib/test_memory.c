@@ -233,7 +233,7 @@ START_TEST(read_faults_fire_once_and_corrupt_nothing)
     contract_expect(storage, bytes_of("b"), "11");
     memory_fail_read(storage, 1, ERR_CORRUPT);
     ck_assert_int_eq(storage_scan(storage, &range, &arena, &entries, &count, &more), ERR_CORRUPT);
-    ck_assert_uint_eq(count, 77);
+    ck_assert_uint_eq(count, 0);
     contract_scan(storage, range, "b d f h", false);
     contract_commit(storage);
     arena_release(&arena);

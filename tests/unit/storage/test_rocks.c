@@ -589,6 +589,87 @@ START_TEST(bad_block_is_reported_and_never_a_short_answer)
 }
 END_TEST
 
+/* Scan the keys of batches 0 to 99 past all gaps, and return their number. Each of the others must
+ * lie in a gap. */
+static unsigned scan_past_gaps(struct storage *storage)
+{
+    struct storage_range range = {.entries_max = 10000, .bytes_max = SIZE_MAX};
+    struct arena arena;
+    unsigned next = 0, found = 0;
+    uint8_t key[9];
+
+    arena_init(&arena, 4096);
+    for (bool more = true; more;) {
+        struct storage_entry *entries;
+        size_t count;
+        enum err err = storage_scan(storage, &range, &arena, &entries, &count, &more);
+        for (size_t i = 0; i < count - more; i++, next++, found++) {
+            ck_assert(bytes_equal(entries[i].key, numbered_key(next / BATCH, next % BATCH, key)));
+        }
+        ck_assert(err == ERR_CORRUPT || (err == OK && next == 100 * BATCH));
+        if (more) {
+            range.from = entries[count - 1].key;
+            next = (unsigned)MIN(be64_at(range.from.data) + 1, (uint64_t)100) * BATCH;
+        }
+    }
+    arena_release(&arena);
+    return found;
+}
+
+static void write_one_table_file(void)
+{
+    struct storage *storage = open_store();
+
+    for (uint64_t batch = 0; batch < 100; batch++) {
+        ck_assert_int_eq(commit_batch(storage, batch), OK);
+    }
+    ck_assert_int_eq(rocks_compact(storage), OK);
+    storage_close(storage);
+}
+
+START_TEST(store_with_a_bad_block_keeps_its_other_records_and_takes_writes)
+{
+    write_one_table_file();
+    ck_assert_int_eq(change_files(".sst", flip_a_third_in), 1);
+    struct storage *storage = open_store();
+    unsigned found = scan_past_gaps(storage);
+    ck_assert_uint_gt(found, 80 * BATCH);
+    ck_assert_uint_lt(found, 100 * BATCH);
+    ck_assert_int_eq(rocks_compact(storage), ERR_IO);
+    ck_assert_int_eq(storage_sync(storage), OK);
+    contract_put(storage, "later", "1");
+    ck_assert_int_eq(storage_commit(storage), ERR_CORRUPT);
+    rocks_reopen_corrupt(storage);
+    ck_assert_int_eq(storage_commit(storage), OK);
+    ck_assert_int_eq(storage_sync(storage), OK);
+    storage_close(storage);
+    storage = open_store();
+    contract_scan(storage, contract_range("l", ""), "later", false);
+    storage_close(storage);
+}
+END_TEST
+
+/* The end of a file has its filter, index, properties and footer. */
+START_TEST(store_opens_with_a_changed_bit_in_the_metadata_of_a_table)
+{
+    unsigned noticed = 0;
+
+    write_one_table_file();
+    for (flip_permille = 879; flip_permille < 1000; flip_permille += 6) {
+        struct storage_stats stats;
+        ck_assert_int_eq(change_files(".sst", flip_a_bit), 1);
+        struct storage *storage = open_store();
+        storage_stats(storage, &stats);
+        noticed += stats.has_corrupt_file;
+        (void)get_many_of_batches(storage);
+        (void)scan_past_gaps(storage);
+        storage_close(storage);
+        ck_assert_int_eq(change_files(".sst", flip_a_bit), 1);
+    }
+    ck_assert_uint_gt(noticed, 0);
+}
+END_TEST
+
 START_TEST(only_compaction_has_a_lower_priority)
 {
     int own = getpriority(PRIO_PROCESS, 0), lower = 0;
@@ -926,6 +1007,8 @@ int main(void)
     tcase_add_test(rest, memory_tier_reports_a_miss_for_unopened_tables);
     tcase_add_test(rest, bad_block_is_reported_and_never_a_short_answer);
     tcase_add_test(rest, get_many_never_reports_a_damaged_key_as_absent);
+    tcase_add_test(rest, store_with_a_bad_block_keeps_its_other_records_and_takes_writes);
+    tcase_add_test(rest, store_opens_with_a_changed_bit_in_the_metadata_of_a_table);
     tcase_add_test(rest, only_compaction_has_a_lower_priority);
     tcase_add_test(rest, absent_store_is_refused_unless_it_may_be_made);
     tcase_add_test(rest, file_in_place_of_the_directory_is_refused);

@@ -1,0 +1,68 @@
+/* quorum/scrub/set_aside.h - decides when a store with a corrupt file may be replaced by an empty
+ * one.
+ *
+ * RocksDB can neither repair nor compact such a file, so the whole store must be rebuilt. Until
+ * then it keeps serving, because it may hold the last readable copy of other records. It is set
+ * aside only if two conditions hold (model/set_aside_model.py):
+ *
+ *   1. Every other replica of every partition is live, and none is being rebuilt or about to be.
+ *   2. For each slot in which this node has records, some other replica has applied all of this
+ *      node's writes to the partition, and has read the slot from its disk since it was first
+ * asked.
+ *
+ * The node asks the other replicas of all partitions, in rounds:
+ *
+ *     IDLE --> SURVEY --> FINAL --> DECIDED
+ *       ^________|__________|   a condition does not hold
+ *
+ * The final round repeats the survey, and also excludes other nodes as the rebuild of one vnode
+ * does (model/rebuild_lock_model.py). A node that must keep its store never reaches that round, and
+ * so does not hold back one that may go. Version 2.1 grants the same requests, but does not read
+ * its disk for them. Nothing is stored, so a restart decides again. */
+#pragma once
+
+#include "quorum/env/pending.h"
+
+struct disk_scan;
+struct message;
+struct message_scrub_response;
+struct set_aside_partition;
+struct vnode_layer;
+
+enum set_aside_state { SET_ASIDE_IDLE, SET_ASIDE_SURVEY, SET_ASIDE_FINAL, SET_ASIDE_DECIDED };
+
+struct set_aside {
+    struct env *env;
+    struct vnode_layer *layer;
+    struct disk_scan *disk_scan;
+
+    enum set_aside_state state;
+    struct timer timer;      /* Begins the next round, or ends one that gets no responses. */
+    uint64_t asked_ns;       /* When the first round began; 0: there was none. */
+    uint64_t short_since_ns; /* Since when only condition 2 has failed; 0: that is not so. */
+    struct set_aside_partition *partitions; /* By partition; NULL until a file is corrupt. */
+
+    /* The current round. */
+    struct pending_request request;
+    uint32_t next;          /* The partition that is asked about next. */
+    uint32_t awaited_count; /* The responses in flight. */
+    bool *has_copy;         /* By slot: a replica meets condition 2. */
+};
+
+/* Initialize the module. All arguments must outlive it. */
+void set_aside_init(struct set_aside *aside, struct vnode_layer *layer,
+                    struct disk_scan *disk_scan);
+/* Free the module's memory. */
+void set_aside_release(struct set_aside *aside);
+/* Begin to work towards io.discard_store, if a file is corrupt and that has not begun yet. */
+void set_aside_check(struct set_aside *aside);
+/* Handle the MESSAGE_SCRUB with which `from` asks to rebuild a vnode or its store. Return false if
+ * the request must be refused, because this node goes first. Otherwise add to `response` what this
+ * node can read, in the step's arena. */
+bool set_aside_on_request(struct set_aside *aside, uint16_t from, const struct message *request,
+                          struct message_scrub_response *response);
+/* Return true if the store stays because acknowledged writes of this partition could be lost. */
+bool set_aside_is_blocked_by(const struct set_aside *aside, uint16_t partition);
+/* On an operator's order, waive condition 2 for a partition that blocks the store. Return false,
+ * and do nothing, for any other partition. */
+bool set_aside_accept_loss(struct set_aside *aside, uint16_t partition);
