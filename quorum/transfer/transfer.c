@@ -1386,9 +1386,16 @@ static bool may_request(void *context)
     enum transfer_reason reason = transfer->progress.reason;
     bool moves = reason == TRANSFER_JOINING || reason == TRANSFER_DRAINING;
 
+    if ((moves && transfers->paused) || transfers->env->write_stall == WRITE_STALL_STOPPED) {
+        return false;
+    }
+    /* A comparison stores no keys, and is usually all that a drain needs. Without it, full members
+     * would each keep the data that they have handed off, and wait for the others to have space. */
+    if (reason == TRANSFER_DRAINING && !receiver_wants_keys(transfer->receiver)) {
+        return true;
+    }
     /* A join may not use the disk reserve, because the old replicas still hold the data. */
-    return !(moves && transfers->paused) && transfers->env->write_stall != WRITE_STALL_STOPPED &&
-           disk_space_here(transfers->env, reason != TRANSFER_JOINING);
+    return disk_space_here(transfers->env, reason != TRANSFER_JOINING);
 }
 
 static void on_compared(void *context, uint64_t cost)
