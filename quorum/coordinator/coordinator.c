@@ -46,11 +46,21 @@ static unsigned usable_fallbacks(const struct coordinator *coordinator,
                : 0;
 }
 
+/* Return true if the replicas in `able` and `spare` fallbacks can form `need`. */
+static bool can_form(const struct request *request, struct tally need, uint32_t able,
+                     unsigned spare)
+{
+    if (request_is_sloppy(request)) {
+        need = sloppy_quorum(need, round_ready(&request->round), able, spare);
+    }
+    return tally_is_possible(need, able, spare);
+}
+
 /* Fail the request unless the `ready` replicas and `spare` fallbacks can form `need`. */
 static bool check_quorum(struct coordinator *coordinator, struct request *request,
                          struct tally need, uint32_t ready, unsigned spare)
 {
-    if (tally_is_possible(need, ready, spare)) {
+    if (can_form(request, need, ready, spare)) {
         return true;
     }
     struct tally_count count = tally_count(need, ready, spare);
@@ -68,7 +78,7 @@ static bool check_disk_space(struct coordinator *coordinator, struct request *re
     unsigned spare = MIN(fallbacks, round->replicas_count - replica_count(ready));
 
     ASSERT(op_is_write(request->op.kind));
-    if (tally_is_possible(round->w, writable, spare)) {
+    if (can_form(request, round->w, writable, spare)) {
         if ((writable & round_self_bit(round)) != 0) {
             return true;
         }

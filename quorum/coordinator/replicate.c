@@ -34,6 +34,11 @@ void replicate_finish(struct coordinator *coordinator, struct request *request)
     result->needed = round->w.needed[0];
     result->got = (uint8_t)replica_count((round->counted | only_hinted) & round->w.sets[0]);
     result->fallbacks = (uint8_t)replica_count(only_hinted & round->w.sets[0]);
+    if (request_is_sloppy(request) && result->got < result->needed) {
+        /* Old replicas have served as fallbacks: see sloppy_quorum. */
+        result->fallbacks = (uint8_t)(result->fallbacks + result->needed - result->got);
+        result->got = result->needed;
+    }
     result->held = result->fallbacks == 0;
     coordinator->env->stats.sloppy_writes += result->fallbacks > 0;
     request_finish(coordinator, request, OUTCOME_DONE);

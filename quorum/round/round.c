@@ -502,23 +502,39 @@ static bool is_running(const struct round *round)
     return round->kind != ROUND_NONE && !round->complete;
 }
 
+static bool is_sloppy(const struct round *round)
+{
+    return round->kind == ROUND_WRITE && round->write.sloppy;
+}
+
+static unsigned usable_fallbacks(const struct round *round)
+{
+    return sloppy_usable_fallbacks(round->rounds->env, round->options.partition,
+                                   round->write.small);
+}
+
 static bool has_quorum(const struct round *round)
 {
     if (round->kind == ROUND_QUERY && round->query.all) {
         return (round->sent & ~round->counted & round_ready(round)) == 0;
     }
-    return tally_is_met(round->need, round->counted | round_hinted(round));
+    struct tally need = round->need;
+    if (is_sloppy(round)) {
+        need = sloppy_quorum(need, round_ready(round), round->counted, usable_fallbacks(round));
+    }
+    return tally_is_met(need, round->counted | round_hinted(round));
 }
 
 /* Return true if the replicas that have responded or still can would form `need`. */
 static bool can_reach(const struct round *round, struct tally need)
 {
-    bool sloppy = round->kind == ROUND_WRITE && round->write.sloppy;
     uint32_t able = round_ready(round) & ~round->failed;
-    unsigned spare = sloppy ? sloppy_usable_fallbacks(round->rounds->env, round->options.partition,
-                                                      round->write.small)
-                            : 0;
+    unsigned spare = 0;
 
+    if (is_sloppy(round)) {
+        spare = usable_fallbacks(round);
+        need = sloppy_quorum(need, round_ready(round), round->counted | able, spare);
+    }
     return tally_is_possible(need, round->counted | round_hinted(round) | able, spare);
 }
 
@@ -1271,6 +1287,9 @@ static void on_member(struct pending_request *pending, struct member_change chan
         proceed(round, OUTCOME_NO_QUORUM);
     } else if (is_running(round) && (bit != 0 || round->kind == ROUND_WRITE)) {
         send_missing(round);
+        if (is_sloppy(round)) { /* Its quorum depends on who is live. */
+            (void)complete_if_met(round);
+        }
     }
 }
 

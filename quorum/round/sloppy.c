@@ -6,7 +6,6 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
-#include "quorum/record/tally.h"
 #include "quorum/vnode/group_commit.h"
 
 #include <string.h>
@@ -27,6 +26,19 @@ unsigned sloppy_usable_fallbacks(const struct env *env, uint16_t partition, bool
             is_usable(env, sets->fallbacks[k]) && disk_space_at(env, sets->fallbacks[k], small);
     }
     return count;
+}
+
+struct tally sloppy_quorum(struct tally need, uint32_t ready, uint32_t copies, unsigned fallbacks)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        unsigned available = replica_count(ready & need.sets[i]) + fallbacks;
+        unsigned outside = replica_count(copies & tally_members(need) & ~(uint32_t)need.sets[i]);
+        if (available < need.needed[i]) {
+            unsigned stand_ins = MIN(need.needed[i] - available, outside);
+            need.needed[i] = (uint8_t)(need.needed[i] - stand_ins);
+        }
+    }
+    return need;
 }
 
 void sloppy_init(struct sloppy *sloppy, struct group_commit *commit, const struct message *write,

@@ -11,6 +11,7 @@
 #include "quorum/record/key.h"
 #include "quorum/undo/kept_flush.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"
 
@@ -207,11 +208,37 @@ static bool is_durable(const struct sim *sim, const struct sim_hint *hint)
     return node->durable > hint->committed;
 }
 
+/* Return the nodes from which the key's partition is moving away, as far as any node knows. They
+ * can serve as fallbacks without a hint (sloppy_quorum). */
+static uint32_t outgoing_replicas(const struct sim *sim, const char *key)
+{
+    uint32_t nodes = 0;
+
+    for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+        if (sim->nodes[node].core == NULL) {
+            continue;
+        }
+        const struct env *env = &node_quorum(sim->nodes[node].core)->env;
+        uint32_t partition = slot_partition(slot_of(bytes_of(key)), env->options.partitions_count);
+        const struct replica_list *list = &env->replicas[partition];
+        const struct replica_sets *sets = &env->replica_sets[partition];
+        for (unsigned i = 0; i < list->count; i++) {
+            if ((list->new >> i & 1) == 0) {
+                nodes |= 1U << list->members[i];
+            }
+        }
+        for (unsigned i = 0; i < sets->leaving_count; i++) {
+            nodes |= 1U << sets->leaving[i];
+        }
+    }
+    return nodes;
+}
+
 void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t stamp,
                     unsigned fallbacks)
 {
     uint64_t key_hash = hash_xxh3(bytes_of(key));
-    uint32_t nodes = 0;
+    uint32_t nodes = outgoing_replicas(sim, key);
     for (const struct sim_hint *hint = sim->hints.last; hint != NULL; hint = hint->before) {
         if (hint->key_hash == key_hash && hint->value == value &&
             (value != 0 || hint->stamp >= stamp) && is_durable(sim, hint)) {
