@@ -130,6 +130,12 @@ static void get_many(struct storage *storage, enum storage_family family,
     rocksdb_pinnableslice_t *slices[STORAGE_READS_MAX];
     char *statuses[STORAGE_READS_MAX];
 
+    if (rocks->db.avoids_batched_reads) {
+        for (size_t i = 0; i < reads_count; i++) {
+            reads[i].err = get(storage, family, reads[i].key, STORAGE_TIER_ALL, &reads[i].value);
+        }
+        return;
+    }
     count(&rocks->counters.gets, reads_count);
     for (size_t i = 0; i < reads_count; i++) {
         keys[i] = (const char *)reads[i].key.data;

@@ -2,11 +2,13 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <rocksdb/c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum { NUMBER_TEXT_SIZE = 32 };
 
@@ -117,4 +119,27 @@ bool rocks_blobs_are_incomplete(const struct rocks_db *db)
     closedir(dir);
     /* A compaction may be deleting files, but nothing adds one, so RocksDB's sum is read last. */
     return is_listed && bytes < rocks_db_property(db, STORAGE_DATA, "rocksdb.live-blob-file-size");
+}
+
+bool rocks_blobs_have_wrong_compression(const struct rocks_db *db)
+{
+    enum { COMPRESSION_OFFSET = 13 };
+    DIR *dir = opendir(db->directory);
+    bool is_wrong = false;
+    uint64_t number;
+
+    if (dir == NULL) {
+        return false;
+    }
+    for (const char *name = next_file(dir, &number); name != NULL; name = next_file(dir, &number)) {
+        int fd = openat(dirfd(dir), name, O_RDONLY | O_CLOEXEC);
+        uint8_t type;
+        if (fd >= 0) {
+            is_wrong |=
+                pread(fd, &type, 1, COMPRESSION_OFFSET) == 1 && type != rocksdb_lz4_compression;
+            close(fd);
+        }
+    }
+    closedir(dir);
+    return is_wrong;
 }

@@ -478,10 +478,10 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
 /* Return true if an open may have failed because the footer, the properties or the index of a table
  * file have changed. RocksDB reads those of some files at once, and often names only the MANIFEST.
  * A missing or truncated file is a loss of data instead, and a corrupt MANIFEST fails every open.
- */
+ * A "truncated block read" is no such loss: a changed footer points beyond the end of the file. */
 static bool is_corrupt_table(const char *status)
 {
-    static const char *const LOSSES[] = {"No such file", "size mismatch", "too short", "truncated"};
+    static const char *const LOSSES[] = {"No such file", "size mismatch", "too short"};
 
     for (size_t i = 0; i < ARRAY_COUNT(LOSSES); i++) {
         if (strstr(status, LOSSES[i]) != NULL) {
@@ -557,6 +557,7 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
         return open_failed(options->directory, "Corruption: a blob file is missing or truncated",
                            message);
     }
+    db->avoids_batched_reads = rocks_blobs_have_wrong_compression(db);
     if (err != OK || rocks_filters_should_hold(db) == holds) {
         return err;
     }

@@ -19,7 +19,8 @@ struct rocks_db {
     struct rocksdb_column_family_handle_t *families[STORAGE_FAMILIES_COUNT];
     struct rocksdb_cache_t *cache;
     uint64_t write_buffer_bytes;
-    bool has_corrupt_file; /* The database is opened without compaction, which would fail. */
+    bool avoids_batched_reads; /* See rocks_blobs_have_wrong_compression. Set by rocks_db_open. */
+    bool has_corrupt_file;     /* The database is opened without compaction, which would fail. */
 };
 
 /* Open the database. The errors and `message` are those of rocks_open. After a failure there is

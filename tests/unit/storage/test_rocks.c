@@ -670,6 +670,34 @@ START_TEST(store_opens_with_a_changed_bit_in_the_metadata_of_a_table)
 }
 END_TEST
 
+static off_t flip_from_end; /* The position in the file for flip_in_footer. */
+
+static void flip_in_footer(const char *path)
+{
+    uint8_t byte;
+    int fd = open(path, O_RDWR);
+    off_t at = lseek(fd, -flip_from_end, SEEK_END);
+
+    ck_assert_int_eq(pread(fd, &byte, 1, at), 1);
+    byte ^= 0x40;
+    ck_assert_int_eq(pwrite(fd, &byte, 1, at), 1);
+    close(fd);
+}
+
+/* The footer has 53 bytes and no checksum, and begins with the positions of two blocks. */
+START_TEST(store_opens_with_a_footer_that_points_beyond_its_file)
+{
+    write_one_table_file();
+    for (flip_from_end = 44; flip_from_end <= 53; flip_from_end++) {
+        ck_assert_int_eq(change_files(".sst", flip_in_footer), 1);
+        struct storage *storage = open_store();
+        (void)scan_past_gaps(storage);
+        storage_close(storage);
+        ck_assert_int_eq(change_files(".sst", flip_in_footer), 1);
+    }
+}
+END_TEST
+
 START_TEST(only_compaction_has_a_lower_priority)
 {
     int own = getpriority(PRIO_PROCESS, 0), lower = 0;
@@ -1009,6 +1037,7 @@ int main(void)
     tcase_add_test(rest, get_many_never_reports_a_damaged_key_as_absent);
     tcase_add_test(rest, store_with_a_bad_block_keeps_its_other_records_and_takes_writes);
     tcase_add_test(rest, store_opens_with_a_changed_bit_in_the_metadata_of_a_table);
+    tcase_add_test(rest, store_opens_with_a_footer_that_points_beyond_its_file);
     tcase_add_test(rest, only_compaction_has_a_lower_priority);
     tcase_add_test(rest, absent_store_is_refused_unless_it_may_be_made);
     tcase_add_test(rest, file_in_place_of_the_directory_is_refused);

@@ -532,7 +532,28 @@ TEST(a_damaged_blob_file_fails_reads_and_an_incomplete_one_fails_the_start)
     }
 }
 
-UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
+TEST(a_changed_compression_type_of_a_blob_file_fails_only_its_reads)
+{
+    char pattern[sizeof(directory) + 8];
+    glob_t found;
+
+    open_store();
+    (void)fill_blobs(1);
+    storage_close(storage);
+    snprintf(pattern, sizeof(pattern), "%s/*.blob", directory);
+    ck_assert_int_eq(glob(pattern, 0, NULL, &found), 0);
+    FILE *file = fopen(found.gl_pathv[0], "r+e");
+    ck_assert_ptr_nonnull(file);
+    ck_assert_int_eq(pwrite(fileno(file), "\6", 1, 13), 1);
+    fclose(file);
+    globfree(&found);
+    ck_assert_int_eq(open_directory(), OK);
+    check_reads_are_corrupt();
+    close_store();
+}
+
+UNIT_MAIN(a_changed_compression_type_of_a_blob_file_fails_only_its_reads,
+          a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_deleted_range_is_freed_without_rewriting_the_others,
           a_few_deleted_large_values_are_freed, delivered_hints_are_freed,
           one_deleted_value_leaves_an_idle_store_by_its_age,
