@@ -59,9 +59,16 @@ static bool others_are_ready(const struct set_aside *aside)
     return env->n > 1;
 }
 
-/* With W = 1, the node can acknowledge a write that only it has until the moment when it stops. */
-static bool acknowledges_alone(const struct env *env)
+/* With W = 1, the node can acknowledge a write that only it has until the moment when it stops.
+ * So can the only replica in its region, for a database with regional quorums. */
+static bool acknowledges_alone(const struct env *env, uint16_t partition)
 {
+    const struct replica_list *list = &env->replicas[partition];
+    uint32_t voters = list->old != 0 ? list->old : list->new;
+
+    if (replica_count(list->local & voters) == 1 && options_any_regional(env->config)) {
+        return true;
+    }
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         if (env->config->databases[d].w == 1) {
             return true;
@@ -85,7 +92,7 @@ static bool is_replaceable(const struct set_aside *aside, uint16_t partition)
             return false;
         }
     }
-    return !acknowledges_alone(aside->env);
+    return !acknowledges_alone(aside->env, partition);
 }
 
 /* Return true if the store may be set aside, after a round in which all requests were granted. */
@@ -110,10 +117,13 @@ static bool note_blocking(struct set_aside *aside)
 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         struct set_aside_partition *partition = &aside->partitions[p];
-        bool is_short = !partition->is_scanning && !is_replaceable(aside, (uint16_t)p);
-        any_is_short |= is_short;
-        has_news |= is_short && is_overdue && !partition->is_blocking;
-        partition->is_blocking = is_short && is_overdue;
+        if (is_replaceable(aside, (uint16_t)p)) {
+            partition->is_blocking = false;
+        } else if (!partition->is_scanning) {
+            any_is_short = true;
+            has_news |= is_overdue && !partition->is_blocking;
+            partition->is_blocking |= is_overdue;
+        }
     }
     if (has_news) {
         env_log(env, LOG_ERROR,

@@ -7,8 +7,8 @@
  *
  *   1. Every other replica of every partition is live, and none is being rebuilt or about to be.
  *   2. For each slot in which this node has records, some other replica has applied all of this
- *      node's writes to the partition, and has read the slot from its disk since it was first
- * asked.
+ *      node's writes to the partition, and has read the slot from its disk since it was
+ *      first asked.
  *
  * The node asks the other replicas of all partitions, in rounds:
  *
