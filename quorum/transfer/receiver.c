@@ -266,11 +266,13 @@ static bool lists_as_unreadable(const struct message_chunk *chunk, struct bytes 
 /* Handle a record that the last source cannot read. `object` is what the other sources have
  * supplied. If the record may be the last copy of a write, it counts as a gap, so that the owner
  * compares the dots. If all sources are corrupt, there are no dots, and any readable copy has to
- * suffice. */
+ * suffice. It also suffices for a corrupt vnode, which has kept its own readable records. */
 static void on_unreadable_at_source(struct receiver *receiver, struct sender_role role,
                                     struct bytes key, const struct object *object)
 {
-    if (role.may_have_last_copy && (receiver->has_gained_dots || object_is_empty(object))) {
+    bool may_be_outdated = receiver->has_gained_dots && !receiver->rules.rewrites_all;
+
+    if (role.may_have_last_copy && (may_be_outdated || object_is_empty(object))) {
         receiver->has_gap = true;
     } else if (object_is_empty(object)) {
         env_log(receiver->env, LOG_ERROR, "a record in slot %u is lost: no replica can read it",

@@ -40,7 +40,7 @@ struct sender_role {
     bool is_last;            /* No further copy can supply a record that this one lacks. */
     bool resolves_orphans;   /* Its dot set decides about the orphans of the merged keys. */
     bool deletes_orphans;    /* If `is_last`, a record with an orphan is deleted instead. */
-    bool may_have_last_copy; /* A write may have been stored only by it and by a lost disk. */
+    bool may_have_last_copy; /* All other copies of one of its writes may be lost. */
     bool may_have_lost_data; /* It is asked for what it has left, even while it is being rebuilt. */
 };
 

@@ -1360,6 +1360,21 @@ static bool transfer_choose_sender(struct transfers *transfers, struct transfer 
 
 /* The hooks of the receiver. Their context is the transfer. */
 
+/* Return true if a record that no source can supply must block the transfer. A corrupt vnode waits
+ * only if the other replicas form a quorum, because one record would otherwise cost the partition.
+ */
+static bool waits_for_unreadable(const struct transfer *transfer)
+{
+    const struct env *env = transfer->all->env;
+    const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
+
+    if (transfer->progress.reason == TRANSFER_CORRUPT) {
+        return placement_other_copies(env, transfer->partition) >= MAX(set->r, set->w);
+    }
+    return transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->merges_all &&
+           !transfer->is_unsynced && set->w <= 2;
+}
+
 static struct sender_role sender_role(void *context)
 {
     const struct transfer *transfer = context;
@@ -1371,9 +1386,7 @@ static struct sender_role sender_role(void *context)
         .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
                             is_last && !transfer_restores_dots(transfer),
         .deletes_orphans = is_stale(transfer->all, transfer),
-        .may_have_last_copy =
-            reason == TRANSFER_DATA_LOSS && !transfer->merges_all && !transfer->is_unsynced &&
-            placement_authoritative_set(transfer->all->env, transfer->partition)->w <= 2,
+        .may_have_last_copy = waits_for_unreadable(transfer),
         .may_have_lost_data = transfer->merges_all,
     };
 }
