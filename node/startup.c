@@ -2,6 +2,7 @@
 
 #include "config/parse.h"
 #include "node/wiring.h"
+#include "quorum/maintenance.h"
 #include "quorum/record/meta.h"
 #include "quorum/recovery.h"
 #include "quorum/vnode/holds.h"
@@ -429,19 +430,49 @@ static struct bytes key_after(struct arena *arena, const struct event_disk_scan 
     return (struct bytes){key, last.size + 1};
 }
 
+/* Handle keys of the current column family that a corrupt file hides. Only the metadata is
+ * indispensable. Anti-entropy delivers the writes of lost hints. */
+static void on_gap(struct node *node)
+{
+    node->startup.has_corrupt_file = true;
+    if (node->env.state == NODE_LOADING_META) {
+        report_corruption(node, "a table file");
+    } else if (node->env.state == NODE_LOADING_LOG) {
+        durability_on_log_gap(&node->durability);
+    }
+}
+
+void startup_report_gaps(struct node *node)
+{
+    struct node_env *env = &node->env;
+
+    if (!node->startup.has_corrupt_file || env->state != NODE_SERVING) {
+        return;
+    }
+    node->startup.has_corrupt_file = false;
+    quorum_on_corrupt_file(env->quorum, env->now);
+    /* A write whose log entry all replicas have lost is an orphan, which only a scan finds. */
+    (void)quorum_scrub(env->quorum, env->now, 0,
+                       (uint16_t)(node->topology.latest.partitions_count - 1));
+}
+
 void startup_on_scan(struct node *node, const struct event_disk_scan *page)
 {
     struct node_env *env = &node->env;
 
     ASSERT(startup_is_loading(node));
     ASSERT(page->id == node->startup.scan_id);
+    size_t records_count = page->entries_count;
     if (page->err == ERR_CORRUPT) {
-        report_corruption(node, "a table file");
+        on_gap(node);
+        if (page->more && records_count > 0) {
+            records_count--; /* The last entry is the end of the gap. */
+        }
     } else if (page->err != OK) {
         node_env_fatal(env, "the store in %s cannot be read: %s", env->options.data_dir,
                        err_text(page->err));
     }
-    for (size_t i = 0; i < page->entries_count && env->state != NODE_STOPPED; i++) {
+    for (size_t i = 0; i < records_count && env->state != NODE_STOPPED; i++) {
         load_record(node, &page->entries[i]);
     }
     if (env->state == NODE_STOPPED) {

@@ -15,6 +15,7 @@ struct startup {
     uint64_t hash_seed;         /* For the hash tables of the quorum layer. */
     uint64_t scan_id;           /* Of the page that is being read. */
     const char *corrupt;        /* The first record that could not be decoded, or NULL. */
+    bool has_corrupt_file;      /* It hides log entries or hints, and is not reported yet. */
     uint64_t identity_sequence; /* The commit that makes the node's identity durable. */
 };
 
@@ -25,5 +26,7 @@ void startup_begin(struct node *node, const struct event_start *event);
 bool startup_is_loading(const struct node *node);
 /* Load one page of records, and request the next page or finish loading. */
 void startup_on_scan(struct node *node, const struct event_disk_scan *page);
+/* Once the node serves, report a corrupt file that the start has met. Call this periodically. */
+void startup_report_gaps(struct node *node);
 /* Handle EVENT_DURABLE: begin the bootstrap once the node's identity is durable. */
 void startup_on_durable(struct node *node, uint64_t sequence);

@@ -177,8 +177,8 @@ static bool has_replicas(const struct durability *durability)
 static const char *advice(const struct durability *durability)
 {
     return has_replicas(durability)
-               ? "The node serves nothing until it has caught up from its peers; no action is "
-                 "needed"
+               ? "The node serves nothing until it has caught up from its peers; an alert "
+                 "follows if that needs an operator"
                : "The node knows of no other replica and serves nothing. Restore the lost files; "
                  "or, if other nodes had joined it, run `ringfort join` with the address of one of "
                  "them; or see `ringfort help recover`";
@@ -343,6 +343,12 @@ void durability_load_synced_epochs(struct durability *durability, struct bytes r
     }
 }
 
+void durability_on_log_gap(struct durability *durability)
+{
+    ASSERT(durability->env->state == NODE_LOADING_LOG);
+    durability->has_log_gap = true;
+}
+
 bool durability_lost_nothing(const struct durability *durability)
 {
     const struct last_commit *previous = &durability->previous;
@@ -395,6 +401,10 @@ bool durability_check(struct durability *durability)
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "the machine or container stopped while sync was interval or os, so the "
                        "last plain writes may be missing");
+    } else if (durability->result == DURABILITY_INTACT && durability->has_log_gap) {
+        durability->result = DURABILITY_UNSYNCED;
+        (void)snprintf(durability->reason, sizeof(durability->reason),
+                       "a corrupt file hides a part of the dot log, but no record is lost");
     }
     if (found != NULL && strcmp(found->name, env->options.node_name) != 0) {
         node_env_fatal(env,

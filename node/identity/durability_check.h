@@ -17,6 +17,8 @@
  * With `sync` other than always, the marker lags the acknowledgements, and says so until a graceful
  * stop. Such a store is intact only if shared memory still holds the last commit of the process.
  * Otherwise it is rebuilt too, but needs no intact replica, because it has all synced commits.
+ * The same holds for a store whose dot log is partly unreadable: it has all its records and votes,
+ * but its dot sets may lack the latest writes.
  *
  * A node that lost data raises its store epoch and serves nothing until it has been rebuilt from
  * the other replicas. The marker reaches the disk up to commit-marker-sync-ms after the store. That
@@ -37,7 +39,7 @@ enum durability_result {
     DURABILITY_NEW,
     DURABILITY_INTACT,
     DURABILITY_DATA_LOST,
-    DURABILITY_UNSYNCED, /* Commits that were acknowledged unsynced may be missing. */
+    DURABILITY_UNSYNCED, /* Unsynced commits, or entries of the dot log, may be missing. */
     DURABILITY_ACCEPTED, /* An operator has accepted the store with `ringfort recover`. */
     DURABILITY_MISMATCH,
 };
@@ -53,6 +55,7 @@ struct durability {
     struct commit_marker store; /* The store's own state, in the form of a marker. */
     struct commit_marker found; /* The marker file, if has_found. */
     bool has_found;
+    bool has_log_gap;            /* A corrupt file hides a part of the dot log. */
     struct last_commit previous; /* The last commit of the previous process, from shared memory. */
     enum durability_result result;
 
@@ -92,6 +95,8 @@ void durability_start(struct durability *durability, const struct event_start *e
 MUST_CHECK enum err durability_load(struct durability *durability, struct bytes record);
 /* Load DURABILITY_SYNCED_EPOCHS_RECORD. A malformed one is ignored. */
 void durability_load_synced_epochs(struct durability *durability, struct bytes record);
+/* Record that a part of the dot log cannot be read. */
+void durability_on_log_gap(struct durability *durability);
 /* Compare the loaded store with its marker, and restore the node id and the boot count from the
  * marker if the store lost them. Return false after a fatal error. */
 MUST_CHECK bool durability_check(struct durability *durability);

@@ -287,6 +287,7 @@ static void hint_on_scan(void *context, uint64_t id, enum err err,
     target->scan_id = 0;
     if (err != OK) {
         env_log(env, LOG_WARNING, "cannot read hints: %s; retrying", err_text(err));
+        vnodes_notify_scan_failed(hints->vnodes, err);
     }
     if (err != OK || count == 0) {
         target->cursor = 0;

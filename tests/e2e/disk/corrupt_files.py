@@ -3,6 +3,7 @@
 
 import glob
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -39,6 +40,14 @@ def change_bit(node, key):
             data_loss.patch(path, at, bytes([VALUES[key][100] ^ 1]))
             return
     raise Failed(f"{key} is in no table file of {node.name}")
+
+
+def change_bit_in_family(node, family):
+    """Damage the first block of the stopped node's table files of a column family."""
+    paths = [path for path in pathlib.Path(data_loss.store(node)).glob("*.sst") if b"name" + family in path.read_bytes()]
+    check(paths, f"{node.name} has a table file of {family}")
+    for path in paths:
+        data_loss.patch(str(path), 5, bytes([path.read_bytes()[5] ^ 1]))
 
 
 def unreadable_keys(node, *terms):
@@ -117,5 +126,45 @@ def a_rebuild_that_could_lose_a_write_names_its_partition(binary):
                 check_equal(served(connection, "RF.WITH", "R", 3, "GET", key), value, key)
 
 
-main(lambda: run_claims([joined_nodes_and_their_founder_heal_in_turn, a_rebuild_that_could_lose_a_write_names_its_partition],
-                        arguments().ringfort))
+def corrupt_logs_cost_no_record(binary):
+    """The only two nodes that have the keys find their dot logs corrupt when they start."""
+    with Cluster(binary, 3, OPTIONS) as cluster:
+        absent, *damaged = cluster.nodes
+        absent.terminate()
+        fill(damaged[0], 2)
+        for node in damaged:
+            node.kill()
+        for node in damaged:  # A start moves the write-ahead log into table files.
+            node.start()
+            wait_until(lambda: "boot 2" in read_text(node.log), f"{node.name} has opened its store")
+            node.kill()
+            change_bit_in_family(node, b"log")
+        for node in cluster:
+            node.start()
+        wait_healed(cluster, damaged)
+        wait_until(lambda: not unreadable_keys(absent, "RF.WITH", "R", 3), "all replicas can read all keys")
+
+
+def corrupt_hints_cost_no_record(binary):
+    """The store stays while a member is down, and its quorums need it."""
+    with Cluster(binary, 4, {**OPTIONS, "consistency": "quorum", "sloppy-quorum": "yes"}) as cluster:
+        absent, damaged = cluster[0], cluster[1]
+        absent.terminate()
+
+        def has_hints():
+            fill(damaged, 2)
+            with damaged.connect() as connection:
+                return connection.info("everything")["hints_pending"] != "0"
+        wait_until(has_hints, "a hint is stored")
+        check(compact(damaged), "the hints are in a table file")
+        damaged.terminate()
+        change_bit_in_family(damaged, b"hint")
+        damaged.start()
+        wait_until(lambda: not unreadable_keys(cluster[2]), "all keys can be read")
+        check(not is_set_aside(damaged), "the store stays")
+        absent.start()
+        wait_healed(cluster, [damaged])
+
+
+main(lambda: run_claims([joined_nodes_and_their_founder_heal_in_turn, a_rebuild_that_could_lose_a_write_names_its_partition,
+                         corrupt_logs_cost_no_record, corrupt_hints_cost_no_record], arguments().ringfort))
