@@ -455,7 +455,13 @@ static void cleanup_begin(struct transfers *transfers, uint16_t index)
 
 static void cleanup_on_done(void *context, uint16_t partition)
 {
-    catchup_end(context, partition);
+    struct transfers *transfers = context;
+
+    catchup_end(transfers, partition);
+    if (transfers->env->replicas[partition].self >= 0) {
+        /* The other replicas leave this one out of their quorums until its next report. */
+        vnodes_notify_rebuild(transfers->vnodes);
+    }
 }
 
 /* Handoff: moving a partition to its new replicas while it serves requests

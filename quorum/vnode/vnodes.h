@@ -51,7 +51,8 @@ struct vnode_observer {
     void (*on_status)(void *context, uint16_t partition);
     /* A transfer that did more than supply missed writes has ended. */
     void (*on_rebuilt)(void *context, uint16_t partition);
-    /* The rebuild of a vnode has begun, advanced or ended. Other replicas should learn it soon. */
+    /* The rebuild of a vnode has begun, advanced or ended, or the cleanup of a returning replica
+     * has ended. Other replicas should learn it soon. */
     void (*on_rebuild)(void *context);
     /* The stored records of the partition may be corrupt and should be read again. */
     void (*on_suspect)(void *context, uint16_t partition);
