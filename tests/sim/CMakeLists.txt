@@ -50,9 +50,12 @@ if(TARGET ringfort-sim)
   sim_regression(UNDO_CHECKED)
   sim_regression(UNDO_COMPLETE --aim undo)
   # It must also reach hot keys, thin links, unsynced commits, scans and consumers of changes.
-  foreach(mark HOT_KEY_READ LINK_QUEUED UNSYNCED_LOST SCAN_CHECKED CHANGES_CHECKED)
-    sim_regression(${mark} --ops 10)
-  endforeach()
+  # The first seeds only shorten the searches.
+  sim_regression(HOT_KEY_READ --ops 10 --seed 4)
+  sim_regression(LINK_QUEUED --ops 10 --seed 11)
+  sim_regression(UNSYNCED_LOST --ops 10 --seed 30)
+  sim_regression(SCAN_CHECKED --ops 10 --seed 36)
+  sim_regression(CHANGES_CHECKED --ops 10 --seed 19)
   # The checkers must accept three correct outcomes: a write that only one of two clones holds, a
   # graceful stop that ends after the faults, and a context too small to name every sibling.
   sim_regression(write_held_by_one_clone --aim clone)

@@ -622,7 +622,8 @@ static void note_partitions_of(struct sim *sim, enum excuse excuse, uint32_t nod
     for (unsigned p = 0; p < swarm->partitions; p++) {
         const uint16_t *replicas = place_replicas(sim->invariants.place, p);
         for (unsigned i = 0; i < place_replicas_count(sim->invariants.place); i++) {
-            bool may_hold = (nodes >> replicas[i] & 1) != 0 || members_replicas_change(sim);
+            bool may_hold = (nodes >> replicas[i] & 1) != 0 || members_replicas_change(sim) ||
+                            swarm->layout.count > 0;
             subject.partitions |= (uint32_t)may_hold << p;
         }
     }
@@ -717,7 +718,8 @@ static void note_corrupt_keys(struct sim *sim)
 
 void excuses_on_failed_nodes(struct sim *sim, uint32_t nodes)
 {
-    if (nodes != 0 && sim->swarm.shape.nodes > sim->swarm.shape.n) {
+    if (nodes != 0 &&
+        (sim->swarm.shape.nodes > sim->swarm.shape.n || members_replicas_change(sim))) {
         note_partitions_of(sim, EXCUSE_FORWARDED_WRITE, nodes);
     }
 }

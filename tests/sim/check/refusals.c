@@ -83,16 +83,27 @@ void refusals_observe(struct sim *sim)
 
 /* -- Quorums. */
 
-/* Return how many nodes may fail, whichever they are, so that every request keeps its quorums.
- * latency.h checks the faults of regions. */
+/* Return how many nodes may fail, whichever they are, so that every request of the run keeps its
+ * quorums. latency.h checks the faults of whole regions. */
 static unsigned spare_nodes_count(const struct sim *sim)
 {
     const struct swarm *swarm = &sim->swarm;
+    const struct shape *shape = &swarm->shape;
+    unsigned replicas = MIN(shape->n, shape->nodes - swarm->late - swarm->leavers);
+    unsigned needed = MAX(shape->r, shape->w);
 
-    if (swarm->raised_percent > 0 || swarm->layout.count > 0 || members_replicas_change(sim)) {
+    if (swarm->raised_percent > 0 || replica_moves_enabled(sim) ||
+        swarm->layout.change != LAYOUT_FIXED) {
         return 0;
     }
-    return MIN(swarm->shape.n, swarm->shape.nodes) - MAX(swarm->shape.r, swarm->shape.w);
+    if (swarm->layout.count > 0) {
+        /* A node that is no replica may depend on the only replica of its region. */
+        return swarm->layout.replicas[0] > 1 || shape->nodes == shape->n ? 1 : 0;
+    }
+    if (members_replicas_change(sim) && shape->nodes - swarm->leavers <= shape->n) {
+        needed++; /* The operator raises N and W, although there is no further node. */
+    }
+    return replicas > needed ? replicas - needed : 0;
 }
 
 static bool is_recent(const struct sim *sim, unsigned a, unsigned b, uint64_t sent_ns)

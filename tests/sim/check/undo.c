@@ -9,6 +9,7 @@
 #include "quorum/undo/rules.h"
 #include "tests/lib/harnesses/flush_sources.h"
 #include "tests/sim/check/caches.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -367,6 +368,11 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
     bool has_failed = reply->type == RESP_ERROR;
 
     trace_line(&sim->trace, sim->now_ns, "flusher > %s", has_failed ? "an error" : "done");
+    if (write != NULL) {
+        const struct command command = {
+            .kind = COMMAND_OTHER, .name = "the client that flushes", .sent_ns = write->sent_ns};
+        refusals_check(sim, sim->undo->node, NULL, &command, reply);
+    }
     if (write == NULL && has_failed) {
         disconnect(sim);
     } else if (write != NULL && !has_failed) {

@@ -1051,6 +1051,7 @@ static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_sha
     (void)any_shape;
     draw_layout(swarm, prng, true /* may_change */);
     draw_wan(layout, prng, is_uniform, 70 * NS_PER_MS); /* Round trips take 60 to 200 ms. */
+    layout->has_faults = true;
     layout->is_calm = prng_chance(prng, 2);
     if (layout->is_calm) {
         calm_regions(swarm);
@@ -1078,8 +1079,17 @@ static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->log_bytes = swarm->log_small ? 256 : 16 << 20;
 }
 
-/* The cluster has regions, or changes its members, or has one node that fails, or none of these.
- * Few other commands run. */
+/* Choose regions that are 60 to 100 ms apart, and that neither change nor fail as a whole. */
+static void draw_steady_regions(struct swarm *swarm, struct prng *prng)
+{
+    draw_layout(swarm, prng, false /* may_change */);
+    draw_wan(&swarm->layout, prng, false /* is_uniform */, 20 * NS_PER_MS);
+    swarm->clients_count = MIN(swarm->clients_count, 4U);
+    swarm->anti_entropy_interval_ms = MAX(swarm->anti_entropy_interval_ms, 200U);
+}
+
+/* The cluster has regions, or changes its members, or has one node that keeps failing, or none of
+ * these. Some runs also have rare faults of any node. Few other commands run. */
 static void profile_hot_keys(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     uint64_t variant = prng_below(prng, 6), sync_ns = PICK(prng, 5, 10, 20) * NS_PER_MS;
@@ -1088,14 +1098,19 @@ static void profile_hot_keys(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->faults_any = false;
     swarm_give_capacity(swarm);
     if (variant < 2 && any_shape) {
-        draw_layout(swarm, prng, false /* may_change */);
-        draw_wan(&swarm->layout, prng, false /* is_uniform */, 20 * NS_PER_MS);
+        draw_steady_regions(swarm, prng);
     } else if (variant == 2) {
         profile_members(swarm, prng, any_shape);
     } else if (variant == 3 && any_shape) {
         profile_bystanders(swarm, prng, any_shape);
         swarm->log_small = prng_chance(prng, 2); /* The node returns through transfers. */
         swarm->log_bytes = swarm->log_small ? 16 << 10 : 16 << 20;
+    }
+    if (!swarm->has_victim && prng_chance(prng, 3)) {
+        only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_STOP |
+                               1U << FAULT_PAUSE | 1U << FAULT_RESET | 1U << FAULT_STALL);
+        swarm->faults_from_ns = swarm->faults_gap_ns = 2 * NS_PER_SECOND;
+        swarm->raised_percent = 0;
     }
     swarm->has_hot_keys = true;
     swarm->database = 0;
@@ -1115,6 +1130,8 @@ static void profile_sparse(struct swarm *swarm, struct prng *prng, bool any_shap
 {
     if (prng_chance(prng, 5)) {
         profile_members(swarm, prng, any_shape);
+    } else if (any_shape && prng_chance(prng, 6)) {
+        draw_steady_regions(swarm, prng);
     }
     swarm_give_capacity(swarm);
     swarm->raised_percent = 0;

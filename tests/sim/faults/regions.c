@@ -218,7 +218,7 @@ void regions_begin(struct sim *sim)
     for (unsigned r = 0; r < SIM_REGIONS_MAX; r++) {
         sim->regions->lacked_ns[r] = NS_PER_SECOND;
     }
-    if (sim->swarm.faults_any) {
+    if (sim->swarm.layout.has_faults) {
         sim_after(sim, &sim->regions->event, least_ns + prng_below(&sim->prng, 2 * NS_PER_SECOND));
     }
 }

@@ -83,7 +83,8 @@ struct layout {
     unsigned region_of[SIM_NODES_MAX];
     uint64_t delay_ns[SIM_REGIONS_MAX][SIM_REGIONS_MAX]; /* One way, on top of `net`. */
     enum layout_change change;
-    bool is_calm; /* Only whole regions and the links between them fail. */
+    bool has_faults; /* Whole regions fail: faults/regions.h. */
+    bool is_calm;    /* Only whole regions and the links between them fail. */
 };
 
 /* A delay in ns, uniform from `low` to `high`. One delay in `spike_one_in` is multiplied by
