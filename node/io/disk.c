@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "node/io/ballast.h"
+#include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "storage/rocks.h"
 #include "storage/rocks_blobs.h"
@@ -124,30 +125,39 @@ static void load_largest_size(struct disk *disk)
     if (stats.blob_bytes == 0) {
         return;
     }
+    disk->first_reads_left = DISK_FIRST_READS;
     buf_init(&value, sizeof(uint32_t));
     if (storage_get(disk->storage, STORAGE_META, LARGEST_RECORD, STORAGE_TIER_ALL, &value) == OK &&
         value.size == sizeof(uint32_t)) {
         disk->stored_largest_size = be32_at(value.data);
         disk->largest_size = MAX(disk->largest_size, disk->stored_largest_size);
-    } else { /* Version 2.1 has written the store. */
-        disk->largest_size =
-            MAX(disk->largest_size, MIN(task_size_max(disk), (size_t)SIBLINGS_SIZE_MAX));
     }
     buf_release(&value);
 }
 
-/* Account for a record of `size` bytes in the open batch. */
-static void store_largest_size(struct disk *disk, size_t size)
+/* Account for a record of `size` bytes in the open batch. The size of a separate payload is not
+ * stored, because its readers learn it from the metadata, and then wait for memory. */
+static void store_largest_size(struct disk *disk, struct bytes key, size_t size)
 {
     uint8_t value[sizeof(uint32_t)];
 
     disk->largest_size = MAX(disk->largest_size, size);
-    if (disk->largest_size > disk->stored_largest_size) {
-        disk->stored_largest_size = disk->largest_size;
-        be32_set(value, (uint32_t)disk->largest_size);
+    if (size > disk->stored_largest_size && (key.data[0] & KEY_PAYLOAD_BIT) == 0) {
+        disk->stored_largest_size = size;
+        be32_set(value, (uint32_t)size);
         storage_put(disk->storage, STORAGE_META, LARGEST_RECORD,
                     (struct bytes){value, sizeof(value)});
     }
+}
+
+/* Return the size that a read must allow for. The stored size does not cover what version 2.1 has
+ * written, so the first reads assume large records until they have sampled the store. */
+static size_t assumed_size(const struct disk *disk)
+{
+    if (disk->first_reads_left > 0) {
+        return MAX(disk->largest_size, MIN(task_size_max(disk), (size_t)SIBLINGS_SIZE_MAX));
+    }
+    return disk->largest_size;
 }
 
 /* --- The open batch --------------------------------------------------------------------------- */
@@ -156,7 +166,7 @@ void disk_put(struct disk *disk, const struct effect_disk_put *effect)
 {
     disk->is_batch_open = true;
     if (effect->family == STORAGE_DATA) {
-        store_largest_size(disk, effect->value.size);
+        store_largest_size(disk, effect->key, effect->value.size);
         if (effect->value.size >= ROCKS_BLOB_SIZE_MIN) {
             disk->unsynced_large_bytes += effect->value.size;
         }
@@ -327,7 +337,7 @@ static size_t reads_at_once(const struct disk *disk)
 {
     uint64_t size = disk->options->memory_bytes / READ_MEMORY_DIVISOR;
 
-    return (size_t)MAX(size / MAX(disk->largest_size, (size_t)1), (uint64_t)2);
+    return (size_t)MAX(size / MAX(assumed_size(disk), (size_t)1), (uint64_t)2);
 }
 
 static bool may_run_task(const struct disk *disk)
@@ -415,6 +425,7 @@ static void read_done(uv_work_t *work, int status)
     ASSERT(status == 0); /* Nothing is ever cancelled. */
     uint64_t each_ns = MIN(task->took_ns / task->reads_count, (uint64_t)READ_TASK_NS);
     disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
+    disk->first_reads_left -= MIN(disk->first_reads_left, task->reads_count);
     for (size_t i = 0; i < task->reads_count; i++) {
         disk->largest_size = MAX(disk->largest_size, task->reads[i].value.size);
         if (task->reads[i].err == ERR_NOT_FOUND) { /* The filters would have answered. */

@@ -19,9 +19,9 @@
  * fewer keys it gets. At most DISK_RUNNING_MAX tasks run at once, because libuv delivers all
  * completions before it polls sockets. The size of a record is unknown until it has been read, so
  * both numbers fall until all running reads fit in a sixteenth of memory-bytes, if each returns the
- * largest record that the process has seen. The store remembers that size for the next start. A
- * small write to a large record holds all of it in memory until the sync, so no task starts while
- * as many bytes of large records wait for a running sync.
+ * largest record that the process has seen. The store remembers that size for the next start,
+ * except for separate payloads. A small write to a large record holds all of it in memory until the
+ * sync, so no task starts while as many bytes of large records wait for a running sync.
  *
  * The first failed commit or sync ends the process, because RocksDB may report success afterwards
  * although its log has a gap. After a full disk the process restarts (see ballast.h). */
@@ -36,6 +36,8 @@
 #include "node/io/wake.h"
 
 enum { DISK_RUNNING_MAX = 16, DISK_SLOW_MS = 1000 };
+/* So many reads after a start assume large records, if the store has blob files. */
+enum { DISK_FIRST_READS = 16384 };
 
 struct disk {
     struct loop *loop;
@@ -59,6 +61,7 @@ struct disk {
     uint64_t cold_count;                           /* Consecutive reads that needed a worker. */
     size_t largest_size;                           /* Of the records that were written or read. */
     size_t stored_largest_size;                    /* The size that the next start will assume. */
+    size_t first_reads_left;                       /* Of DISK_FIRST_READS. */
     uint64_t unsynced_large_bytes; /* Of the large records written since the last sync ended. */
     struct list scans_waiting;     /* Scans that wait for the open batch to be committed. */
     uint64_t compactions_failed;   /* Failed compactions as of the last disk_check(). */

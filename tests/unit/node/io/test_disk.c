@@ -495,7 +495,7 @@ static void reads_after_a_large_write(void)
     static const uint8_t RECORD[256 * 1024];
 
     options.memory_bytes = 64 * sizeof(RECORD);
-    disk_put(&disk, &(struct effect_disk_put){STORAGE_DATA, BYTES_LITERAL("cold"),
+    disk_put(&disk, &(struct effect_disk_put){STORAGE_DATA, BYTES_LITERAL("\0\0\0k"),
                                               (struct bytes){RECORD, sizeof(RECORD)}});
     for (uint64_t id = 0; id < 10; id++) {
         disk_read(&disk, id, STORAGE_DATA, BYTES_LITERAL("cold"));
@@ -535,6 +535,35 @@ TEST(the_first_reads_after_a_start_allow_for_large_records)
     store.largest_record = 0; /* Their size is unknown, so each task reads one. */
     run(ten_reads, 10);
     ck_assert_uint_eq(first_tasks_count, 10);
+}
+
+static void a_large_payload_and_a_small_record(void)
+{
+    static const uint8_t PAYLOAD[256 * 1024];
+
+    disk_put(&disk, &(struct effect_disk_put){STORAGE_DATA, BYTES_LITERAL("\x40\0\0k"),
+                                              (struct bytes){PAYLOAD, sizeof(PAYLOAD)}});
+    disk_put(&disk,
+             &(struct effect_disk_put){STORAGE_DATA, BYTES_LITERAL("\0\0\0k"), BYTES_LITERAL("v")});
+    ck_assert_uint_eq(disk.first_reads_left, DISK_FIRST_READS);
+    ten_reads();
+}
+
+static void ten_later_reads(void)
+{
+    disk.first_reads_left = 0;
+    ten_reads();
+}
+
+TEST(a_large_plain_string_limits_only_the_first_reads_after_a_start)
+{
+    options.memory_bytes = 16 * 1024 * 1024;
+    store.blob_bytes = 1;
+    run(a_large_payload_and_a_small_record, 10);
+    ck_assert_uint_eq(disk.first_reads_left, DISK_FIRST_READS - 10);
+    ck_assert_uint_eq(store.largest_record, 0);
+    run(ten_later_reads, 10);
+    ck_assert_uint_eq(first_tasks_count, 1);
 }
 
 static void a_read_behind_unsynced_large_records(void)
@@ -668,6 +697,7 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           reads_are_looked_up_in_memory_only_while_that_succeeds,
           large_records_are_read_a_few_at_a_time,
           the_first_reads_after_a_start_allow_for_large_records,
+          a_large_plain_string_limits_only_the_first_reads_after_a_start,
           reads_do_not_outrun_the_sync_of_large_records,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
           a_scan_waits_for_the_commit_of_a_delete_but_for_no_sync,
