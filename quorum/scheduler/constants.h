@@ -69,6 +69,9 @@ enum {
     VIEW_SIZE_MAX = 8 * 1024 * 1024,
     /* The keys and values that an attempt loads on a guess must not fill the view. */
     LIKELY_SIZE_MAX = VIEW_SIZE_MAX / 2,
+    /* The jobs of an overfilled view form batches that load about this much. Each has at most half
+     * of those jobs, so a wrong estimate is soon corrected. */
+    BATCH_LOAD_SIZE_MAX = VIEW_SIZE_MAX / 2,
     /* Up to this size, the output of a failed program is not worth the copy that frees it. */
     OUTPUT_KEEP_SIZE = 64 * 1024,
     /* These reads fill a disk's queue, and leave room in the links for other requests. */

@@ -494,6 +494,23 @@ static void note_yield(struct txn_executor *executor, struct txn_job *job)
     }
 }
 
+/* If the declared keys alone overfill the view, only the first job runs. The others must not form
+ * one batch again, because all their keys would then be loaded once for each job. */
+static void note_load_sizes(struct txn_executor *executor)
+{
+    uint64_t size = txn_view_size(executor->view), jobs_count = 0;
+
+    if (size <= VIEW_SIZE_MAX) {
+        return;
+    }
+    LIST_FOR (item, executor->jobs) {
+        jobs_count++;
+    }
+    LIST_FOR (item, executor->jobs) {
+        CONTAINER_OF(item, struct txn_job, link)->load_size = size / jobs_count;
+    }
+}
+
 /* Run the current program once. Return false if it has to wait for records or for its next turn. */
 static bool execute(struct txn_executor *executor)
 {
@@ -503,6 +520,9 @@ static bool execute(struct txn_executor *executor)
 
     ASSERT(executor->program < job->programs_count);
     ASSERT(!is_loading(executor));
+    if (is_new_job && executor->cursor == executor->jobs->next) {
+        note_load_sizes(executor);
+    }
     if (is_late(executor, job) || (is_new_job && executor->cursor != executor->jobs->next &&
                                    txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
         evict_job(executor);

@@ -84,6 +84,8 @@ struct txn_job {
      * and undeclared ones that it has read. executor.c has the encoding. */
     struct buf likely_keys;
     struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
+    uint64_t
+        load_size; /* Its share in bytes of the last view that declared keys overfilled, or 0. */
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
     /* No program runs after the deadline, which can be extended up to the cut-off. No commit is
