@@ -521,7 +521,16 @@ static bool execute(struct txn_executor *executor)
     ASSERT(executor->program < job->programs_count);
     ASSERT(!is_loading(executor));
     if (is_new_job && executor->cursor == executor->jobs->next) {
+        bool is_first_overflow = job->load_size == 0;
         note_load_sizes(executor);
+        /* The first job has claimed the keys of all, so it may fit in a smaller batch. */
+        if (executor->load_failure == OUTCOME_MEMORY_LIMIT && is_first_overflow &&
+            job->load_size > 0 && executor->jobs->next != executor->jobs->prev) {
+            while (executor->cursor != executor->jobs) {
+                evict_job(executor);
+            }
+            return true;
+        }
     }
     if (is_late(executor, job) || (is_new_job && executor->cursor != executor->jobs->next &&
                                    txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
