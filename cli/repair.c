@@ -129,11 +129,19 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
         if (!fetch_progress(repair, redis, progress)) {
             return false;
         }
+        if (progress->has_corrupt_file && repair->rebuild) {
+            fprintf(stderr,
+                    "ringfort repair: %s:%d has accepted the request, but has not finished. It has "
+                    "a corrupt data file, so it rebuilds its whole store once no other partition "
+                    "prevents that. ringfort status shows the progress\n",
+                    repair->target.host, repair->target.port);
+            return false;
+        }
         if (progress->has_corrupt_file) {
             fprintf(stderr,
                     "ringfort repair: %s:%d has a corrupt data file. If other replicas have all "
                     "its data, it rebuilds its store once they are up; run this again "
-                    "afterwards. Otherwise, restore a backup\n",
+                    "afterwards. Otherwise, ringfort status says what to do\n",
                     repair->target.host, repair->target.port);
             return false;
         }
