@@ -106,6 +106,15 @@ groups:
           summary: "More than 1% of the requests to {{ $labels.instance }} fail."
           runbook: docs/operating/monitor.md#ringfortrequestsfailing
 
+      - alert: RingfortOverloaded
+        expr: ringfort_alert{kind="overload"} > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded, and sheds requests."
+          runbook: docs/operating/monitor.md#ringfortoverloaded
+
       - alert: RingfortRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, class, le) (rate(ringfort_request_duration_seconds_bucket{class!="other"}[5m])))

@@ -175,6 +175,21 @@ tests:
               summary: "More than 1% of the requests to n1 fail."
               runbook: docs/operating/monitor.md#ringfortrequestsfailing
 
+  - name: RingfortOverloaded
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="overload"}'
+        values: 0x9 1 0x9 1x20
+    alert_rule_test:
+      - {alertname: RingfortOverloaded, eval_time: 10m, exp_alerts: []}
+      - alertname: RingfortOverloaded
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1, kind: overload}
+            exp_annotations:
+              summary: "n1 is overloaded, and sheds requests."
+              runbook: docs/operating/monitor.md#ringfortoverloaded
+
   - name: RingfortRequestsSlow
     interval: 1m
     input_series:

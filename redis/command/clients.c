@@ -305,7 +305,7 @@ void clients_on_closed(struct clients *clients, struct now now, uint64_t client)
 
     if (session != NULL) {
         enter(clients, now);
-        lifecycle_detach(session);
+        pipeline_on_closed(session);
         leave(clients);
     }
 }

@@ -100,6 +100,10 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
     if (!accepted) {
         return reject(&in, rule);
     }
+    if (session->admission.verdict == ADMISSION_REFUSE) {
+        reply_error(&in.reply, ERROR_OVERLOADED);
+        return reject(&in, rule);
+    }
     if (session->multi == NULL || rule == IN_MULTI_RUNS) {
         return dispatch_run(&in, argv, argc);
     }

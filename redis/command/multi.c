@@ -139,7 +139,7 @@ void multi_add(struct invocation *in)
 /* ---- EXEC: checks ---- */
 
 /* Cluster-mode clients recognize a redirection only as the whole reply, so such errors stay as they
- * are. */
+ * are. So does -BUSY, which tells a client to retry. */
 enum session_block multi_abort(struct invocation *in)
 {
     struct buf *out = in->reply.buf;
@@ -148,7 +148,7 @@ enum session_block multi_abort(struct invocation *in)
     const uint8_t *space = memchr(error.data, ' ', error.size);
     struct bytes prefix = {error.data, space == NULL ? 0 : (size_t)(space - error.data)};
 
-    if (!command_has_word("MOVED CLUSTERDOWN CROSSSLOT EXECABORT", prefix)) {
+    if (!command_has_word("MOVED CLUSTERDOWN CROSSSLOT EXECABORT BUSY", prefix)) {
         size_t skipped = bytes_equal(prefix, BYTES_LITERAL("ERR")) ? prefix.size + 1 : 0;
         buf_clear(out);
         buf_put_bytes(out, BYTES_LITERAL("-" ABORTED ": "));

@@ -3,6 +3,7 @@
 #include "config/cluster_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/info/format.h"
+#include "redis/session/admission.h"
 #include "ring/change_request.h"
 #include "ring/change_target.h"
 #include "ring/redundancy.h"
@@ -40,6 +41,7 @@ static const struct {
     [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
     [ALERT_CERTIFICATE_EXPIRY] = {"certificate_expiry", "certificate"},
     [ALERT_BACKUP_OVERDUE] = {"backup_overdue", "backup"},
+    [ALERT_OVERLOAD] = {"overload", "overload"},
 };
 
 /* The list of alerts under construction. */
@@ -407,6 +409,14 @@ static void check_backup(struct collector *to)
     }
 }
 
+static void check_overload(struct collector *to)
+{
+    if (admission_has_shed_recently(to->clients)) {
+        add(to, ALERT_OVERLOAD,
+            "this node has shed requests in the last minute: reduce the load, or add nodes");
+    }
+}
+
 /* Return what to do about a member that is down. The advice names only a subcommand that the
  * cluster would accept. Finding that out visits all members, so only the first ones get it. */
 static const char *advice_for_down(struct collector *to, const char *name)
@@ -591,6 +601,7 @@ const struct alert *alerts_list(struct clients *clients)
     check_members(&to);
     check_certificate(&to);
     check_backup(&to);
+    check_overload(&to);
     return first;
 }
 

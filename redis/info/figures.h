@@ -135,6 +135,9 @@
     SAMPLED(admission_limit, admission_window(clients), GAUGE, RINGFORT, \
         "ringfort_admission_limit", \
         "Operations that admission control currently allows in flight.") \
+    MEMBER(requests_shed, clients.shed, COUNTER, RINGFORT, "ringfort_requests_shed_total", \
+        "Requests that were refused because of overload, or dropped because their client had " \
+        "left the queue.") \
     \
     TITLE("Clients") \
     SAMPLED(connections, sessions_count(clients), GAUGE, NONE, "ringfort_client_connections", \

@@ -1,5 +1,6 @@
 #include "redis/session/admission.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
@@ -10,6 +11,7 @@
 
 enum {
     WINDOW_MIN = 32,
+    WINDOW_OVERLOADED_MIN = 4, /* If clients give up on the requests that run. */
     WINDOW_INITIAL = 128,
     RESULTS_PER_STEP = 8, /* Fast results that move the window by one. */
     RESERVE_DIVISOR = 4,  /* A user with less than this part of the window in flight has little. */
@@ -22,10 +24,18 @@ enum {
     /* A turn is short. If it were spread over all pipelines, each reply would take a system call.
      */
     PIPELINE_GRANTS = 16,
+    POSTPONED_ONE_IN = 8,      /* The least share of a queue's admissions for postponed sessions. */
+    WAIT_MAX_TIMES = 5,        /* Of request-timeout-ms: the longest wait without other signs. */
+    LARGE_WAIT_MAX_TIMES = 30, /* Few large requests fit in the window, so their queue is slow. */
+    GAVE_UP_DIVISOR = 4, /* Of request-timeout-ms: the longest wait of a client that gave up. */
 };
 
+/* A half-close follows the last request within this time. */
+static const uint64_t HALF_CLOSE_NS = 20 * NS_PER_MS;
+static const uint64_t ALERT_NS = 60 * NS_PER_SECOND;
+
 /* Regional requests have a second set of the queues before QUEUE_KINDS, from that index on. */
-enum admission_queue {
+enum queue_kind {
     QUEUE_SINGLE,
     QUEUE_PIPELINED,
     QUEUE_LARGE,
@@ -41,6 +51,7 @@ struct admission {
     uint32_t window;
     uint32_t fast_results; /* Since the last step. */
     uint64_t halved_ns;
+    uint64_t alert_until_ns;
     bool fanout_waits; /* A multi-key command has been refused extra operations. */
 };
 
@@ -62,7 +73,8 @@ void admission_init_account(struct account *account)
 {
     list_init(&account->admission.link);
     for (size_t i = 0; i < ADMISSION_QUEUES_COUNT; i++) {
-        list_init(&account->admission.queues[i]);
+        list_init(&account->admission.queues[i].sessions);
+        list_init(&account->admission.queues[i].postponed);
     }
 }
 
@@ -83,10 +95,58 @@ void admission_detach(struct session *session)
 
     if (!list_empty(&own->link)) {
         list_remove(&own->link);
+        if (!own->is_postponed) {
+            own->account->admission.queues[own->queue].count--;
+        }
         session->clients->admission->queued_counts[own->queue / QUEUE_KINDS]--;
         if (--own->account->admission.queued_count == 0) {
             list_remove(&own->account->admission.link);
         }
+    }
+}
+
+static bool is_empty(const struct admission_queue *queue)
+{
+    return queue->count == 0 && list_empty(&queue->postponed);
+}
+
+static struct session *first_of(const struct list *sessions)
+{
+    return list_empty(sessions) ? NULL
+                                : CONTAINER_OF(sessions->next, struct session, admission.link);
+}
+
+/* Return the session that a queue, which must not be empty, serves next. */
+static struct session *next_of(const struct admission_queue *queue)
+{
+    bool takes_postponed = !list_empty(&queue->postponed) &&
+                           (queue->count == 0 || queue->served_count % POSTPONED_ONE_IN == 0);
+    struct list *link = takes_postponed ? queue->postponed.next : queue->sessions.next;
+
+    return CONTAINER_OF(link, struct session, admission.link);
+}
+
+static void insert(struct admission_queue *queue, struct session *session)
+{
+    struct session_admission *own = &session->admission;
+    uint64_t now_ns = session->clients->now.ns;
+
+    own->queued_ns = now_ns;
+    own->is_postponed = session->input.request_start < own->postponed_end;
+    if (own->is_postponed) {
+        own->grants = 0;
+        list_push_back(&queue->postponed, &own->link);
+        return;
+    }
+    if (queue->count++ == 0) {
+        overload_on_empty(&queue->overload, now_ns);
+    }
+    /* If short pipelines took turns during an overload, all would begin and none would end. */
+    if (own->grants > 0 && overload_is_active(&queue->overload, now_ns)) {
+        list_push_front(&queue->sessions, &own->link);
+    } else {
+        own->grants = 0;
+        list_push_back(&queue->sessions, &own->link);
     }
 }
 
@@ -99,10 +159,9 @@ static void enqueue(struct session *session, unsigned queue)
     if (!list_empty(&session->admission.link)) {
         return;
     }
-    list_push_back(&user->queues[queue], &session->admission.link);
+    insert(&user->queues[queue], session);
     session->admission.account = session->account;
     session->admission.queue = queue;
-    session->admission.grants = 0;
     admission->queued_counts[queue / QUEUE_KINDS]++;
     if (user->queued_count++ == 0) {
         list_push_back(&admission->waiting, &user->link);
@@ -145,8 +204,11 @@ bool admission_must_wait(const struct session *session)
 {
     const struct account *account = session->account;
 
+    if (session->admission.verdict == ADMISSION_REFUSE) {
+        return false;
+    }
     return request_ready_ns(session->clients, account) > session->clients->now.ns ||
-           (!list_empty(&account->admission.queues[QUEUE_ANY]) && session->admission.grants == 0);
+           (!is_empty(&account->admission.queues[QUEUE_ANY]) && session->admission.grants == 0);
 }
 
 void admission_wait(struct session *session)
@@ -160,6 +222,10 @@ void admission_on_request(struct session *session)
     struct account_admission *user = &session->account->admission;
 
     admission_detach(session); /* A queued request may have been rejected when parsed again. */
+    if (session->admission.verdict == ADMISSION_REFUSE) {
+        session->admission.verdict = ADMISSION_RUN;
+        return;
+    }
     if (session->admission.grants > 0) {
         session->admission.grants = session->input.has_more ? session->admission.grants - 1 : 0;
     }
@@ -268,10 +334,11 @@ static uint64_t command_ready_ns(const struct clients *clients, const struct acc
 
 static bool has_competitors(const struct account *account, bool is_regional, bool is_large)
 {
-    const struct list *queues = &account->admission.queues[is_regional ? QUEUE_KINDS : 0];
+    const struct admission_queue *queues =
+        &account->admission.queues[is_regional ? QUEUE_KINDS : 0];
 
-    return is_large ? !list_empty(&queues[QUEUE_LARGE])
-                    : !list_empty(&queues[QUEUE_SINGLE]) || !list_empty(&queues[QUEUE_PIPELINED]);
+    return is_large ? !is_empty(&queues[QUEUE_LARGE])
+                    : !is_empty(&queues[QUEUE_SINGLE]) || !is_empty(&queues[QUEUE_PIPELINED]);
 }
 
 static void charge(const struct invocation *in, bool is_regional, bool is_large, uint64_t cost_us)
@@ -294,6 +361,7 @@ bool admission_try(const struct invocation *in, bool is_regional)
     struct account *account = session->account;
 
     account_set_active(clients, account);
+    session->admission.has_pipelined |= session->input.has_more || session->calls.count > 0;
     if (!list_empty(&session->admission.link)) {
         return false;
     }
@@ -314,14 +382,175 @@ bool admission_try(const struct invocation *in, bool is_regional)
     return false;
 }
 
+/* ---- Shedding ---- */
+
+static uint64_t timeout_ns(const struct clients *clients)
+{
+    return clients->options->request_timeout_ms * NS_PER_MS;
+}
+
+void admission_on_end(struct session *session, uint64_t silent_ns)
+{
+    struct session_admission *own = &session->admission;
+    struct overload *overload = &session->account->admission.queues[own->queue].overload;
+
+    if (silent_ns < HALF_CLOSE_NS || session->wait.call != NULL) {
+        return;
+    }
+    own->gave_up = true;
+    if (!list_empty(&own->link)) {
+        if (!own->is_postponed) {
+            overload_on_gave_up(overload, silent_ns, 0 /* admitted_ns */);
+        }
+    } else if (session->calls.count > 0 && own->served_ns >= session->input.arrived_ns &&
+               !own->is_postponed) {
+        overload_on_gave_up(overload, silent_ns, own->served_ns);
+    }
+}
+
+/* Return true if a queued request is a lone command on data, whose client would see an error. While
+ * a socket is not being read, it may hold the rest of a pipeline. */
+static bool may_refuse(const struct session *session)
+{
+    bool may_be_pipeline = session->admission.has_pipelined || session->paused;
+
+    return (!may_be_pipeline || MUTANT(pipeline_is_refused)) &&
+           session->admission.queue != QUEUE_ANY && !multi_queue_is_running(session->multi) &&
+           !session->mode.reply_off && !session->mode.reply_skip;
+}
+
+/* A shorter queue moves into the window when the running operations end or time out. */
+static bool exceeds_window(const struct clients *clients, const struct admission_queue *queue)
+{
+    return queue->count > clients->admission->window;
+}
+
+/* Return true if a queued session's client is taken to have left. A client that has closed its
+ * socket looks like one that has half-closed it, so only a queue that is behind assumes this. */
+static bool has_left(const struct admission_queue *queue, const struct session *session)
+{
+    const struct clients *clients = session->clients;
+    const struct session_admission *own = &session->admission;
+
+    if (!own->gave_up && !(session->input.ended && may_refuse(session))) {
+        return false;
+    }
+    if (own->is_postponed || overload_is_active(&queue->overload, clients->now.ns)) {
+        return true;
+    }
+    uint64_t wait_max_ns = timeout_ns(clients) / (own->gave_up ? GAVE_UP_DIVISOR : 1);
+    return exceeds_window(clients, queue) && clients->now.ns >= own->queued_ns + wait_max_ns;
+}
+
+/* Return when the first session that is not postponed will have waited too long, or UINT64_MAX. */
+static uint64_t wait_ends_ns(const struct clients *clients, const struct admission_queue *queue)
+{
+    const struct session *first = first_of(&queue->sessions);
+
+    if (first == NULL) {
+        return UINT64_MAX;
+    }
+    if (overload_is_active(&queue->overload, clients->now.ns)) {
+        return first->admission.queued_ns + overload_wait_max_ns(&queue->overload);
+    }
+    if (!exceeds_window(clients, queue)) {
+        return UINT64_MAX;
+    }
+    bool is_large = first->admission.queue % QUEUE_KINDS == QUEUE_LARGE;
+    uint64_t times = is_large ? LARGE_WAIT_MAX_TIMES : WAIT_MAX_TIMES;
+    return first->admission.queued_ns + times * timeout_ns(clients);
+}
+
+static struct session *shed(const struct admission_queue *queue, struct session *session)
+{
+    struct clients *clients = session->clients;
+
+    session->admission.verdict = may_refuse(session) ? ADMISSION_REFUSE : ADMISSION_CLOSE;
+    session->admission.grants = 0;
+    admission_detach(session);
+    clients->stats.shed++;
+    /* The requests of a program that has merely exited are no reason for an alert. */
+    if (overload_is_active(&queue->overload, clients->now.ns)) {
+        clients->admission->alert_until_ns = clients->now.ns + ALERT_NS;
+    }
+    return session;
+}
+
+static void postpone(struct admission_queue *queue, struct session *session)
+{
+    list_remove(&session->admission.link);
+    queue->count--;
+    session->admission.postponed_end = session->input.received;
+    insert(queue, session);
+}
+
+/* Dequeue and return a session that is refused or closed, or NULL. Postpone those before it that
+ * have waited too long and cannot be refused. */
+static struct session *shed_next(struct clients *clients, struct admission_queue *queue)
+{
+    struct session *session;
+
+    while ((session = first_of(&queue->sessions)) != NULL) {
+        if (has_left(queue, session)) {
+            overload_on_shed(&queue->overload, clients->now.ns);
+            return shed(queue, session);
+        }
+        if (clients->now.ns < wait_ends_ns(clients, queue)) {
+            break;
+        }
+        if (!overload_is_active(&queue->overload, clients->now.ns)) {
+            overload_begin(&queue->overload, clients->now.ns, timeout_ns(clients));
+        }
+        overload_on_shed(&queue->overload, clients->now.ns);
+        if (may_refuse(session)) {
+            return shed(queue, session);
+        }
+        postpone(queue, session);
+    }
+    session = first_of(&queue->postponed);
+    return session != NULL && has_left(queue, session) ? shed(queue, session) : NULL;
+}
+
+static void halve_window(struct clients *clients, uint32_t window_min)
+{
+    struct admission *admission = clients->admission;
+
+    admission->window = MAX(admission->window / 2, MIN(admission->window, window_min));
+    admission->halved_ns = clients->now.ns;
+}
+
+/* Tell the queue's detector of overload that `session` is being admitted. */
+static void observe_admission(struct admission_queue *queue, const struct session *session)
+{
+    struct clients *clients = session->clients;
+    const struct session_admission *own = &session->admission;
+    const struct overload_sample sample = {
+        .now_ns = clients->now.ns,
+        .timeout_ns = timeout_ns(clients),
+        .waited_ns = clients->now.ns - session->input.arrived_ns,
+        .queued_count = queue->count,
+        .running_count = inflight_count(clients),
+        .window = clients->admission->window,
+        .is_first = own->served_ns <= session->input.arrived_ns,
+    };
+
+    if (overload_on_admitted(&queue->overload, &sample) && own->queue != QUEUE_ANY) {
+        /* The window is shared, so one user's short timeouts must leave room for the others. */
+        bool is_shared = account_has_rivals(clients, own->account);
+        halve_window(clients, is_shared ? WINDOW_MIN : WINDOW_OVERLOADED_MIN);
+    }
+}
+
+bool admission_has_shed_recently(const struct clients *clients)
+{
+    return clients->now.ns < clients->admission->alert_until_ns;
+}
+
 /* ---- Serving the queues ---- */
 
 static uint64_t queue_ready_ns(const struct clients *clients, const struct account *account,
                                unsigned queue)
 {
-    if (list_empty(&account->admission.queues[queue])) {
-        return UINT64_MAX;
-    }
     uint64_t request_ns = request_ready_ns(clients, account);
     uint64_t command_ns = queue == QUEUE_ANY
                               ? 0
@@ -337,8 +566,12 @@ uint64_t admission_next_ns(const struct clients *clients)
     LIST_FOR (item, &clients->admission->waiting) {
         const struct account *account = CONTAINER_OF(item, struct account, admission.link);
         for (unsigned queue = 0; queue < ADMISSION_QUEUES_COUNT; queue++) {
+            if (is_empty(&account->admission.queues[queue])) {
+                continue;
+            }
             uint64_t ready_ns = queue_ready_ns(clients, account, queue);
-            next_ns = MIN(next_ns, ready_ns);
+            uint64_t shed_ns = wait_ends_ns(clients, &account->admission.queues[queue]);
+            next_ns = MIN(next_ns, MIN(ready_ns, shed_ns));
         }
         if (next_ns <= clients->now.ns) {
             break;
@@ -347,18 +580,28 @@ uint64_t admission_next_ns(const struct clients *clients)
     return next_ns;
 }
 
-/* Dequeue the first session of a queue, and make its user the last to be served. */
+/* Dequeue the next session of a queue, and make its user the last to be served. */
 static struct session *serve(struct clients *clients, struct account *account, unsigned queue)
 {
     struct account_admission *user = &account->admission;
-    struct session *session =
-        CONTAINER_OF(user->queues[queue].next, struct session, admission.link);
+    struct admission_queue *from = &user->queues[queue];
+    struct session *session = next_of(from);
 
+    from->served_count++;
+    if (!session->admission.is_postponed) {
+        observe_admission(from, session);
+    }
     user->last_served = queue;
     list_remove(&user->link);
     list_push_back(&clients->admission->waiting, &user->link);
     admission_detach(session);
-    session->admission.grants = account_has_rivals(clients, account) ? PIPELINE_GRANTS : 1;
+    session->admission.served_ns = clients->now.ns;
+    if (session->admission.grants == 0) {
+        bool runs_several = account_has_rivals(clients, account) ||
+                            (overload_is_active(&from->overload, clients->now.ns) &&
+                             !session->admission.is_postponed);
+        session->admission.grants = runs_several ? PIPELINE_GRANTS : 1;
+    }
     if (queue == QUEUE_ANY && token_ns(account) > 0) {
         session->admission.released_ns = clients->now.ns;
     }
@@ -371,6 +614,13 @@ struct session *admission_next(struct clients *clients)
         struct account *account = CONTAINER_OF(item, struct account, admission.link);
         for (unsigned i = 1; i <= ADMISSION_QUEUES_COUNT; i++) {
             unsigned queue = (account->admission.last_served + i) % ADMISSION_QUEUES_COUNT;
+            if (is_empty(&account->admission.queues[queue])) {
+                continue;
+            }
+            struct session *session = shed_next(clients, &account->admission.queues[queue]);
+            if (session != NULL) {
+                return session;
+            }
             if (queue_ready_ns(clients, account, queue) <= clients->now.ns) {
                 return serve(clients, account, queue);
             }
@@ -386,14 +636,15 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
     struct admission *admission = clients->admission;
     uint32_t window_max = clients->options->admitted_requests_max;
     uint32_t timeout_ms = clients->options->request_timeout_ms;
+    /* Slow operations alone are no reason for a window below WINDOW_MIN. */
+    bool may_grow = elapsed_ms < timeout_ms / 2 || admission->window < WINDOW_MIN;
 
-    if (elapsed_ms >= timeout_ms) {
+    if (elapsed_ms >= timeout_ms && !may_grow) {
         /* An operation that started before the last halving says nothing about the new window. */
         if (clients->now.ns >= admission->halved_ns + elapsed_ms * NS_PER_MS) {
-            admission->window = MAX(admission->window / 2, MIN(window_max, (uint32_t)WINDOW_MIN));
-            admission->halved_ns = clients->now.ns;
+            halve_window(clients, WINDOW_MIN);
         }
-    } else if (elapsed_ms < timeout_ms / 2 && ++admission->fast_results >= RESULTS_PER_STEP) {
+    } else if (may_grow && ++admission->fast_results >= RESULTS_PER_STEP) {
         bool unused = MAX(inflight_load(clients, false).weight,
                           inflight_load(clients, true).weight) < admission->window / 2;
         if (admission->queued_counts[0] + admission->queued_counts[1] > 0 ||

@@ -15,6 +15,12 @@
  * instead of by number. Regional requests have their own queues, and a window of the same size to
  * themselves. They would otherwise queue behind requests that wait for another region.
  *
+ * **Shedding.** An overloaded queue (overload.h) allows only a short wait, so that the requests
+ * that it admits still end in time. A request that has waited for longer is refused. A pipeline is
+ * never refused, because its later commands may rely on the earlier ones. It is postponed instead:
+ * it gets the room that the others leave, and at least one admission in eight. The requests of a
+ * client that has given up are not started.
+ *
  * **Turns.** The order of admission is not enough, because a request also waits behind the admitted
  * ones: in the event loop, at the replicas and at their disks. So while another user is active
  * anywhere in the cluster (account.h), a user works in turns of user-turn-us:
@@ -38,6 +44,7 @@
 
 #include "base/base.h"
 #include "base/list.h"
+#include "redis/session/overload.h"
 
 struct account;
 struct call;
@@ -45,7 +52,23 @@ struct clients;
 struct invocation;
 struct session;
 
+#define ERROR_OVERLOADED "BUSY this node is overloaded; nothing was applied"
+
 enum { ADMISSION_QUEUES_COUNT = 7 };
+
+/* What becomes of a session that has left its queue. */
+enum admission_verdict {
+    ADMISSION_RUN,
+    ADMISSION_REFUSE, /* Its current request gets ERROR_OVERLOADED. */
+    ADMISSION_CLOSE,  /* Its client has given up, so no further request starts. */
+};
+
+struct admission_queue {
+    struct list sessions, postponed; /* Each is in the order of service. */
+    uint32_t count;                  /* Of `sessions`. */
+    uint32_t served_count;           /* Wraps around. */
+    struct overload overload;
+};
 
 /* The turns of one user's small or large commands, regional or not. Costs are in microseconds. */
 struct admission_turns {
@@ -67,7 +90,7 @@ struct admission_ticket {
 
 struct account_admission {
     struct list link; /* Among the users with queued sessions. */
-    struct list queues[ADMISSION_QUEUES_COUNT];
+    struct admission_queue queues[ADMISSION_QUEUES_COUNT];
     unsigned last_served;
     uint32_t queued_count;
     struct admission_turns turns[2][2]; /* By whether the commands are regional, and large. */
@@ -82,6 +105,12 @@ struct session_admission {
     unsigned queue;
     unsigned grants;      /* The requests that may pass the other sessions of the user. */
     uint64_t released_ns; /* When the session last left a queue because of its user's limit. */
+    uint64_t queued_ns, served_ns; /* When it last joined a queue, and was last served by one. */
+    uint64_t postponed_end;        /* The requests before this offset of the input are postponed. */
+    bool is_postponed;             /* `link` is in the list of that name. */
+    bool has_pipelined; /* The client has ever sent more before a command on data had ended. */
+    bool gave_up;       /* The client waited for a reply, and then closed the connection. */
+    enum admission_verdict verdict;
     struct admission_ticket ticket; /* For the call of the request that was just admitted. */
 };
 
@@ -97,6 +126,8 @@ void admission_release_account(struct account *account);
 void admission_attach(struct session *session);
 /* Remove the session from its queue, if it is in one. */
 void admission_detach(struct session *session);
+/* Record that the client has closed or reset its connection, `silent_ns` after its last input. */
+void admission_on_end(struct session *session, uint64_t silent_ns);
 
 /* ---- Every request ---- */
 
@@ -121,10 +152,12 @@ void admission_on_done(struct admission_ticket *ticket, uint64_t reply_size);
 
 /* ---- The queues and the window ---- */
 
-/* Return the monotonic time, possibly in the past, from which a queued session can be admitted.
- * Return UINT64_MAX if none can be until an operation ends. This visits the users that wait. */
+/* Return the monotonic time, possibly in the past, from which a queued session can be admitted or
+ * shed. Return UINT64_MAX if none can be until an operation ends. This visits the users that wait.
+ */
 uint64_t admission_next_ns(const struct clients *clients);
-/* Dequeue and return the next session to admit, or NULL. The caller must run that session. */
+/* Dequeue and return the next session to admit or to shed, or NULL. The caller must run that
+ * session, or close it if that is its verdict. */
 struct session *admission_next(struct clients *clients);
 /* Adapt the window to an operation that has ended after `elapsed_ms`, with any outcome. */
 void admission_on_result(struct clients *clients, uint32_t elapsed_ms);
@@ -140,5 +173,7 @@ bool admission_has_spare(const struct call *call);
 uint32_t admission_stalled_count(const struct clients *clients);
 /* Return the current window, in operations. */
 uint32_t admission_window(const struct clients *clients);
+/* Return true if an overloaded queue has refused or dropped a request in the last minute. */
+bool admission_has_shed_recently(const struct clients *clients);
 /* Return the number of queued sessions. */
 uint32_t admission_queued_count(const struct clients *clients);

@@ -457,14 +457,20 @@ void pipeline_on_bytes(struct session *session, struct bytes bytes)
     run(session, bytes);
 }
 
+static uint64_t silent_ns(const struct session *session)
+{
+    return session->clients->now.ns - MAX(session->input.read_ns, session->paused_changed_ns);
+}
+
 /* A half-close, as by `printf 'GET k\r\n' | nc -N`, looks the same as a client that has timed out
  * and closed its socket. The first follows the last request at once, and the second comes much
- * later. An overloaded node must not start requests for the second kind. */
+ * later. An overloaded node must not start requests for the second kind. Admission control decides
+ * the cases in between, by the state of its queues. */
 void pipeline_on_end(struct session *session)
 {
-    uint64_t silent_since_ns = MAX(session->input.read_ns, session->paused_changed_ns);
-    bool gave_up = session->clients->now.ns - silent_since_ns >= GIVE_UP_NS;
+    bool gave_up = silent_ns(session) >= GIVE_UP_NS;
 
+    admission_on_end(session, silent_ns(session));
     /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
      * queue. */
     if (gave_up || session->wait.call != NULL || session->block == BLOCK_PAUSE ||
@@ -474,6 +480,14 @@ void pipeline_on_end(struct session *session)
     }
     session->input.ended = true;
     pipeline_run(session);
+}
+
+void pipeline_on_closed(struct session *session)
+{
+    if (!session->input.ended && !session->closing) {
+        admission_on_end(session, silent_ns(session));
+    }
+    lifecycle_detach(session);
 }
 
 void pipeline_on_backlog(struct session *session, uint64_t unread_bytes)
@@ -522,7 +536,11 @@ void pipeline_run_ready(struct clients *clients)
         if (admitted == NULL) {
             return;
         }
-        pipeline_run(admitted);
+        if (admitted->admission.verdict == ADMISSION_CLOSE) {
+            lifecycle_close_after_replies(admitted);
+        } else {
+            pipeline_run(admitted);
+        }
         drain_ready_queue(clients);
     }
 }

@@ -16,6 +16,8 @@ void pipeline_on_bytes(struct session *session, struct bytes bytes);
 /* Handle the end of the client's stream: answer the complete requests, then close. If the client
  * was silent for a second before, assume that it gave up waiting and start no further request. */
 void pipeline_on_end(struct session *session);
+/* End a session whose connection no longer exists. */
+void pipeline_on_closed(struct session *session);
 /* Record that the client's unread output is over the limit, or with 0 that it no longer is. An
  * unauthenticated session is closed instead of being given a larger buffer. */
 void pipeline_on_backlog(struct session *session, uint64_t unread_bytes);

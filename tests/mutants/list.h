@@ -516,6 +516,15 @@
     X(former_epoch_inherited, 14, "a new member does not inherit the store epoch of its index")    \
     X(former_records_loaded, 14, "a restart ignores the stored records of former members")
 
+/* The guards against overload, which tests/sim/scale/bursts.c must kill. */
+#define MUTANT_OVERLOAD_LIST(X)                                                                    \
+    X(client_timeouts_ignored, 0, "a queue whose clients keep giving up is overloaded")            \
+    X(growing_queue_ignored, 0, "a slow queue that keeps growing is overloaded")                   \
+    X(standing_queue_is_shed, 0, "a queue of a constant length is not overloaded")                 \
+    X(shedding_sustains_itself, 0, "shedding ends unless the signs of overload return")            \
+    X(window_ignores_client_timeouts, 0, "the window shrinks if admitted clients give up")         \
+    X(pipeline_is_refused, 0, "an overload only delays a pipeline")
+
 /* The guards of the feature level. tests/unit/node/test_feature_level.c kills these mutants. */
 #define MUTANT_LEVEL_LIST(X)                                                                       \
     X(feature_level_not_awaited, 0, "a level is adopted only after all members have stored it")    \
@@ -532,5 +541,6 @@ enum mutant {
 #define X(name, guarantee, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_NOTIFY_LIST(X)
         MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X) MUTANT_CONVERGENT_LIST(X) MUTANT_LEVEL_LIST(X)
+            MUTANT_OVERLOAD_LIST(X)
 #undef X
 };

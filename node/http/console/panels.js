@@ -4,7 +4,7 @@ import { badge, bar, byId, element, fill, legendItem, memberColor, swatch } from
 import * as format from "./format.js";
 
 // These alerts concern only the node that raises them, so /status.json lacks those of other nodes.
-const LOCAL_ALERTS = ["corruption", "needs_recovery", "certificate_expiry"];
+const LOCAL_ALERTS = ["corruption", "needs_recovery", "certificate_expiry", "overload"];
 const VISIBLE_ROWS = 9; // The table of nodes scrolls beyond that.
 
 const sum = (values) => values.reduce((total, value) => total + (value ?? 0), 0);

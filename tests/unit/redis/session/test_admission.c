@@ -1,4 +1,6 @@
 /* tests/unit/redis/session/test_admission.c - the queues and the window of admission control. */
+#include "base/time_units.h"
+#include "redis/info/alerts.h"
 #include "redis/session/admission.h"
 #include "redis/session/env.h"
 #include "tests/lib/fakes/clients_fake.h"
@@ -124,7 +126,141 @@ TEST(fast_results_widen_the_window_only_while_sessions_wait)
 }
 END_TEST
 
+static void advance(struct fake *fake, uint64_t ms)
+{
+    fake->now.ns += ms * NS_PER_MS;
+    timers_run(fake->clients->timers, fake->now);
+}
+
+/* Return a node whose window of one operation client 1 has filled. Clients 2 to 8 are idle. */
+static struct fake *full_node(void)
+{
+    struct fake *fake = fake_new(1);
+
+    fake->options.admitted_requests_max = 1;
+    fake_start(fake);
+    for (uint64_t client = 1; client <= 8; client++) {
+        fake_open(fake, client, LISTENER_STANDALONE);
+    }
+    fake->later = true;
+    fake_send(fake, 1, "GET first\r\n");
+    return fake;
+}
+
+static unsigned overload_alerts(struct fake *fake)
+{
+    (void)fake_ask(fake, 8, "PING"); /* An event gives the node the time. */
+    return alerts_count(alerts_list(fake->clients), ALERT_OVERLOAD);
+}
+
+TEST(the_wait_is_bounded_and_a_refusal_applies_nothing)
+{
+    struct fake *fake = full_node();
+
+    fake_send(fake, 2, "SET k v\r\n");
+    fake_send(fake, 3, "MULTI\r\nSET k v\r\nEXEC\r\n");
+    fake_send(fake, 4, "WATCH k\r\n");
+    advance(fake, 4999);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    ck_assert_uint_eq(overload_alerts(fake), 0);
+    advance(fake, 1);
+    ck_assert_str_eq(fake_read(fake, 2), "-" ERROR_OVERLOADED "\r\n");
+    ck_assert_str_eq(fake_read(fake, 3), "+OK\r\n+QUEUED\r\n-" ERROR_OVERLOADED "\r\n");
+    ck_assert_str_eq(fake_read(fake, 4), "-" ERROR_OVERLOADED "\r\n");
+    ck_assert_uint_eq(fake->clients->stats.shed, 3);
+    ck_assert_uint_eq(overload_alerts(fake), 1);
+
+    fake_answer_all(fake);
+    fake->later = false;
+    fake_send(fake, 4, "MULTI\r\nSET k v\r\nEXEC\r\n"); /* The write would be unguarded. */
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 4), "-EXECABORT"));
+    expect_of(fake, 3, "GET k", "$-1\r\n");
+    advance(fake, 60000);
+    ck_assert_uint_eq(overload_alerts(fake), 0);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(large_requests_may_wait_longer)
+{
+    struct fake *fake = full_node();
+    char set[17 * 1024];
+
+    snprintf(set, sizeof(set), "SET k %0*d\r\n", 16 * 1024, 0);
+    fake_send(fake, 2, set);
+    fake_send(fake, 3, set);
+    advance(fake, 29999);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    advance(fake, 1);
+    ck_assert_str_eq(fake_read(fake, 2), "-" ERROR_OVERLOADED "\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(an_overload_refuses_no_pipeline_and_no_silent_command)
+{
+    struct fake *fake = full_node();
+
+    fake_send(fake, 1, "GET a\r\n");
+    fake_send(fake, 2, "GET b\r\n");
+    fake_send(fake, 2, "GET c\r\n");
+    fake_send(fake, 3, "GET d\r\nGET e\r\n");
+    fake_send(fake, 4, "GET f\r\nGET g\r\n");
+    clients_on_ended(fake->clients, fake->now, 4);
+    fake_send(fake, 5, "CLIENT REPLY OFF\r\nSET k v\r\n");
+    fake_send(fake, 6, "GET h\r\n");
+    advance(fake, 5000);
+    ck_assert_str_eq(fake_read(fake, 6), "-" ERROR_OVERLOADED "\r\n");
+    fake_answer_all(fake);
+    for (uint64_t client = 1; client <= 4; client++) {
+        ck_assert_str_eq(fake_read(fake, client), "$-1\r\n$-1\r\n");
+    }
+    ck_assert_uint_eq(fake->clients->stats.shed, 1);
+    ck_assert(clients_are_idle(fake->clients));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_long_queue_starts_nothing_for_clients_that_have_left)
+{
+    struct fake *fake = full_node();
+
+    fake_send(fake, 2, "SET k v\r\n");
+    fake_send(fake, 3, "SET k v\r\nSET l v\r\n");
+    fake_send(fake, 4, "GET k\r\n");
+    fake_send(fake, 5, "GET k\r\nGET l\r\n");
+    advance(fake, 300);
+    clients_on_ended(fake->clients, fake->now, 2);
+    clients_on_ended(fake->clients, fake->now, 3);
+    ck_assert(fake->of[2].closed);
+    ck_assert(fake->of[3].closed);
+    ck_assert_uint_eq(overload_alerts(fake), 0);
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 4), "$-1\r\n");
+    ck_assert_str_eq(fake_read(fake, 5), "$-1\r\n$-1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_short_queue_survives_a_stall_and_a_late_half_close)
+{
+    struct fake *fake = full_node();
+
+    fake_send(fake, 2, "GET k\r\n");
+    advance(fake, 300);
+    clients_on_ended(fake->clients, fake->now, 2);
+    advance(fake, 9000);
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "$-1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
 UNIT_MAIN(a_full_window_admits_sessions_round_robin, config_set_narrows_and_widens_the_window,
           large_requests_are_weighted_and_do_not_delay_small_ones,
           timeouts_halve_the_window_once_per_round,
-          fast_results_widen_the_window_only_while_sessions_wait)
+          fast_results_widen_the_window_only_while_sessions_wait,
+          the_wait_is_bounded_and_a_refusal_applies_nothing, large_requests_may_wait_longer,
+          an_overload_refuses_no_pipeline_and_no_silent_command,
+          a_long_queue_starts_nothing_for_clients_that_have_left,
+          a_short_queue_survives_a_stall_and_a_late_half_close)
