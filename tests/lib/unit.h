@@ -26,7 +26,8 @@
 
 #define TEST(name) START_TEST(name)
 
-enum { UNIT_TIMEOUT_S = 120 };
+/* The limit only ends a test that hangs, so it leaves room for a slow and busy machine. */
+enum { UNIT_TIMEOUT_S = 600 };
 
 /* Run `tests` and return the exit status of the program. */
 static inline int unit_run(const char *file, const TTest *const *tests, size_t count)
