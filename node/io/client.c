@@ -5,7 +5,6 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -287,19 +286,12 @@ static void on_broken(struct tcp_stream *stream, const char *reason)
     tcp_stream_close(stream);
 }
 
-/* Return whether the client has closed its side. If it did so while this process was paused, it may
- * have retried on another node, and its old requests could overwrite newer writes. */
-static bool has_hung_up(const struct tcp_stream *stream)
-{
-    struct pollfd it = {.events = POLLRDHUP};
-
-    return uv_fileno((const uv_handle_t *)&stream->tcp, &it.fd) == 0 && poll(&it, 1, 0) > 0;
-}
-
 static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
 {
     struct client *client = client_of(stream);
-    if (loop_was_paused(stream->loop) && has_hung_up(stream)) {
+    /* A client that left while this process was paused may have retried on another node, and its
+     * old requests could overwrite newer writes. */
+    if (loop_was_paused(stream->loop) && tcp_stream_has_hung_up(stream)) {
         on_broken(stream, "it disconnected while this node was paused");
         return;
     }

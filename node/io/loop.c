@@ -45,7 +45,6 @@ static void on_iteration_end(uv_prepare_t *handle)
     struct loop *loop = handle->data;
     uint64_t began_ns = loop->is_time_fresh ? loop->now_ns : uv_hrtime();
     loop->iterations++;
-    loop->handshakes_ns = 0;
     loop->accepted_count = 0;
     uv_idle_stop(&loop->again);
     loop->callbacks.on_iteration_end(loop->callbacks.context);

@@ -69,7 +69,6 @@ struct loop {
     uint64_t iterations;          /* Number of iterations started. */
     uint64_t slice_ns_max;        /* Duration of the longest slice so far. */
     uint64_t syscalls_read, syscalls_write; /* System calls on streams. */
-    uint64_t handshakes_ns;                 /* Time spent on TLS handshakes in this iteration. */
     struct buf plaintext;                   /* The decrypted input; shared by all streams. */
     uint8_t *read_buffer;                   /* Shared by all streams. */
 };

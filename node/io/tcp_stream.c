@@ -1,7 +1,7 @@
 #include "node/io/tcp_stream.h"
 
-#include "base/time_units.h"
-
+#include <errno.h>
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -97,12 +97,10 @@ static void decrypt(struct tcp_stream *stream, struct bytes input, struct buf *p
 {
     struct tcp_stream_handshake *handshake = stream->handshake;
     bool was_established = tls_session_is_established(stream->tls);
-    uint64_t began_ns = handshake != NULL ? uv_hrtime() : 0;
     enum tls_status status =
         tls_session_receive(stream->tls, input, plaintext, &stream->ciphertext);
     uv_os_fd_t fd;
 
-    stream->loop->handshakes_ns += handshake != NULL ? uv_hrtime() - began_ns : 0;
     if (status == TLS_FAILED) {
         write_alert(stream);
         stream_fail(stream, tls_session_error(stream->tls));
@@ -145,6 +143,11 @@ static void stream_input(struct tcp_stream *stream, struct bytes input)
     }
 }
 
+static bool reads_on_request(const struct tcp_stream *stream)
+{
+    return stream->handshake != NULL && stream->handshake->on_readable != NULL;
+}
+
 /* Allow one read per stream and iteration. libuv would otherwise read up to 32 times from a fast
  * sender while all others wait. An empty buffer stops it until the next poll. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
@@ -153,8 +156,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
     struct tcp_stream *stream = handle->data;
     struct loop *loop = stream->loop;
     bool was_read = stream->read_iteration == loop->iterations;
-    bool must_wait = stream->handshake != NULL && !stream->handshake->is_urgent &&
-                     loop->handshakes_ns >= LOOP_SLICE_MS * NS_PER_MS;
+    bool must_wait = reads_on_request(stream);
     stream->read_iteration = loop->iterations;
     *out = uv_buf_init((char *)loop->read_buffer, was_read || must_wait ? 0 : LOOP_READ_SIZE);
 }
@@ -162,6 +164,11 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
 {
     struct tcp_stream *stream = handle->data;
+    if (reads_on_request(stream)) {
+        tcp_stream_read(stream, false);
+        stream->handshake->on_readable(stream->handshake);
+        return;
+    }
     if (size == UV_ENOBUFS) {
         return; /* on_alloc() refused the read. */
     }
@@ -386,6 +393,32 @@ void tcp_stream_start_tls(struct tcp_stream *stream, struct tls_session *session
     stream->handshake = handshake;
     tcp_stream_start(stream);
     stream_input(stream, (struct bytes){0}); /* The dialer speaks first. */
+}
+
+void tcp_stream_continue_handshake(struct tcp_stream *stream)
+{
+    uv_os_fd_t fd;
+    int result = uv_fileno((const uv_handle_t *)&stream->tcp, &fd);
+
+    ASSERT(result == 0 && stream->handshake != NULL);
+    tcp_stream_read(stream, true);
+    loop_refresh_clock(stream->loop);
+    stream->loop->syscalls_read++;
+    ssize_t size = read(fd, stream->loop->read_buffer, LOOP_READ_SIZE);
+    if (size > 0) {
+        stream_input(stream, (struct bytes){stream->loop->read_buffer, (size_t)size});
+    } else if (size == 0) {
+        stream_break(stream, UV_EOF);
+    } else if (errno != EAGAIN && errno != EINTR) {
+        stream_break(stream, uv_translate_sys_error(errno));
+    }
+}
+
+bool tcp_stream_has_hung_up(const struct tcp_stream *stream)
+{
+    struct pollfd it = {.events = POLLRDHUP};
+
+    return uv_fileno((const uv_handle_t *)&stream->tcp, &it.fd) == 0 && poll(&it, 1, 0) > 0;
 }
 
 enum err tcp_stream_send(struct tcp_stream *stream, struct bytes bytes)

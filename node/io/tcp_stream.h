@@ -37,9 +37,9 @@ struct tcp_stream_handshake {
     /* Called once, unless the stream is closed first. `failure` is NULL on success; otherwise the
      * callee must call tcp_stream_close(). */
     void (*on_done)(struct tcp_stream_handshake *handshake, const char *failure);
-    /* Other handshakes get LOOP_SLICE_MS per iteration in total, so that a burst of connections
-     * cannot delay the established ones. */
-    bool is_urgent;
+    /* Input or its end has arrived, and the stream has stopped reading. The callee later calls
+     * tcp_stream_continue_handshake(). If this is NULL, input is processed as it arrives. */
+    void (*on_readable)(struct tcp_stream_handshake *handshake);
 };
 
 /* A TCP connection, embedded in the struct of its user. With TLS, output is encrypted only when the
@@ -76,6 +76,10 @@ void tcp_stream_start(struct tcp_stream *stream);
  * until the handshake is complete. If `handshake` is NULL, a failure is reported to on_broken. */
 void tcp_stream_start_tls(struct tcp_stream *stream, struct tls_session *session,
                           struct tcp_stream_handshake *handshake);
+/* Process the input that on_readable has announced, and resume reading. This may call on_done. */
+void tcp_stream_continue_handshake(struct tcp_stream *stream);
+/* Return whether the other side has closed or reset the connection, even behind unread input. */
+bool tcp_stream_has_hung_up(const struct tcp_stream *stream);
 /* Copy `bytes` to the output, which is written by loop_flush(). Return ERR_TOO_LARGE, and queue
  * nothing, if the output would exceed its limit. A broken or closing stream discards the bytes. */
 MUST_CHECK enum err tcp_stream_send(struct tcp_stream *stream, struct bytes bytes);

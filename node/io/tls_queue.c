@@ -1,6 +1,7 @@
 #include "node/io/tls_queue.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "node/io/socket.h"
 
 #include <string.h>
@@ -12,6 +13,7 @@ struct entry {
     struct list link;
     uint64_t deadline_ms; /* In uv_now() time. */
     unsigned host_bucket;
+    bool is_readable; /* The handshake waits for its turn. */
     char address[64];
 };
 
@@ -65,6 +67,64 @@ static void on_timer(uv_timer_t *timer)
     }
 }
 
+/* Choose among the waiting handshakes that have begun, or among those that have not: from the host
+ * that has the fewest, the newest. Return NULL if none waits. */
+static struct entry *choose_next(const struct tls_queue *queue, bool has_begun)
+{
+    struct entry *next = NULL;
+
+    LIST_FOR (item, &queue->handshakes) {
+        struct entry *entry = CONTAINER_OF(item, struct entry, link);
+        if (!entry->is_readable || tls_session_has_input(entry->stream->tls) != has_begun) {
+            continue;
+        }
+        if (next == NULL ||
+            queue->host_counts[entry->host_bucket] <= queue->host_counts[next->host_bucket]) {
+            next = entry;
+        }
+    }
+    return next;
+}
+
+/* Serve handshakes of one kind for half a slice. Return whether more may be waiting. */
+static bool serve(struct tls_queue *queue, bool has_begun)
+{
+    uint64_t end_ns = uv_hrtime() + LOOP_SLICE_MS * NS_PER_MS / 2;
+
+    do {
+        struct entry *entry = choose_next(queue, has_begun);
+        if (entry == NULL) {
+            return false;
+        }
+        entry->is_readable = false;
+        /* Later in the handshake, a client may already have sent requests and half-closed. */
+        if (!has_begun && tcp_stream_has_hung_up(entry->stream)) {
+            entry_fail(entry, "closed");
+        } else {
+            tcp_stream_continue_handshake(entry->stream);
+        }
+    } while (uv_hrtime() < end_ns);
+    return true;
+}
+
+static void on_turn(uv_idle_t *turn)
+{
+    bool has_more_begun = serve(turn->data, true /* has_begun */);
+    bool has_more_new = serve(turn->data, false /* has_begun */);
+
+    if (!has_more_begun && !has_more_new) {
+        uv_idle_stop(turn);
+    }
+}
+
+static void on_readable(struct tcp_stream_handshake *handshake)
+{
+    struct entry *entry = CONTAINER_OF(handshake, struct entry, handshake);
+
+    entry->is_readable = true;
+    uv_idle_start(&entry->queue->turn, on_turn);
+}
+
 /* Choose from the host that has the most handshakes, if possible one that has sent nothing, and of
  * those the oldest. */
 static struct entry *choose_victim(const struct tls_queue *queue)
@@ -92,7 +152,8 @@ void tls_queue_add(struct tls_queue *queue, struct tcp_stream *stream, struct ss
         entry_fail(choose_victim(queue), "too many handshakes are in progress");
     }
     struct entry *entry = mem_alloc_zero(1, sizeof(*entry));
-    entry->handshake = (struct tcp_stream_handshake){on_done, queue->options.is_urgent};
+    entry->handshake.on_done = on_done;
+    entry->handshake.on_readable = queue->options.is_urgent ? NULL : on_readable;
     entry->queue = queue;
     entry->stream = stream;
     entry->deadline_ms = uv_now(queue->timer.loop) + queue->options.timeout_ms;
@@ -116,6 +177,8 @@ void tls_queue_init(struct tls_queue *queue, struct loop *loop, struct log *log,
     list_init(&queue->handshakes);
     uv_timer_init(&loop->uv, &queue->timer);
     queue->timer.data = queue;
+    uv_idle_init(&loop->uv, &queue->turn);
+    queue->turn.data = queue;
 }
 
 void tls_queue_clear(struct tls_queue *queue)
@@ -131,4 +194,5 @@ void tls_queue_close(struct tls_queue *queue)
 {
     tls_queue_clear(queue);
     uv_close((uv_handle_t *)&queue->timer, NULL);
+    uv_close((uv_handle_t *)&queue->turn, NULL);
 }

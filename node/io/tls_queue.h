@@ -3,7 +3,12 @@
  * The user of a stream sees the connection only after a successful handshake. Until then the queue
  * bounds it in time and number: at the limit, a new connection displaces one from the host that has
  * the most, so a flood displaces its own connections. A failed handshake closes the stream, whose
- * user then receives only on_released. */
+ * user then receives only on_released.
+ *
+ * Handshakes get LOOP_SLICE_MS of each iteration, so that a burst of connections cannot delay the
+ * established ones. If more arrive than fit, the oldest belong to clients that are about to give
+ * up, and serving those first would complete none. So the handshakes that have begun get their own
+ * half of the time, the newest connection is served first, and a closed one is not served. */
 #pragma once
 
 #include "node/io/log.h"
@@ -14,7 +19,7 @@ enum { TLS_QUEUE_HOST_BUCKETS = 256 };
 struct tls_queue_options {
     const char *kind; /* What connects, for the log: "client" or "peer". */
     uint64_t timeout_ms;
-    bool is_urgent; /* See struct tcp_stream_handshake. */
+    bool is_urgent; /* Process all handshakes at once, without the limit per iteration. */
     /* A handshake has succeeded. The stream is reading, and its first input follows. */
     void (*on_established)(struct tcp_stream *stream);
 };
@@ -26,6 +31,7 @@ struct tls_queue {
     unsigned count;
     unsigned host_counts[TLS_QUEUE_HOST_BUCKETS]; /* Handshakes by the hash of the remote host. */
     uv_timer_t timer;
+    uv_idle_t turn; /* Active while a handshake may have input to process. */
     struct log_limit failures;
 };
 
@@ -38,5 +44,5 @@ void tls_queue_add(struct tls_queue *queue, struct tcp_stream *stream, struct ss
                    unsigned count_max);
 /* Close all streams that are in the queue. */
 void tls_queue_clear(struct tls_queue *queue);
-/* Clear the queue and close its timer. Call before loop_release(). */
+/* Clear the queue and close its handles. Call before loop_release(). */
 void tls_queue_close(struct tls_queue *queue);

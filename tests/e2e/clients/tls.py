@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
 """Tests TLS with unmodified clients, bad certificates and reloading: tls.py RINGFORT NPM_DIR."""
 
+import contextlib
 import http.client
 import os
 import select
@@ -207,6 +208,38 @@ def a_flood_of_handshakes_displaces_itself(cluster):
         connection.close()
 
 
+def client_hello(cluster):
+    output = ssl.MemoryBIO()
+    with contextlib.suppress(ssl.SSLWantReadError):
+        cluster.authority.context().wrap_bio(ssl.MemoryBIO(), output, server_hostname=HOST).do_handshake()
+    return output.read()
+
+
+def a_storm_of_handshakes_serves_the_newest_and_skips_the_closed(cluster):
+    node, hello = cluster[0], client_hello(cluster)
+    crowd = [socket.create_connection((HOST, node.port), START_S) for _ in range(20)]
+    waiting, closed = crowd[:10], crowd[10:]
+    check(cluster.admits(cluster.client), "the node has accepted the earlier connections")
+    node.pause()
+    wait_until(lambda: ") T " in read_text(f"/proc/{node.pid}/stat"), "the node has stopped")
+    for connection in crowd:
+        connection.sendall(hello)
+    for connection in closed:
+        connection.shutdown(socket.SHUT_WR)
+    with select.epoll() as answers:  # It reports sockets in the order in which they became readable.
+        for connection in waiting:
+            answers.register(connection, select.EPOLLIN)
+        node.resume()
+        check(all(connection.recv(1) for connection in waiting), "every waiting client is answered")
+        order = [fd for fd, _ in answers.poll()]
+    check(order.index(waiting[-1].fileno()) < order.index(waiting[0].fileno()), "the newest client precedes the oldest")
+    for connection in closed:
+        with contextlib.suppress(ConnectionResetError):
+            check_equal(connection.recv(1), b"", "what a client receives that has left")
+    for connection in crowd:
+        connection.close()
+
+
 def certificates_reload_and_bad_ones_change_nothing(cluster):
     second, third, node = cluster.authority.issue("second"), cluster.authority.issue("third"), cluster[0]
     with cluster.connect(cluster.client) as connection:
@@ -296,6 +329,7 @@ def body():
             plain_http_does_not_bypass_client_certificates,
             subcommands_connect_or_explain,
             a_flood_of_handshakes_displaces_itself,
+            a_storm_of_handshakes_serves_the_newest_and_skips_the_closed,
             certificates_reload_and_bad_ones_change_nothing,
             a_certificate_near_its_expiry_raises_an_alert,
             an_unusable_certificate_prevents_startup,
