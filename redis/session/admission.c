@@ -11,7 +11,7 @@
 
 enum {
     WINDOW_MIN = 32,
-    WINDOW_OVERLOADED_MIN = 4, /* If clients give up on the requests that run. */
+    WINDOW_OVERLOADED_MIN = 2, /* If clients give up on the requests that run. */
     WINDOW_INITIAL = 128,
     RESULTS_PER_STEP = 8, /* Fast results that move the window by one. */
     RESERVE_DIVISOR = 4,  /* A user with less than this part of the window in flight has little. */
@@ -49,7 +49,8 @@ struct admission {
     struct list waiting;       /* The accounts with queued sessions, in the order of service. */
     uint32_t queued_counts[3]; /* By queue / QUEUE_KINDS: global, regional, and QUEUE_ANY. */
     uint32_t window;
-    uint32_t fast_results; /* Since the last step. */
+    uint32_t fast_results;  /* Since the last step. */
+    uint32_t results_count; /* Wraps around. */
     uint64_t halved_ns;
     uint64_t alert_until_ns;
     bool fanout_waits; /* A multi-key command has been refused extra operations. */
@@ -365,6 +366,8 @@ bool admission_try(const struct invocation *in, bool is_regional)
     if (!list_empty(&session->admission.link)) {
         return false;
     }
+    session->admission.asked_ns = clients->now.ns;
+    session->admission.results_before = clients->admission->results_count;
     uint64_t cost_us = account_has_rivals(clients, account) ? cost_of(in) : 0;
     bool is_large = inflight_weight_of(session->input.request_size) > 1 ||
                     cost_us >= clients->options->user_turn_us;
@@ -389,22 +392,64 @@ static uint64_t timeout_ns(const struct clients *clients)
     return clients->options->request_timeout_ms * NS_PER_MS;
 }
 
+static struct overload_sample sample_of(const struct admission_queue *queue,
+                                        const struct session *session)
+{
+    const struct clients *clients = session->clients;
+
+    return (struct overload_sample){
+        .now_ns = clients->now.ns,
+        .timeout_ns = timeout_ns(clients),
+        .waited_ns = clients->now.ns - session->input.arrived_ns,
+        .queued_count = queue->count,
+        .running_count = inflight_count(clients),
+        .window = clients->admission->window,
+        .results_count = clients->admission->results_count,
+        .is_first = session->admission.served_ns <= session->input.arrived_ns,
+    };
+}
+
+/* A client of an overloaded queue has given up. Shedding is not enough if the window itself holds
+ * too much work. By Little's law, the right window is the throughput times the desired latency.
+ * For example, if 30 operations have ended while the client waited for 600 ms, and a request should
+ * take 400 ms, it is 20. A request that was slow for its own reasons changes nothing, because many
+ * others have ended meanwhile. */
+static void fit_window(const struct session *session, const struct overload *overload)
+{
+    struct clients *clients = session->clients;
+    struct admission *admission = clients->admission;
+    uint64_t waited_ns = clients->now.ns - session->admission.asked_ns;
+    uint64_t run_max_ns = overload_run_max_ns(overload);
+
+    if (waited_ns <= run_max_ns || MUTANT(window_ignores_client_timeouts)) {
+        return;
+    }
+    uint32_t ended_count = admission->results_count - session->admission.results_before;
+    uint32_t fitting = (uint32_t)(ended_count * run_max_ns / waited_ns);
+    /* The window is shared, so one user's short timeouts must leave room for the others. */
+    uint32_t least =
+        account_has_rivals(clients, session->account) ? WINDOW_MIN : WINDOW_OVERLOADED_MIN;
+    admission->window = MIN(admission->window, MAX(fitting, least));
+}
+
 void admission_on_end(struct session *session, uint64_t silent_ns)
 {
     struct session_admission *own = &session->admission;
-    struct overload *overload = &session->account->admission.queues[own->queue].overload;
+    struct admission_queue *queue = &session->account->admission.queues[own->queue];
 
     if (silent_ns < HALF_CLOSE_NS || session->wait.call != NULL) {
         return;
     }
     own->gave_up = true;
-    if (!list_empty(&own->link)) {
-        if (!own->is_postponed) {
-            overload_on_gave_up(overload, silent_ns, 0 /* admitted_ns */);
-        }
-    } else if (session->calls.count > 0 && own->served_ns >= session->input.arrived_ns &&
-               !own->is_postponed) {
-        overload_on_gave_up(overload, silent_ns, own->served_ns);
+    bool is_running = session->calls.count > 0 && own->asked_ns >= session->input.arrived_ns;
+    if (own->is_postponed || (list_empty(&own->link) && !is_running)) {
+        return;
+    }
+    struct overload_sample sample = sample_of(queue, session);
+    sample.waited_ns = silent_ns;
+    overload_on_gave_up(&queue->overload, &sample);
+    if (overload_is_active(&queue->overload, sample.now_ns) && own->queue != QUEUE_ANY) {
+        fit_window(session, &queue->overload);
     }
 }
 
@@ -511,36 +556,6 @@ static struct session *shed_next(struct clients *clients, struct admission_queue
     return session != NULL && has_left(queue, session) ? shed(queue, session) : NULL;
 }
 
-static void halve_window(struct clients *clients, uint32_t window_min)
-{
-    struct admission *admission = clients->admission;
-
-    admission->window = MAX(admission->window / 2, MIN(admission->window, window_min));
-    admission->halved_ns = clients->now.ns;
-}
-
-/* Tell the queue's detector of overload that `session` is being admitted. */
-static void observe_admission(struct admission_queue *queue, const struct session *session)
-{
-    struct clients *clients = session->clients;
-    const struct session_admission *own = &session->admission;
-    const struct overload_sample sample = {
-        .now_ns = clients->now.ns,
-        .timeout_ns = timeout_ns(clients),
-        .waited_ns = clients->now.ns - session->input.arrived_ns,
-        .queued_count = queue->count,
-        .running_count = inflight_count(clients),
-        .window = clients->admission->window,
-        .is_first = own->served_ns <= session->input.arrived_ns,
-    };
-
-    if (overload_on_admitted(&queue->overload, &sample) && own->queue != QUEUE_ANY) {
-        /* The window is shared, so one user's short timeouts must leave room for the others. */
-        bool is_shared = account_has_rivals(clients, own->account);
-        halve_window(clients, is_shared ? WINDOW_MIN : WINDOW_OVERLOADED_MIN);
-    }
-}
-
 bool admission_has_shed_recently(const struct clients *clients)
 {
     return clients->now.ns < clients->admission->alert_until_ns;
@@ -589,7 +604,8 @@ static struct session *serve(struct clients *clients, struct account *account, u
 
     from->served_count++;
     if (!session->admission.is_postponed) {
-        observe_admission(from, session);
+        struct overload_sample sample = sample_of(from, session);
+        overload_on_admitted(&from->overload, &sample);
     }
     user->last_served = queue;
     list_remove(&user->link);
@@ -639,10 +655,12 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
     /* Slow operations alone are no reason for a window below WINDOW_MIN. */
     bool may_grow = elapsed_ms < timeout_ms / 2 || admission->window < WINDOW_MIN;
 
+    admission->results_count++;
     if (elapsed_ms >= timeout_ms && !may_grow) {
         /* An operation that started before the last halving says nothing about the new window. */
         if (clients->now.ns >= admission->halved_ns + elapsed_ms * NS_PER_MS) {
-            halve_window(clients, WINDOW_MIN);
+            admission->window = MAX(admission->window / 2, (uint32_t)WINDOW_MIN);
+            admission->halved_ns = clients->now.ns;
         }
     } else if (may_grow && ++admission->fast_results >= RESULTS_PER_STEP) {
         bool unused = MAX(inflight_load(clients, false).weight,

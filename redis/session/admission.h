@@ -19,7 +19,8 @@
  * that it admits still end in time. A request that has waited for longer is refused. A pipeline is
  * never refused, because its later commands may rely on the earlier ones. It is postponed instead:
  * it gets the room that the others leave, and at least one admission in eight. The requests of a
- * client that has given up are not started.
+ * client that has given up are not started. While clients still give up,
+ * the window shrinks to the number of operations that end in half of those clients' timeout.
  *
  * **Turns.** The order of admission is not enough, because a request also waits behind the admitted
  * ones: in the event loop, at the replicas and at their disks. So while another user is active
@@ -106,6 +107,8 @@ struct session_admission {
     unsigned grants;      /* The requests that may pass the other sessions of the user. */
     uint64_t released_ns; /* When the session last left a queue because of its user's limit. */
     uint64_t queued_ns, served_ns; /* When it last joined a queue, and was last served by one. */
+    uint64_t asked_ns;             /* When its last command on data was queued or started. */
+    uint32_t results_before;       /* The node's count of ended operations at that time. */
     uint64_t postponed_end;        /* The requests before this offset of the input are postponed. */
     bool is_postponed;             /* `link` is in the list of that name. */
     bool has_pipelined; /* The client has ever sent more before a command on data had ended. */

@@ -22,22 +22,28 @@ bool overload_is_active(const struct overload *overload, uint64_t now_ns)
 
 uint64_t overload_wait_max_ns(const struct overload *overload)
 {
-    return overload->wait_max_ns;
+    return overload->client_timeout_ns / WAIT_DIVISOR;
+}
+
+uint64_t overload_run_max_ns(const struct overload *overload)
+{
+    return overload->client_timeout_ns / 2;
 }
 
 void overload_begin(struct overload *overload, uint64_t now_ns, uint64_t client_timeout_ns)
 {
     if (!overload_is_active(overload, now_ns)) {
-        *overload = (struct overload){.adjusted_ns = now_ns};
+        *overload = (struct overload){.bad_intervals = 0};
     }
-    overload->wait_max_ns = client_timeout_ns / WAIT_DIVISOR;
+    overload->client_timeout_ns = client_timeout_ns;
     overload->signs_until_ns = now_ns + AFTER_SIGNS_NS;
     overload->shed_until_ns = now_ns + AFTER_SHED_NS;
 }
 
-static bool are_many(const struct overload_interval *interval, uint32_t count)
+static bool have_many_given_up(const struct overload_interval *interval)
 {
-    return count > 0 && count * SERVED_PER_GAVE_UP >= interval->served_count;
+    return interval->gave_up_count > 0 &&
+           interval->gave_up_count * SERVED_PER_GAVE_UP >= interval->served_count;
 }
 
 /* A window that shrinks makes the queue longer, and one that grows lets pipelines run more
@@ -57,7 +63,7 @@ static void end_interval(struct overload *overload, const struct overload_sample
     const struct overload_interval *interval = &overload->interval;
     uint64_t client_timeout_ns = sample->timeout_ns;
 
-    if (are_many(interval, interval->gave_up_count) && !MUTANT(client_timeouts_ignored)) {
+    if (have_many_given_up(interval) && !MUTANT(client_timeouts_ignored)) {
         client_timeout_ns = MIN(client_timeout_ns, interval->waited_ns / interval->gave_up_count);
         overload->bad_intervals++;
     } else if (is_falling_behind(overload, sample)) {
@@ -78,37 +84,39 @@ static void end_interval(struct overload *overload, const struct overload_sample
     overload->queued_peak = MAX(overload->queued_peak, sample->queued_count);
     overload->demand_peak =
         MAX(overload->demand_peak, sample->queued_count + sample->running_count);
-    overload->interval = (struct overload_interval){.began_ns = sample->now_ns};
+    overload->interval = (struct overload_interval){.began_ns = sample->now_ns,
+                                                    .results_before = sample->results_count};
 }
 
-/* Only an admission ends an interval. A stall, as after the failure of another node, is therefore
- * a single interval, however long it lasts. */
-bool overload_on_admitted(struct overload *overload, const struct overload_sample *sample)
+/* An interval ends only after the node has made progress. A stall, as after the failure of another
+ * node, is therefore a single interval, however long it lasts. */
+static void advance(struct overload *overload, const struct overload_sample *sample,
+                    bool has_progressed)
 {
     struct overload_interval *interval = &overload->interval;
 
-    interval->served_count += sample->is_first;
     if (interval->began_ns == 0) {
         interval->began_ns = sample->now_ns;
+        interval->results_before = sample->results_count;
     }
-    if (sample->now_ns < interval->began_ns + INTERVAL_NS) {
-        return false;
+    if (has_progressed && sample->now_ns >= interval->began_ns + INTERVAL_NS) {
+        end_interval(overload, sample);
     }
-    bool must_shrink = overload_is_active(overload, sample->now_ns) &&
-                       are_many(interval, interval->wasted_count) &&
-                       !MUTANT(window_ignores_client_timeouts);
-    if (must_shrink) {
-        overload->adjusted_ns = sample->now_ns;
-    }
-    end_interval(overload, sample);
-    return must_shrink;
 }
 
-void overload_on_gave_up(struct overload *overload, uint64_t waited_ns, uint64_t admitted_ns)
+void overload_on_admitted(struct overload *overload, const struct overload_sample *sample)
+{
+    overload->interval.served_count += sample->is_first;
+    advance(overload, sample, true /* has_progressed */);
+}
+
+void overload_on_gave_up(struct overload *overload, const struct overload_sample *sample)
 {
     overload->interval.gave_up_count++;
-    overload->interval.waited_ns += waited_ns;
-    overload->interval.wasted_count += admitted_ns > overload->adjusted_ns;
+    overload->interval.waited_ns += sample->waited_ns;
+    if (sample->queued_count > 0) {
+        advance(overload, sample, sample->results_count != overload->interval.results_before);
+    }
 }
 
 void overload_on_shed(struct overload *overload, uint64_t now_ns)

@@ -23,23 +23,23 @@
 /* A zeroed struct is a queue without overload. */
 struct overload {
     struct overload_interval {
-        uint64_t began_ns; /* 0 until a request is admitted. */
+        uint64_t began_ns;       /* 0 until the first sample. */
+        uint32_t results_before; /* The results_count of that sample. */
         uint32_t served_count, gave_up_count;
-        uint32_t wasted_count; /* Those who gave up although they were admitted promptly. */
-        uint64_t waited_ns;    /* The sum over the clients that gave up. */
+        uint64_t waited_ns; /* The sum over the clients that gave up. */
     } interval;
     uint32_t bad_intervals;
     uint32_t queued_peak, demand_peak; /* The demand includes the running operations. */
-    uint64_t wait_max_ns;
-    uint64_t adjusted_ns; /* When the overload began, or last asked for a smaller window. */
+    uint64_t client_timeout_ns;        /* After which the clients of this overload give up. */
     uint64_t signs_until_ns, shed_until_ns;
 };
 
-/* The state of a queue when it admits a request. */
+/* The state of a queue when it admits a request, or when a client gives up. */
 struct overload_sample {
     uint64_t now_ns, timeout_ns;
     uint64_t waited_ns; /* Since the request arrived. */
     uint32_t queued_count, running_count, window;
+    uint32_t results_count; /* The operations that have ended at this node. Wraps around. */
     bool is_first; /* No other request of the client has been admitted since this one arrived. */
 };
 
@@ -47,15 +47,15 @@ struct overload_sample {
 bool overload_is_active(const struct overload *overload, uint64_t now_ns);
 /* Return how long a request may wait while the queue is overloaded. */
 uint64_t overload_wait_max_ns(const struct overload *overload);
+/* Return how long an admitted request should take at most while the queue is overloaded. */
+uint64_t overload_run_max_ns(const struct overload *overload);
 
 /* Begin or prolong an overload, whose clients are taken to give up after `client_timeout_ns`. */
 void overload_begin(struct overload *overload, uint64_t now_ns, uint64_t client_timeout_ns);
-/* Record an admission. Return true if the window should shrink, because shedding is not enough:
- * the clients give up while their requests run. */
-bool overload_on_admitted(struct overload *overload, const struct overload_sample *sample);
-/* Record that a client has left after waiting for `waited_ns`. `admitted_ns` is the time at which
- * its request was admitted, or 0 if that is still queued. */
-void overload_on_gave_up(struct overload *overload, uint64_t waited_ns, uint64_t admitted_ns);
+/* Record an admission. */
+void overload_on_admitted(struct overload *overload, const struct overload_sample *sample);
+/* Record that a client has left while it waited, in the queue or for its result. */
+void overload_on_gave_up(struct overload *overload, const struct overload_sample *sample);
 /* Record that a request has been shed. */
 void overload_on_shed(struct overload *overload, uint64_t now_ns);
 /* Record that a request has found the queue empty. */

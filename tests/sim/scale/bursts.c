@@ -25,8 +25,8 @@ static const struct scenario {
     {"short timeout", "SET k# v\n", 300, CLOSES, .least_percent = 70},
     {"connections stay", "SET k# v\n", 800, STAYS, .least_percent = 70},
     {"pipeline", "SET k# v\nSET l# v\nSET m# v\nSET n# v\n", 800, CLOSES, 50, .is_pipeline = true},
-    /* The first window holds work for several timeouts, and shrinks for most of the burst. */
-    {"saturated disks", "SET k# v\n", 150, CLOSES, 1, .record_ms = 5},
+    /* The first window holds work for several timeouts. */
+    {"saturated disks", "SET k# v\n", 150, CLOSES, 40, .record_ms = 5},
     {"saturated, stay", "SET k# v\n", 800, STAYS, 30, .record_ms = 10},
     {"short, stay", "SET k# v\n", 300, STAYS, .least_percent = 50},
     {"pipeline stays", "SET k# v\nSET l# v\nSET m# v\n", 800, STAYS, 40, .is_pipeline = true},
