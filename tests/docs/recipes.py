@@ -83,7 +83,7 @@ def check_recipe(name, addresses, barrier):
 
 def body():
     check_equal({path.stem for path in RECIPES.glob("*.py")}, {"client", *EXPECTED}, "the recipes")
-    with Cluster(arguments().ringfort, options={"db.15.consistency": "quorum"}) as cluster:
+    with Cluster(arguments().ringfort, options={"db.15.consistency": "quorum"}, long_timeout=True) as cluster:
         addresses = [f"127.0.0.1:{node.port}" for node in cluster]
         barrier = threading.Barrier(len(EXPECTED), action=cluster[0].kill)
         with ThreadPoolExecutor(len(EXPECTED)) as pool:

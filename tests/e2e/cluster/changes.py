@@ -151,7 +151,7 @@ def the_banner_of_the_next_start_names_the_new_n(cluster):
 
 
 def run_all():
-    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, "n": 3}) as cluster:
+    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, "n": 3}, long_timeout=True) as cluster:
         cluster.wait_all_live()
         return run_claims([a_plan_reports_violated_constraints, a_heavier_node_gets_more_partitions,
                            changing_n_keeps_every_acknowledged_write,

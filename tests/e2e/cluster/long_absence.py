@@ -61,7 +61,7 @@ def the_node_fetches_only_what_it_missed(cluster):
 
 
 def run_all():
-    with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
+    with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
         return run_claims([missed_writes_move_to_the_disk, the_node_fetches_only_what_it_missed], cluster)
 

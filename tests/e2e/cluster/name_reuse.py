@@ -108,7 +108,7 @@ def a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place(cluste
 
 
 def run_all():
-    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS}) as cluster:
+    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS}, long_timeout=True) as cluster:
         cluster.wait_all_live()
         return run_claims([a_removed_initial_member_is_succeeded_by_an_empty_node,
                            a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place], cluster)

@@ -153,7 +153,7 @@ def deleted_data_leaves_the_disk(cluster, given):
 def body():
     given = arguments("store_dump")
     begin = time.monotonic()
-    with Cluster(given.ringfort, options=OPTIONS) as cluster:
+    with Cluster(given.ringfort, options=OPTIONS, long_timeout=True) as cluster:
         run_claims([
             everything_is_written,
             keys_change_while_a_node_is_down,

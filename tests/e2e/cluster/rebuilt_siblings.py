@@ -66,7 +66,7 @@ def the_rebuilt_replica_has_only_the_new_values(cluster):
 
 
 def run_all():
-    with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
+    with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
         return run_claims([two_replicas_miss_one_write_each, the_rebuilt_replica_has_only_the_new_values], cluster)
 

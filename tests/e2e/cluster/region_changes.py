@@ -103,7 +103,7 @@ def regions_are_removed_under_load(cluster):
 
 def run_all():
     options = {"partitions": 8, "db.15.consistency": "quorum"}
-    with Cluster(arguments().ringfort, 3, options) as cluster:
+    with Cluster(arguments().ringfort, 3, options, long_timeout=True) as cluster:
         cluster.wait_all_live()
         return run_claims([the_nodes_of_a_new_region_store_nothing_until_it_gets_a_count, regions_are_added_under_load,
                            the_counts_survive_a_restart_and_the_loss_of_a_region, regions_are_removed_under_load],

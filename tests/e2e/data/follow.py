@@ -478,7 +478,7 @@ def a_consumer_outlives_all_nodes_that_it_began_with(binary):
         with cluster[0].connect() as client:
             return client.info("commandstats").get("cmdstat_rf.status", "").partition(",")[0]
 
-    with Cluster(binary, 1, options={"partitions": 4}) as cluster:
+    with Cluster(binary, 1, options={"partitions": 4}, long_timeout=True) as cluster:
         path = os.path.join(cluster.root, "changes.jsonl")
         process = spawn(changes_command(cluster[0], "moving"), path)
         try:
@@ -497,8 +497,9 @@ def a_consumer_outlives_all_nodes_that_it_began_with(binary):
 
 def body():
     binary = arguments().ringfort
-    with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as source, \
-            Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}) as target:
+    with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"},
+                 long_timeout=True) as source, \
+            Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}, long_timeout=True) as target:
         run_claims([every_type_is_printed, a_value_that_is_too_large_is_reported,
                     nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
                     a_flush_is_a_reset, a_consumer_outlives_its_node, a_saved_position_raises_no_false_alarm,

@@ -53,7 +53,7 @@ def large_replies_wait_for_memory_and_for_their_client(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort) as cluster:
+    with Cluster(arguments().ringfort, long_timeout=True) as cluster:
         run_claims([
             the_largest_value_passes_through_multi_and_a_script,
             several_clients_write_large_elements_at_once,

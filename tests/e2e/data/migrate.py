@@ -456,7 +456,8 @@ def late_replies_of_a_suspended_node_stop_the_import(world):
 
 def body():
     is_long = "--long" in sys.argv and not sys.argv.remove("--long")
-    with Cluster(arguments().ringfort, options={"partitions": 16, "db.9.consistency": "quorum", "db.9.r": 1, "db.9.w": 1}) as cluster:
+    with Cluster(arguments().ringfort, options={"partitions": 16, "db.9.consistency": "quorum", "db.9.r": 1, "db.9.w": 1},
+                 long_timeout=True) as cluster:
         redis, port = start_redis(os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0",
                                   "--enable-debug-command", "yes")
         try:

@@ -184,7 +184,7 @@ def a_backup_holds_and_lists_the_log(cluster, _):
 
 
 def run_all():
-    with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
+    with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
         return run_claims([a_new_consumer_gets_every_key, changes_are_repeated_until_they_are_acknowledged,
                            a_blocked_read_returns_the_next_change, the_log_is_held_across_the_death_of_all_nodes,

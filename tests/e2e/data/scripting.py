@@ -97,7 +97,7 @@ def code_works_on_all_nodes_after_a_restart(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, options={"txn-max-time-ms": 60000}) as cluster:
+    with Cluster(arguments().ringfort, options={"txn-max-time-ms": 60000}, long_timeout=True) as cluster:
         cluster.wait_all_live()
         run_claims([
             contending_scripts_are_atomic,

@@ -216,7 +216,7 @@ def an_import_copies_a_cluster_once(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort) as cluster:
+    with Cluster(arguments().ringfort, long_timeout=True) as cluster:
         run_claims([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
                     the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export,
                     a_replica_is_refused, transfers_balance_in_the_file, a_client_that_leaves_frees_the_snapshots,

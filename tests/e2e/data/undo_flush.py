@@ -338,7 +338,8 @@ def a_node_that_waits_for_its_peers_is_named_and_survives(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
+    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, f"db.{QUORUM_DATABASE}.consistency": "quorum"},
+                 long_timeout=True) as cluster:
         run_claims([
             a_node_that_was_down_revives_nothing,
             every_type_returns_after_a_crash_of_all_nodes,

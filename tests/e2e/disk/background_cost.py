@@ -132,7 +132,7 @@ TASKS = [a_start_after_kill, a_start_after_a_stop, expiry_in_the_large_slot, del
 
 def measure(binary, keys_count):
     """Return the bytes that each task reads and writes."""
-    with Cluster(binary, options=OPTIONS) as cluster:
+    with Cluster(binary, options=OPTIONS, long_timeout=True) as cluster:
         file, port, costs = os.path.join(cluster.root, "data.rdb"), str(cluster[0].port), []
         rdb_strings.write(file, ((key(number), random.randbytes(VALUE_SIZE), None) for number in range(keys_count)))
         run([binary, "import", "-p", port, file], 300)

@@ -55,7 +55,8 @@ def a_scrub_continues_after_a_kill(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, 1, {"partitions": PARTITIONS, "write-buffer-bytes": "512kb"}) as cluster:
+    with Cluster(arguments().ringfort, 1, {"partitions": PARTITIONS, "write-buffer-bytes": "512kb"},
+                 long_timeout=True) as cluster:
         run_claims([dbsize_is_exact_at_once_after_a_kill, a_scrub_continues_after_a_kill], cluster)
 
 

@@ -99,7 +99,7 @@ def flushall_frees_the_space_by_itself(cluster, _):
 
 def body():
     given = arguments()
-    with Cluster(given.ringfort, options={"partitions": 16, "flush-undo-s": 0}) as cluster:
+    with Cluster(given.ringfort, options={"partitions": 16, "flush-undo-s": 0}, long_timeout=True) as cluster:
         run_claims([
             compact_removes_deleted_values,
             compact_removes_the_name_of_a_deleted_key,

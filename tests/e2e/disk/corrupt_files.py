@@ -81,7 +81,7 @@ def wait_healed(cluster, damaged):
 
 def joined_nodes_and_their_founder_heal_in_turn(binary):
     """No node has all members in its options. A compaction finds one changed bit, and the others are latent."""
-    with Cluster(binary, 1, {**OPTIONS, "n": 3, "r": 2, "w": 2}) as cluster:
+    with Cluster(binary, 1, {**OPTIONS, "n": 3, "r": 2, "w": 2}, long_timeout=True) as cluster:
         cluster.add_node()
         cluster.add_node()
 
@@ -101,7 +101,7 @@ def joined_nodes_and_their_founder_heal_in_turn(binary):
 
 def a_rebuild_that_could_lose_a_write_names_its_partition(binary):
     """The only remaining copy of key1 is corrupt, and a compaction has failed on it."""
-    with Cluster(binary, 3, OPTIONS) as cluster:
+    with Cluster(binary, 3, OPTIONS, long_timeout=True) as cluster:
         absent, source, wiped = cluster.nodes
         absent.terminate()
         fill(source, 2)
@@ -128,7 +128,7 @@ def a_rebuild_that_could_lose_a_write_names_its_partition(binary):
 
 def corrupt_logs_cost_no_record(binary):
     """The only two nodes that have the keys find their dot logs corrupt when they start."""
-    with Cluster(binary, 3, OPTIONS) as cluster:
+    with Cluster(binary, 3, OPTIONS, long_timeout=True) as cluster:
         absent, *damaged = cluster.nodes
         absent.terminate()
         fill(damaged[0], 2)
@@ -147,7 +147,7 @@ def corrupt_logs_cost_no_record(binary):
 
 def corrupt_hints_cost_no_record(binary):
     """The store stays while a member is down, and its quorums need it."""
-    with Cluster(binary, 4, {**OPTIONS, "consistency": "quorum", "sloppy-quorum": "yes"}) as cluster:
+    with Cluster(binary, 4, {**OPTIONS, "consistency": "quorum", "sloppy-quorum": "yes"}, long_timeout=True) as cluster:
         absent, damaged = cluster[0], cluster[1]
         absent.terminate()
 

@@ -140,7 +140,7 @@ def no_store_contains_the_removed_keys(cluster, given):
 
 def body():
     given = arguments("store_dump")
-    with Cluster(given.ringfort, options={"deleted-data-max-age-s": 4}) as cluster:
+    with Cluster(given.ringfort, options={"deleted-data-max-age-s": 4}, long_timeout=True) as cluster:
         run_claims([
             keys_are_written_and_removed,
             one_key_is_deleted_while_a_node_is_down,

@@ -293,14 +293,14 @@ def retired_actors_leave_the_version_vectors(cluster, given):
 
 
 def a_single_node_has_no_replica_to_compare_with(binary):
-    with Cluster(binary, 1, {"partitions": PARTITIONS}) as cluster:
+    with Cluster(binary, 1, {"partitions": PARTITIONS}, long_timeout=True) as cluster:
         output = run([binary, "repair", "-p", str(cluster[0].port)])
         check("0 differ, and 0 could not be compared" in output, output)
 
 
 def body():
     given = arguments("store_corrupt")
-    with Cluster(given.ringfort, options={"partitions": PARTITIONS}) as cluster:
+    with Cluster(given.ringfort, options={"partitions": PARTITIONS}, long_timeout=True) as cluster:
         run_claims([
             healthy_copies_are_identical,
             words_and_limits,

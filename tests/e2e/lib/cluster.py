@@ -24,6 +24,7 @@ POLL_S = 0.02
 POLL_MAX_S = 0.1  # The polling interval grows to this limit, because each poll costs the node CPU.
 START_S = 60  # Default deadline, long enough for a sanitizer build on a busy machine.
 STOP_S = 60  # The deadline for an exit after SIGTERM.
+LONG_TIMEOUT_MS = 5000
 END_WITH_PARENT = ["setpriv", "--pdeathsig", "TERM"]
 
 # Patterns that must never appear in a node's log.
@@ -474,12 +475,17 @@ def tail(path, lines=25):
 
 
 class Cluster:
-    """A `ringfort demo` in a temporary directory; a context manager that always cleans up."""
+    """A `ringfort demo` in a temporary directory; a context manager that always cleans up.
 
-    def __init__(self, binary, nodes=3, options=None):
+    With sanitizers on a busy machine, a node can stall for longer than the default request timeout. A test
+    that expects large or numerous requests to succeed, and is not about timeouts, sets `long_timeout`."""
+
+    def __init__(self, binary, nodes=3, options=None, long_timeout=False):
         self.binary = binary
         self.nodes_count = nodes
         self.options = options or {}
+        if long_timeout:
+            self.options = {"request-timeout-ms": LONG_TIMEOUT_MS, **self.options}
         self.root = tempfile.mkdtemp(prefix="ringfort-e2e-")
         os.environ["XDG_STATE_HOME"] = self.root  # Consumers save their positions there.
         self.directory = os.path.join(self.root, "demo")
