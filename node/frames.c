@@ -75,13 +75,14 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
         bootstrap_step(&node->bootstrap);
     }
     disk_space_on_peer(&node->disk_space, member, before.disk);
-    if (status.stopping != before.stopping) {
+    if (status.stopping != before.stopping || status.is_withdrawn != before.is_withdrawn) {
         node_env_mark(env, DIRTY_VIEW);
     }
     if (status.stopping && !before.stopping) {
         clients_on_member_down(node->clients);
     }
     quorum_set_stopping(env->quorum, member, status.stopping);
+    quorum_set_withdrawn(env->quorum, member, status.is_withdrawn);
 }
 
 static void on_ping(struct node *node, struct connection *connection, const struct control *control)

@@ -59,6 +59,7 @@ struct node {
     struct actor_gc actor_gc;
     struct addresses addresses;
     struct liveness liveness;
+    struct member_health health;
     struct heartbeat heartbeat;
     struct bootstrap bootstrap;
     struct handshake handshake;

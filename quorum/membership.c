@@ -222,6 +222,11 @@ void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping)
     member_set_stopping(&quorum->env, member, stopping);
 }
 
+void quorum_set_withdrawn(struct quorum *quorum, uint16_t member, bool is_withdrawn)
+{
+    member_set_withdrawn(&quorum->env, member, is_withdrawn);
+}
+
 void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t member,
                                  uint64_t sent_ns, uint64_t clock_ns)
 {

@@ -84,6 +84,9 @@ void quorum_expect_partitions(struct quorum *quorum, uint32_t count);
 uint32_t quorum_transfers_eta_s(const struct quorum *quorum);
 /* Record whether a member is shutting down gracefully. No request is forwarded to such a member. */
 void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping);
+/* Record whether a member, which may be this node, has given up its clients because its disk hangs.
+ * Other replicas then coordinate in its place. It still counts in quorums. */
+void quorum_set_withdrawn(struct quorum *quorum, uint16_t member, bool is_withdrawn);
 /* Record that a member answered a probe sent at `sent_ns` with the monotonic time `clock_ns`. The
  * offset bounds the age of the writes that the member forwards. */
 void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t member,

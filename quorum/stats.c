@@ -150,6 +150,7 @@ struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t pa
     return (struct partition_state){
         .replicas = (uint8_t)replica_count(holders),
         .healthy = (uint8_t)replica_count(holders & healthy),
+        .lacks_own = replicas->self >= 0 && ((holders & ~healthy) >> replicas->self & 1) != 0,
         .available = vnode_has_quorum(vnodes, partition),
     };
 }

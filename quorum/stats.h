@@ -11,6 +11,7 @@ struct quorum;
 struct partition_state {
     uint8_t replicas; /* The size of the set that holds the data: the old one during a handoff. */
     uint8_t healthy;  /* Replicas of that set that are responsive and are not catching up. */
+    bool lacks_own;   /* This node is in that set, and is not healthy. */
     bool available;   /* Reads and writes with the default R and W have a quorum. */
 };
 

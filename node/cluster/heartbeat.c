@@ -16,6 +16,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
     uint64_t available = capacity_available_bytes(heartbeat->capacity, heartbeat->members->self);
     struct control_capacity capacity;
     struct control_progress progress;
+    struct control_health health = member_health_report_to(heartbeat->health, connection->member);
     struct control_ping ping = {
         .has_report = true,
         .commit = durability_reported_commit(heartbeat->durability),
@@ -25,6 +26,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
         .named_master = heartbeat->peers[heartbeat->members->self].named_master,
         .doubted = heartbeat->doubted,
         .doubted_count = heartbeat->doubted_count,
+        .health = &health,
     };
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
@@ -163,11 +165,25 @@ static void take_turn(struct heartbeat *heartbeat)
     }
 }
 
+static void ping_partners(struct heartbeat *heartbeat)
+{
+    for (uint16_t i = 0; i < heartbeat->members->count; i++) {
+        struct connection *connection = heartbeat->links->peers[i].connection;
+        if (connection != NULL && quorum_is_partner(heartbeat->env->quorum, i)) {
+            heartbeat_ping(heartbeat, connection);
+        }
+    }
+}
+
 void heartbeat_on_tick(struct heartbeat *heartbeat)
 {
     bool has_new_doubt = update_doubts(heartbeat);
+    struct health_news news = member_health_update(heartbeat->health);
 
-    if (update_state(heartbeat) || has_new_doubt) {
+    if (news.for_partners) {
+        ping_partners(heartbeat);
+    }
+    if (update_state(heartbeat) || has_new_doubt || news.for_others) {
         heartbeat->news_ns = heartbeat->env->now.ns;
     }
     take_turn(heartbeat);
@@ -227,6 +243,7 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
     const struct control_capacity *capacity = ping->capacity != NULL ? ping->capacity : &unknown;
 
     on_doubts(heartbeat, ping);
+    member_health_on_report(heartbeat->health, member, ping->health);
     peer_record_on_commit(heartbeat->records, member, ping->commit);
     (void)last_backup_learn(heartbeat->last_backup, ping->backup_ms);
     last_backup_learn_damage(heartbeat->last_backup, ping->backup_damage);

@@ -3,7 +3,8 @@
  *     PING   durable commit (peer_record.h), stored configuration and handoff reports (progress.h),
  *            disk usage (capacity.h), actor GC state (actor_gc.h),
  *            time of the latest backup (last_backup.h), required level (feature_levels.h),
- *            the master for Sentinel clients (redis/host/master.h)
+ *            the master for Sentinel clients (redis/host/master.h),
+ *            the state of the sender's disk and links (member_health.h)
  *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h),
  *            a lease for pub/sub (barrier.h)
  *
@@ -25,6 +26,7 @@
 #include "node/cluster/actor_gc.h"
 #include "node/cluster/capacity.h"
 #include "node/cluster/last_backup.h"
+#include "node/cluster/member_health.h"
 #include "node/cluster/progress.h"
 #include "node/identity/duplicate.h"
 #include "node/peer/barrier.h"
@@ -47,6 +49,7 @@ struct heartbeat {
     struct last_backup *last_backup;
     struct pubsub_bus *bus;
     struct barriers *barriers;
+    struct member_health *health;
 
     uint64_t turn;    /* The number of the last turn of rule 2. */
     uint64_t news_ns; /* Each member needs a PING that is sent after this time. */

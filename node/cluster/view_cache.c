@@ -134,6 +134,7 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
                     : MAX(cache->handshake->peers[member].boot, cache->records->items[member].boot);
     fill_addresses(cache, member, out);
     fill_reachability(cache, member, out);
+    member_health_describe(cache->health, member, out);
     out->wall_ahead_ms = cache->clock_skew->clocks[member].ahead_ms;
     out->clock_skewed = cache->clock_skew->clocks[member].skewed;
     out->feature_level = feature_levels_of(cache->topology->levels, member);

@@ -28,6 +28,7 @@ struct view_cache {
     struct capacity *capacity;
     const struct disk_space_monitor *disk_space;
     const struct liveness *liveness;
+    const struct member_health *health;
     struct heartbeat *heartbeat;
     const struct handshake *handshake;
     const struct rejoin *rejoin;

@@ -20,6 +20,7 @@ enum {
     READ_MEMORY_DIVISOR = 16, /* The part of memory-bytes for the records of running reads. */
     READ_NS_WEIGHT = 8,       /* A task contributes 1/8 to the moving average of the read time. */
     COLD_READS = 16,          /* See tries_memory. */
+    PROBE_IDLE_MS = 500,      /* A sync thread that has been idle for this long tests the disk. */
 };
 
 #define LARGEST_RECORD BYTES_LITERAL("largest-record")
@@ -29,7 +30,8 @@ static const uint64_t COMPACTION_LOG_NS = 60 * NS_PER_SECOND;
 struct disk_task {
     uv_work_t work;
     struct disk *disk;
-    struct list link; /* In scans_waiting or tasks_waiting. */
+    struct list link;  /* In scans_waiting, tasks_waiting or tasks_running. */
+    uint64_t began_ns; /* When the task entered the thread pool. */
     uv_work_cb on_work;
     uv_after_work_cb on_done;
     uint64_t id; /* The id of a scan. */
@@ -265,19 +267,48 @@ static void on_synced(void *context)
 
 /* --- The sync thread -------------------------------------------------------------------------- */
 
+/* Release the mutex for an operation that may hang. */
+static void begin_operation(struct disk *disk)
+{
+    disk->is_busy = true;
+    disk->busy_ns = uv_hrtime();
+    disk->wants_probe = false;
+    uv_mutex_unlock(&disk->mutex);
+}
+
+static void end_operation(struct disk *disk)
+{
+    uv_mutex_lock(&disk->mutex);
+    disk->is_busy = false;
+}
+
+/* Store the marker of the last sync again. The sync of a clean file might not reach the device. */
+static void probe(struct disk *disk)
+{
+    struct commit_marker commit_marker = disk->wanted_marker;
+
+    ASSERT(disk->wanted == disk->synced);
+    begin_operation(disk);
+    marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
+    marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));
+    end_operation(disk);
+}
+
 /* Wait for a sync request, and sync the commit marker when it is due. The mutex is held. */
 static void wait_for_work(struct disk *disk)
 {
     uint64_t due_ns = marker_due_ns(disk);
 
-    if (due_ns == UINT64_MAX) {
+    if (disk->wants_probe) {
+        probe(disk);
+    } else if (due_ns == UINT64_MAX) {
         uv_cond_wait(&disk->wake_thread, &disk->mutex);
     } else if (due_ns > 0) {
         (void)uv_cond_timedwait(&disk->wake_thread, &disk->mutex, due_ns);
     } else {
-        uv_mutex_unlock(&disk->mutex);
+        begin_operation(disk);
         marker_sync_if_due(disk);
-        uv_mutex_lock(&disk->mutex);
+        end_operation(disk);
     }
 }
 
@@ -295,13 +326,13 @@ static void sync_main(void *context)
         }
         uint64_t target = disk->wanted;
         struct commit_marker commit_marker = disk->wanted_marker;
-        uv_mutex_unlock(&disk->mutex);
+        begin_operation(disk);
         uint64_t began_ns = uv_hrtime();
         sync_or_die(disk);
         uint64_t took_us = (uv_hrtime() - began_ns) / 1000;
         marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
         marker_sync_if_due(disk);
-        uv_mutex_lock(&disk->mutex);
+        end_operation(disk);
         disk->synced = target;
         duration_histogram_add(&disk->fsyncs, took_us);
         if (!disk->is_stopping) { /* Unlock first: the woken loop may preempt this thread. */
@@ -328,6 +359,8 @@ static struct disk_task *task_new(struct disk *disk, size_t arena_size)
 static void task_run(struct disk_task *task)
 {
     task->disk->running_count++;
+    task->began_ns = uv_hrtime();
+    list_push_back(&task->disk->tasks_running, &task->link);
     int result = uv_queue_work(&task->disk->loop->uv, &task->work, task->on_work, task->on_done);
     ASSERT(result == 0);
 }
@@ -372,8 +405,11 @@ static void run_waiting_tasks(struct disk *disk)
     }
 }
 
-static void task_finished(struct disk *disk)
+static void task_finished(struct disk_task *task)
 {
+    struct disk *disk = task->disk;
+
+    list_remove(&task->link);
     disk->tasks_count--;
     disk->running_count--;
     run_waiting_tasks(disk);
@@ -432,7 +468,7 @@ static void read_done(uv_work_t *work, int status)
             disk->cold_count = 0;
         }
     }
-    task_finished(disk);
+    task_finished(task);
     read_deliver(task);
 }
 
@@ -531,7 +567,7 @@ static void scan_done(uv_work_t *work, int status)
                                         .more = task->more,
                                         .entries = task->entries,
                                         .entries_count = task->entries_count}};
-    task_finished(task->disk);
+    task_finished(task);
     loop_event(task->disk->loop, &event);
     task_free(task);
 }
@@ -593,6 +629,28 @@ void disk_check(struct disk *disk, const struct storage_stats *stats)
     disk->compactions_failed = stats->compactions_failed;
 }
 
+uint64_t disk_watch(struct disk *disk)
+{
+    uint64_t now_ns = uv_hrtime(), oldest_ns = now_ns;
+
+    LIST_FOR (item, &disk->tasks_running) {
+        const struct disk_task *task = CONTAINER_OF(item, struct disk_task, link);
+        /* A scan over many deleted records is slow on any disk. It counts if it holds up others. */
+        if (task->reads_count > 0 || !list_empty(&disk->tasks_waiting)) {
+            oldest_ns = MIN(oldest_ns, task->began_ns);
+        }
+    }
+    uv_mutex_lock(&disk->mutex);
+    if (disk->is_busy) {
+        oldest_ns = MIN(oldest_ns, disk->busy_ns);
+    } else if (disk->synced > 0 && now_ns >= disk->busy_ns + PROBE_IDLE_MS * NS_PER_MS) {
+        disk->wants_probe = true;
+        uv_cond_signal(&disk->wake_thread);
+    }
+    uv_mutex_unlock(&disk->mutex);
+    return (now_ns - oldest_ns) / NS_PER_MS;
+}
+
 bool disk_is_idle(const struct disk *disk)
 {
     return disk->tasks_count == 0 && disk->misses == NULL;
@@ -615,7 +673,7 @@ void disk_attach(struct disk *disk, struct storage *storage,
     disk->shm = shm;
     disk->commit_marker_file = commit_marker_file;
     disk->storage = storage;
-    disk->is_batch_open = disk->is_stopping = false;
+    disk->is_batch_open = disk->is_stopping = disk->wants_probe = false;
     disk->compactions_failed = 0;
     disk->committed = disk->reported = disk->required = disk->wanted = disk->synced = 0;
     disk->awaited = 0;
@@ -637,6 +695,7 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
     disk->value_max = OBJECT_SIZE_MAX;
     list_init(&disk->scans_waiting);
     list_init(&disk->tasks_waiting);
+    list_init(&disk->tasks_running);
     wake_init(&disk->wake_loop, &loop->uv, on_synced, disk);
     uv_timer_init(&loop->uv, &disk->interval);
     disk->interval.data = disk;

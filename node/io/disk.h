@@ -56,6 +56,7 @@ struct disk {
     unsigned tasks_count;                          /* Tasks in flight. */
     unsigned running_count;                        /* Tasks in libuv's thread pool. */
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
+    struct list tasks_running;                     /* Tasks in the thread pool, the oldest first. */
     struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
     uint64_t cold_count;                           /* Consecutive reads that needed a worker. */
@@ -80,6 +81,9 @@ struct disk {
     uint64_t wanted, synced; /* The last commit to be synced, and the last one synced. */
     struct commit_marker wanted_marker;
     struct duration_histogram fsyncs;
+    uint64_t busy_ns; /* When the thread began its current or last operation. */
+    bool is_busy;     /* That operation has not finished. */
+    bool wants_probe; /* See disk_watch(). */
     bool is_stopping;
 };
 
@@ -112,6 +116,10 @@ struct duration_histogram disk_fsyncs(struct disk *disk);
 /* End the process if RocksDB's background work has failed, and log compactions that ran out of
  * space. Call periodically, so that an idle node notices too. */
 void disk_check(struct disk *disk, const struct storage_stats *stats);
+/* Return for how many milliseconds the oldest unfinished sync or read has been running. If the sync
+ * thread has been idle, make it write and sync the commit marker again, so that the next call
+ * notices a disk that hangs while there are no writes. Call this function once a second. */
+uint64_t disk_watch(struct disk *disk);
 /* Return whether no read or scan is in flight. */
 bool disk_is_idle(const struct disk *disk);
 /* Call disk_detach() and close the libuv handles. */

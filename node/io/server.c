@@ -652,6 +652,7 @@ static void on_second(uv_timer_t *handle)
     disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);
     stats.syncs = stats.storage.syncs;
+    stats.disk_wait_ms = disk_watch(&server->disk);
     stats.fsyncs = disk_fsyncs(&server->disk);
     stats.traces_written = server->traces.written_count;
     stats.traces_dropped = server->traces.dropped_count;

@@ -49,6 +49,13 @@ STRUCT(control_capacity, true,
     FIELD_NUMBER(1, uint64_t, used_mb)
     FIELD_NUMBER(2, uint64_t, available_mb) /* For partitions. */)
 
+/* What a member knows about its own disk and links. */
+STRUCT(control_health, true,
+    FIELD_NUMBER(1, bool, disk_is_slow) /* An operation has just taken more than a second. */
+    FIELD_NUMBER(2, bool, disk_hangs)   /* That has lasted for some seconds. */
+    /* The partners to which it has no live link. */
+    FIELD_NUMBERS(3, uint16_t, unreached, .max = CONFIGURATION_MEMBERS_MAX))
+
 /* A member has done its part in the move of one partition. */
 STRUCT(control_report, true,
     FIELD_NUMBER(1, uint16_t, partition)
@@ -157,7 +164,8 @@ CONTROL(4, PING, ping, on_ping, node, true,
     /* A count that is odd while a backup is known to be damaged. */
     FIELD_NUMBER(9, uint64_t, backup_damage)
     /* The members that are silent or have a skewed clock, which the receiver should test. */
-    FIELD_NUMBERS(10, uint16_t, doubted, .max = CONFIGURATION_MEMBERS_MAX))
+    FIELD_NUMBERS(10, uint16_t, doubted, .max = CONFIGURATION_MEMBERS_MAX)
+    FIELD_POINTER(11, control_health, health) /* Absent before version 2.2. */)
 
 /* The answer to PING. It covers at most 16 of the sender's connections. */
 CONTROL(5, PONG, pong, on_pong, node, true,

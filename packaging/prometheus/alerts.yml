@@ -136,6 +136,15 @@ groups:
           summary: "The 99th percentile of the fsyncs of {{ $labels.instance }} exceeds 100 ms."
           runbook: docs/operating/monitor.md#ringfortfsyncslow
 
+      - alert: RingfortDiskHung
+        expr: max by (job) (ringfort_alert{kind="disk_hung"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of a member of {{ $labels.job }} hangs."
+          runbook: docs/operating/monitor.md#ringfortdiskhung
+
       - alert: RingfortDiskStalled
         expr: ringfort_fsync_waiters > 0 and rate(ringfort_fsync_duration_seconds_count[2m]) == 0
         for: 1m

@@ -228,6 +228,21 @@ tests:
               summary: "The 99th percentile of the fsyncs of n1 exceeds 100 ms."
               runbook: docs/operating/monitor.md#ringfortfsyncslow
 
+  - name: RingfortDiskHung
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="disk_hung"}'
+        values: 0x9 1x10
+    alert_rule_test:
+      - {alertname: RingfortDiskHung, eval_time: 10m, exp_alerts: []}
+      - alertname: RingfortDiskHung
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort}
+            exp_annotations:
+              summary: "The disk of a member of ringfort hangs."
+              runbook: docs/operating/monitor.md#ringfortdiskhung
+
   - name: RingfortDiskStalled
     interval: 1m
     input_series:

@@ -25,6 +25,27 @@
  * true if the request may proceed. Otherwise the request has been forwarded, waits for suspect
  * replicas, or has ended, and the caller must not use it. */
 
+static bool concerns_local_copy(const struct op *op)
+{
+    return op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED || op->is_local;
+}
+
+/* A coordinator waits for its own copy, so a node whose disk hangs passes its requests on if it
+ * can. It keeps those of other members, which choose it last. */
+static bool avoids_own_disk(struct coordinator *coordinator, const struct request *request)
+{
+    const struct env *env = coordinator->env;
+
+    if (!env->members[env->options.self].is_withdrawn || concerns_local_copy(&request->op) ||
+        request->origin.member != QUORUM_MEMBER_NONE || MUTANT(hung_node_coordinates)) {
+        return false;
+    }
+    const struct forward_plan plan = {.partition = request->partition,
+                                      .order = FORWARD_SPREAD,
+                                      .regional = request->round.options.scope == ROUND_REGIONAL};
+    return forward_choose(coordinator->vnodes, &plan) != QUORUM_MEMBER_NONE;
+}
+
 /* Only a replica that is up to date coordinates. */
 static bool check_local_replica(struct coordinator *coordinator, struct request *request)
 {
@@ -32,6 +53,10 @@ static bool check_local_replica(struct coordinator *coordinator, struct request 
         bool is_replica = request->round.self != ROUND_NOT_REPLICA;
         coordinator_forward_or_refuse(coordinator, request,
                                       is_replica ? REFUSE_CATCHING_UP : REFUSE_EPOCH);
+        return false;
+    }
+    if (avoids_own_disk(coordinator, request)) {
+        coordinator_forward(coordinator, request);
         return false;
     }
     return true;
@@ -535,8 +560,7 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
     struct op *op = &request->op;
 
     ASSERT(request->origin.member == QUORUM_MEMBER_NONE);
-    if (op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED || op->is_local) {
-        /* These concern the local copy, and are retried later. */
+    if (concerns_local_copy(op)) { /* Such an operation is retried later. */
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
         return;
     }

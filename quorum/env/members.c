@@ -46,6 +46,12 @@ void member_set_stopping(struct env *env, uint16_t member, bool stops)
     env->members[member].stops = stops;
 }
 
+void member_set_withdrawn(struct env *env, uint16_t member, bool is_withdrawn)
+{
+    ASSERT(member < env->options.members_count);
+    env->members[member].is_withdrawn = is_withdrawn;
+}
+
 void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, uint64_t clock_ns)
 {
     ASSERT(member < env->options.members_count);

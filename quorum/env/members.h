@@ -27,6 +27,7 @@ struct member {
     uint64_t live_since_ns; /* When the member last became reachable. */
     bool silent;            /* The member is suspect: connected, but not responding. */
     bool stops;             /* The member is shutting down and accepts no forwarded operations. */
+    bool is_withdrawn;      /* Its disk hangs, so it coordinates only what no other replica can. */
     struct latency latencies[LATENCY_KINDS];
     struct latency probes;    /* snitch.h */
     struct hedge_times times; /* Response times of read requests that were not hedged. */
@@ -44,6 +45,8 @@ struct member {
 void member_set_disk_space(struct env *env, uint16_t member, enum disk_space space);
 /* Record whether a member is shutting down gracefully. */
 void member_set_stopping(struct env *env, uint16_t member, bool stops);
+/* Record whether a member, which may be this node, has given up its clients. */
+void member_set_withdrawn(struct env *env, uint16_t member, bool is_withdrawn);
 /* Narrow a member's clock offset: its monotonic clock showed `clock_ns` between `asked_ns` and now.
  * The offset gives the age of forwarded writes. The interval counts as a heartbeat's round trip. */
 void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, uint64_t clock_ns);

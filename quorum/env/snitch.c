@@ -192,7 +192,9 @@ uint32_t snitch_avoided_replicas(struct env *env, uint16_t partition, uint32_t a
     uint32_t avoided = 0;
 
     for (unsigned i = 0; i < replicas->count; i++) {
-        if ((among >> i & 1) != 0 && snitch_avoids(env, replicas->members[i], partition)) {
+        uint16_t member = replicas->members[i];
+        if ((among >> i & 1) != 0 &&
+            (env->members[member].is_withdrawn || snitch_avoids(env, member, partition))) {
             avoided |= 1U << i;
         }
     }

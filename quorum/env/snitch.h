@@ -36,7 +36,7 @@ void snitch_on_probe(struct env *env, uint16_t from, const struct message *messa
 /* Return true if `member` has recently been very slow, compared with the replicas of `partition`.
  * It is then probed, which shows its recovery without risking a client's request. */
 bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition);
-/* Return the replicas in `among` for which snitch_avoids is true. */
+/* Return the replicas in `among` that have withdrawn, or for which snitch_avoids is true. */
 uint32_t snitch_avoided_replicas(struct env *env, uint16_t partition, uint32_t among);
 /* Return when a request that was sent at `sent_ns` should next prompt a probe. */
 uint64_t snitch_next_probe_ns(const struct env *env, uint64_t sent_ns);

@@ -37,7 +37,7 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
 {
     const struct env *env = vnodes->env;
     const struct replica_list *replicas = &env->replicas[plan->partition];
-    uint32_t ready = 0, staying = 0, roomy = 0, not_full = 0;
+    uint32_t ready = 0, staying = 0, roomy = 0, not_full = 0, withdrawn = 0;
     uint32_t complete = replicas->old != 0 ? replicas->old : UINT32_MAX;
 
     for (unsigned i = 0; i < replicas->count; i++) {
@@ -45,6 +45,7 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
         bool stays = (int)i == replicas->self || !member->stops || MUTANT(forward_to_stopping);
         ready |= (uint32_t)replica_is_ready(vnodes, plan->partition, i) << i;
         staying |= (uint32_t)stays << i;
+        withdrawn |= (uint32_t)member->is_withdrawn << i;
         roomy |= (uint32_t)(member->disk_space <= plan->fullest) << i;
         not_full |= (uint32_t)(member->disk_space <= MAX(plan->fullest, DISK_SPACE_CRITICAL)) << i;
     }
@@ -53,7 +54,7 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
         ready &= replicas->local;
     }
     ready = plan->takes_any ? prefer(prefer(ready, staying), complete) : ready & staying & complete;
-    return prefer(prefer(ready, roomy), not_full);
+    return prefer(prefer(prefer(ready, ~withdrawn), roomy), not_full);
 }
 
 static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, uint32_t excluded)
@@ -100,8 +101,8 @@ bool forward_is_suitable(struct env *env, uint16_t member, uint16_t partition)
     const struct member *state = &env->members[member];
 
     ASSERT(member != env->options.self);
-    return state->live && !state->stops && state->disk_space == DISK_SPACE_OK &&
-           !snitch_avoids(env, member, partition);
+    return state->live && !state->stops && !state->is_withdrawn &&
+           state->disk_space == DISK_SPACE_OK && !snitch_avoids(env, member, partition);
 }
 
 static uint16_t next_target(const struct forward *forward)

@@ -160,8 +160,9 @@ static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16
 }
 
 /* Choose up to `wanted` of the replicas in the mask `able`, and return their number. As with
- * snitch_choose, this node comes first and slow ones last. The order of the others is the same for
- * all partitions, so that a scan stays with the replicas that have read ahead for it. */
+ * snitch_choose, this node comes first and slow ones last, but those that have withdrawn come after
+ * all. The order of the others is the same for all partitions, so that a scan stays with the
+ * replicas that have read ahead for it. */
 static unsigned choose_members(struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
                                uint16_t *members)
 {
@@ -175,6 +176,7 @@ static unsigned choose_members(struct env *env, uint16_t partition, uint32_t abl
         for (unsigned i = 0; i < replicas->count; i++) {
             uint32_t rank = (uint16_t)(env->options.self - replicas->members[i]);
             rank |= rank != 0 ? (slow >> i & 1) << 16 : 0;
+            rank |= (uint32_t)env->members[replicas->members[i]].is_withdrawn << 17;
             if ((able >> i & 1) != 0 && rank < best) {
                 best = rank;
                 chosen = i;

@@ -93,7 +93,7 @@ uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job
         return target;
     }
     const struct forward_plan plan = txn_route_plan(env, job);
-    if (replica_index(env, plan.partition, self) >= 0 &&
+    if (replica_index(env, plan.partition, self) >= 0 && !env->members[self].is_withdrawn &&
         (job->read_only || env->members[self].disk_space == DISK_SPACE_OK)) {
         return self;
     }

@@ -488,7 +488,10 @@ bool clients_accept_traffic(struct clients *clients, struct now now)
 {
     ASSERT(clients->depth == 0);
     clients->now = now;
-    bool accepts = alerts_why_no_traffic(clients) == NULL;
+    const struct cluster_view *view = clients_view(clients);
+    /* The instances of a host share a disk, and their common port must still answer the checks. */
+    bool passes_on = view->ready && view->members[view->self].is_withdrawn;
+    bool accepts = passes_on || alerts_why_no_traffic(clients) == NULL;
     arena_reset(&clients->arena);
     return accepts;
 }

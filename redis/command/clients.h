@@ -107,7 +107,8 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
 /* Return whether the node is ready, and append one line with the reason to `out`. Not during an
  * event. */
 bool clients_is_ready(struct clients *clients, struct now now, struct buf *out);
-/* Return whether new clients should be sent to the node. Not during an event. */
+/* Return whether the node should take new connections: it accepts traffic, or has withdrawn and
+ * passes its requests on. Not during an event. */
 bool clients_accept_traffic(struct clients *clients, struct now now);
 /* Report that a member has failed or is stopping, so that cluster-mode clients are rerouted at
  * once. */

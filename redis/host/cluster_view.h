@@ -72,6 +72,13 @@ struct view_member {
     int64_t wall_ahead_ms; /* Offset of the member's wall clock from the cluster's median. */
     bool clock_skewed;     /* The offset exceeds max-clock-drift-ms. */
     struct common_options_set differing; /* Where its configuration differs from this node's. */
+    /* What the member reports about itself (node/cluster/member_health.h). */
+    bool has_health;   /* The member is live and has sent a report, which version 2.1 does not. */
+    bool disk_is_slow; /* A disk operation has just taken more than a second. */
+    bool disk_hangs;   /* That has lasted for some seconds. */
+    bool is_withdrawn; /* The member has given up its clients, because its disk hangs. */
+    uint16_t unreached_count;
+    const uint16_t *unreached; /* The indexes of the partners to which it has no live link. */
 };
 
 /* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */
@@ -348,10 +355,27 @@ struct clients_io {
     uint64_t session_number; /* The sessions get the numbers after this one. */
 };
 
+/* Return whether a member is live, and has reported nothing that keeps it from storing writes. */
+static inline bool view_member_can_store(const struct view_member *member)
+{
+    return member->live && !member->disk_is_slow && member->disk_space == DISK_SPACE_OK;
+}
+
+/* Return whether `from` reports that it cannot reach its partner with the index `to`. */
+static inline bool view_member_misses(const struct view_member *from, unsigned to)
+{
+    for (unsigned i = 0; i < from->unreached_count; i++) {
+        if (from->unreached[i] == to) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return whether cluster-mode clients can be sent to a member. Unless `in_any_region`, it must be
  * in the region of the slot map. */
 static inline bool view_member_takes_slots(const struct view_member *member, bool in_any_region)
 {
-    return member->live && !member->stopping && !member->rebuilding && member->cluster_port != 0 &&
-           (in_any_region || !member->is_off_map);
+    return member->live && !member->stopping && !member->is_withdrawn && !member->rebuilding &&
+           member->cluster_port != 0 && (in_any_region || !member->is_off_map);
 }

@@ -8,8 +8,8 @@ bool master_is_eligible(const struct cluster_view *view, const struct view_membe
     /* The region of a request is that of the node which the client uses. */
     bool is_near = !view->is_regional || !member->is_off_map;
 
-    return serves && is_near && !member->stopping && member->status < MEMBER_REMOVED &&
-           member->client_port != 0;
+    return serves && is_near && !member->stopping && !member->is_withdrawn &&
+           member->status < MEMBER_REMOVED && member->client_port != 0;
 }
 
 /* Count for each member the live members that have chosen it. `votes` is zeroed. */

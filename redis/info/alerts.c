@@ -36,6 +36,7 @@ static const struct {
     [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
     [ALERT_HANDOFF_STUCK] = {"handoff_stuck", "stuck"},
     [ALERT_DISK_FULL] = {"disk_full", "disk"},
+    [ALERT_DISK_HUNG] = {"disk_hung", "hung"},
     [ALERT_DISK_EVICTION] = {"disk_eviction", "eviction"},
     [ALERT_CORRUPTION] = {"corruption", "corruption"},
     [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
@@ -549,6 +550,11 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
     } else {
         check_down(to, index, awaited, host_is_live);
     }
+    if (member->disk_hangs) {
+        add(to, ALERT_DISK_HUNG,
+            arena_printf(to->arena, "the disk of %s hangs, so it stores nothing%s: check that disk",
+                         member->name, member->is_withdrawn ? " and passes its requests on" : ""));
+    }
     if (member->live && quorum != NULL && quorum_evicts_for_disk(quorum, index)) {
         add(to, ALERT_DISK_EVICTION,
             arena_printf(to->arena,
@@ -634,6 +640,9 @@ const char *alerts_why_not_ready(struct clients *clients)
     if (!view->ready) {
         return view->waiting != NULL ? view->waiting : "starting";
     }
+    if (view->members[view->self].is_withdrawn) {
+        return "its disk hangs";
+    }
     if (view->partitions_reachable < view->partitions_count) {
         return arena_printf(&clients->arena, "%u of %u partitions have a quorum",
                             view->partitions_reachable, view->partitions_count);
@@ -653,7 +662,7 @@ const char *alerts_why_no_traffic(struct clients *clients)
 {
     const struct cluster_view *view = clients_view(clients);
 
-    if (!view->ready || !view->has_caught_up) {
+    if (!view->ready || !view->has_caught_up || view->members[view->self].is_withdrawn) {
         return alerts_why_not_ready(clients);
     }
     return view->unserved > 0 && view->unserved == strlen(view->map) ? "no partition has a quorum"

@@ -168,18 +168,77 @@ static const char *why_host_is_needed(struct clients *clients, const struct clus
                         view->moving == 0 ? ": plan an outage, or add hosts or replicas" : "");
 }
 
+/* Write the old and new replicas of a partition that are on other hosts to `out`, and return their
+ * number. Return 0 if this host has no replica, because its restart then changes nothing. */
+static unsigned list_remaining(const struct cluster_view *view, uint32_t partition, uint16_t *out)
+{
+    const struct configured_partition *sets = &view->agreed->partitions[partition];
+    unsigned all = (unsigned)sets->old.count + sets->new.count, count = 0;
+
+    for (unsigned i = 0; i < all; i++) {
+        uint16_t member =
+            i < sets->old.count ? sets->old.members[i] : sets->new.members[i - sets->old.count];
+        if (!host_is_same(view->members[member].name, view->members[view->self].name)) {
+            out[count++] = member;
+        }
+    }
+    return count < all ? count : 0;
+}
+
+static const char *disk_problem(const struct view_member *member)
+{
+    if (member->disk_hangs) {
+        return "hangs";
+    }
+    return member->disk_is_slow ? "is slow" : "is nearly full";
+}
+
+/* Return why the remaining replicas of a partition may fail to serve it, or NULL. */
+static const char *why_others_may_fail(struct clients *clients, const struct cluster_view *view,
+                                       uint32_t partition)
+{
+    uint16_t remaining[QUORUM_REPLICAS_MAX];
+    unsigned count = list_remaining(view, partition, remaining);
+
+    for (unsigned i = 0; i < count; i++) {
+        const struct view_member *member = &view->members[remaining[i]];
+        if (member->has_health && !view_member_can_store(member)) {
+            return arena_printf(&clients->arena, "%s cannot store, because its disk %s",
+                                member->name, disk_problem(member));
+        }
+        for (unsigned j = 0; j < count; j++) {
+            if (view_member_misses(member, remaining[j])) {
+                return arena_printf(&clients->arena, "%s cannot reach %s", member->name,
+                                    view->members[remaining[j]].name);
+            }
+        }
+    }
+    return NULL;
+}
+
 const char *figures_why_no_restart(struct clients *clients)
 {
     const struct figures *figures = figures_take(clients);
-    const char *not_ready = alerts_why_not_ready(clients);
+    const struct cluster_view *view = figures->view;
+    /* A node whose disk hangs cannot catch up, and the restart may be the remedy. */
+    bool hangs = view->ready && view->members[view->self].disk_hangs;
+    const char *reason = hangs ? NULL : alerts_why_not_ready(clients);
+    unsigned lacking = 0;
 
-    if (not_ready != NULL) {
-        return not_ready;
+    if (reason != NULL) {
+        return reason;
     }
-    if (figures->partitions_under_replicated == 0) {
-        return why_host_is_needed(clients, figures->view);
+    for (uint32_t p = 0; p < figures->cluster_partitions; p++) {
+        const struct partition_state *state = &figures->partition_states[p];
+        lacking += state->healthy + (hangs && state->lacks_own) < state->replicas;
     }
-    return arena_printf(&clients->arena, "%llu of %llu partitions lack a replica",
-                        (unsigned long long)figures->partitions_under_replicated,
-                        (unsigned long long)figures->cluster_partitions);
+    if (lacking > 0) {
+        return arena_printf(&clients->arena, "%u of %llu partitions lack a replica", lacking,
+                            (unsigned long long)figures->cluster_partitions);
+    }
+    reason = why_host_is_needed(clients, view);
+    for (uint32_t p = 0; reason == NULL && p < view->agreed->partitions_count; p++) {
+        reason = why_others_may_fail(clients, view, p);
+    }
+    return reason;
 }

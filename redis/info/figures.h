@@ -412,7 +412,8 @@ struct figures {
  * in the arena of `clients`, until the event ends. The function works while the node is not
  * serving. */
 const struct figures *figures_take(struct clients *clients);
-/* Return NULL if this node is safe to restart: it is ready, and every partition in the cluster has
- * all its replicas.
- * Otherwise return the reason, which lives in the arena of `clients`. */
+/* Return NULL if this node is safe to restart: it is ready, every partition in the cluster has
+ * all its replicas, and the replicas that remain without this host are a quorum, can store, and
+ * reach each other. This node's own hung disk is no obstacle. Otherwise return the reason, which
+ * lives in the arena of `clients`. */
 const char *figures_why_no_restart(struct clients *clients);

@@ -18,6 +18,9 @@ const char *format_member_state(const struct view_member *member)
     if (member->duplicated || member->refuses) {
         return member->duplicated ? "duplicate" : "rejects-us";
     }
+    if (member->disk_hangs && !member->self) {
+        return "disk-hung";
+    }
     return member->self                                          ? "self"
            : member->live && member->disk_space != DISK_SPACE_OK ? "disk-full"
            : member->live                                        ? "live"

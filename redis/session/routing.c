@@ -89,7 +89,7 @@ static uint16_t advertised_primary(const struct cluster_view *view, uint32_t par
 static bool is_up(const struct cluster_view *view, unsigned member)
 {
     return member < view->members_count && view->members[member].live &&
-           !view->members[member].stopping;
+           !view->members[member].stopping && !view->members[member].is_withdrawn;
 }
 
 static bool went_down(const struct routing *routing, const struct cluster_view *view,

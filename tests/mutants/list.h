@@ -84,6 +84,9 @@
     /* Forwarding. */                                                                              \
     X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
     X(slow_quorum_is_missing, 18, "a job whose quorum is only slow is tried again")                \
+    X(hung_node_coordinates, 0, "a node whose disk hangs passes its requests on")                  \
+    X(all_hung_nodes_withdraw, 0, "a node withdraws only if a partner has a better disk")          \
+    X(cut_link_not_reported, 0, "a member reports the partners that it cannot reach")              \
     X(hung_voter_awaited, 18, "an attempt with a spare voter does not wait for a hung one")        \
     X(minority_reason_reported, 18, "the refusal of a voter that is not needed is no error")       \
     X(hung_voter_always_asked, 18, "a voter that confirms no outcomes is no longer asked")         \

@@ -92,12 +92,16 @@ void cluster_post(struct cluster *cluster, unsigned index, uint64_t delay_ns, st
     post(cluster, index, delay_ns, event.type, 0)->event = event;
 }
 
+/* Return after what time a disk operation ends that normally takes `usual_ns`. */
+static uint64_t disk_delay_ns(const struct cluster *cluster, unsigned index, uint64_t usual_ns)
+{
+    return MAX(cluster->hosts[index].hung_until_ns, cluster->now_ns) - cluster->now_ns + usual_ns;
+}
+
 static void post_stats(struct cluster *cluster, unsigned index, uint64_t delay_ns)
 {
-    static const struct shell_stats stats = {.disk_free_bytes = 1ULL << 40};
-
     if (cluster->stats_ns > 0) {
-        post(cluster, index, delay_ns, EVENT_STATS, 0)->event.stats = &stats;
+        (void)post(cluster, index, delay_ns, EVENT_STATS, 0);
     }
 }
 
@@ -298,8 +302,9 @@ static struct event *post_read(struct cluster *cluster, unsigned index, enum eve
 {
     const struct host *host = &cluster->hosts[index];
     struct pending *pending =
-        post(cluster, index, type == EVENT_DISK_READ ? host->read_ns : host->scan_ns, type,
-             range.from.size + range.to.size + range.prefixes.size);
+        post(cluster, index,
+             disk_delay_ns(cluster, index, type == EVENT_DISK_READ ? host->read_ns : host->scan_ns),
+             type, range.from.size + range.to.size + range.prefixes.size);
 
     pending->range = range;
     pending->range.from = keep(pending->data, range.from);
@@ -342,8 +347,8 @@ static void begin_sync(struct cluster *cluster, unsigned index)
     if (host->syncing == 0 && host->wanted > host->durable) {
         host->syncing = host->committed;
         host->syncing_marker = host->committed_marker;
-        post(cluster, index, host->sync_ns, EVENT_DURABLE, 0)->event.durable.sequence =
-            host->syncing;
+        post(cluster, index, disk_delay_ns(cluster, index, host->sync_ns), EVENT_DURABLE, 0)
+            ->event.durable.sequence = host->syncing;
     }
 }
 
@@ -597,6 +602,17 @@ void cluster_pause(struct cluster *cluster, unsigned index, uint64_t until_ns)
     }
 }
 
+void cluster_hang_disk(struct cluster *cluster, unsigned index, uint64_t until_ns)
+{
+    uint64_t seconds = (until_ns - cluster->now_ns) / NS_PER_SECOND + 5;
+
+    cluster->hosts[index].hung_ns = cluster->now_ns;
+    cluster->hosts[index].hung_until_ns = until_ns;
+    for (uint64_t i = 1; cluster->stats_ns == 0 && i <= seconds; i++) {
+        (void)post(cluster, index, i * NS_PER_SECOND, EVENT_STATS, 0);
+    }
+}
+
 bool cluster_serves(const struct cluster *cluster, unsigned index)
 {
     const struct node *core = cluster->hosts[index].core;
@@ -615,6 +631,18 @@ struct directory cluster_take_directory(struct cluster *cluster, unsigned index)
 
 /* -- Time. */
 
+static void complete_stats(struct cluster *cluster, unsigned index)
+{
+    const struct host *host = &cluster->hosts[index];
+    struct shell_stats stats = {.disk_free_bytes = 1ULL << 40};
+
+    if (cluster->now_ns < host->hung_until_ns) {
+        stats.disk_wait_ms = (cluster->now_ns - host->hung_ns) / NS_PER_MS;
+    }
+    post_stats(cluster, index, cluster->stats_ns);
+    cluster_deliver(cluster, index, &(struct event){.type = EVENT_STATS, .stats = &stats});
+}
+
 static void complete(struct cluster *cluster, struct pending *pending)
 {
     enum event_type type = pending->event.type;
@@ -626,9 +654,8 @@ static void complete(struct cluster *cluster, struct pending *pending)
         cluster->ends[pending->end].open = type != EVENT_PEER_CLOSED;
     }
     if (type == EVENT_STATS) {
-        post_stats(cluster, pending->host, cluster->stats_ns);
-    }
-    if (type == EVENT_DISK_READ || type == EVENT_DISK_SCAN) {
+        complete_stats(cluster, pending->host);
+    } else if (type == EVENT_DISK_READ || type == EVENT_DISK_SCAN) {
         complete_read(cluster, pending);
     } else if (type == EVENT_DURABLE) {
         complete_sync(cluster, pending);

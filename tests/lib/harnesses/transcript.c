@@ -512,6 +512,12 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         cluster_pause(&world->cluster, node, world->cluster.now_ns + (uint64_t)value * NS_PER_MS);
         return true;
     }
+    if (line_is(line, "hang", 3) && number_of(line->words[2], 1, 100000, &value)) {
+        print_line(world, "the disk of %s hangs for %lld ms", it->name, (long long)value);
+        cluster_hang_disk(&world->cluster, node,
+                          world->cluster.now_ns + (uint64_t)value * NS_PER_MS);
+        return true;
+    }
     if (line_is(line, "free", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "the disk of %s has %lld MB left", it->name, (long long)value);
         const struct shell_stats stats = {.disk_free_bytes = (uint64_t)value << 20};
@@ -533,6 +539,25 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         return true;
     }
     return false;
+}
+
+static void print_checks(struct world *world)
+{
+    for (unsigned i = 0; i < world->cluster.hosts_count; i++) {
+        struct node *core = world->cluster.hosts[i].core;
+        struct buf text;
+        if (core == NULL) {
+            continue;
+        }
+        buf_init(&text, SIZE_MAX);
+        (void)clients_page(core->clients, core->env.now, BYTES_LITERAL("/readyz"), &text);
+        text.size--; /* Each page ends with a newline. */
+        buf_printf(&text, "; ");
+        (void)clients_page(core->clients, core->env.now, BYTES_LITERAL("/restartz"), &text);
+        print_line(world, "checks of %s: %.*s", world->nodes[i].name, (int)text.size - 1,
+                   (char *)text.data);
+        buf_release(&text);
+    }
 }
 
 /* Print a command that changes links. Return false if `line` is not such a command. */
@@ -839,6 +864,10 @@ static bool do_line(struct world *world, struct line line)
     }
     if (line_is(&line, "flushed", 1)) {
         print_flushed(world);
+        return true;
+    }
+    if (line_is(&line, "checks", 1)) {
+        print_checks(world);
         return true;
     }
     if (line_is(&line, "reads", 1)) {

@@ -60,6 +60,7 @@
  *     tear n2 k                 make the storage block that holds k unreadable
  *     sync n2 50                set the duration of a sync (default 2)
  *     scan n2 50 | read n2 50   set the duration of a range scan or of a record read
+ *     hang n2 8000              let the disk finish nothing for this time
  *     free n2 0                 set the free disk space in MB
  *     stall n2                  report a write stall
  *
@@ -78,6 +79,7 @@
  *     hide connections          print no log lines about members that connect or go down
  *                               (`show` and `hide` take any list of these words)
  *     disk                      print the contents of every disk
+ *     checks                    print what each running node answers to /readyz and /restartz
  *     flushed                   print the strings that `ringfort undo-flush` would restore
  *     reads                     print the number of disk reads since the last `reads`
  *     evictions                 print the evictions since the last `evictions`, what they have

@@ -524,6 +524,7 @@ static void stats_run(struct sim *sim, struct sim_event *event)
         bool is_slow = sim->now_ns < node->disk_slow_until_ns;
         stats.storage.write_stopped = is_slow && node->disk_slow_factor > 64;
         stats.storage.write_delayed_rate = is_slow && node->disk_slow_factor > 8 ? 1 << 20 : 0;
+        stats.disk_wait_ms = sim->now_ns < node->syncs_hang_until_ns ? 1000 : 0;
         struct event tick = {.type = EVENT_STATS, .stats = &stats};
         sim_after(sim, event, 1000000000);
         node_deliver(sim, node->index, &tick);

@@ -132,6 +132,60 @@ START_TEST(both_sides_of_a_split_find_all_that_they_have_lost)
 }
 END_TEST
 
+static const struct view_member *holder_as_seen_by(unsigned index)
+{
+    return &view_cache_get(&core(index)->view)->members[holder];
+}
+
+START_TEST(all_members_learn_of_a_cut_between_partners_and_of_its_end)
+{
+    start(NODES, 1);
+    uint16_t partner = core(0)->topology.latest.partitions[0].new.members[1];
+    sides[0] = 1ULL << holder;
+    sides[1] = 1ULL << partner;
+    run_ms(7500);
+    for (unsigned i = 0; i < NODES; i++) {
+        ck_assert(view_member_misses(holder_as_seen_by(i), partner) == (i != partner));
+        ck_assert_int_eq(holder_as_seen_by(i)->verdict.state, RUMOR_ALIVE);
+    }
+    sides[0] = sides[1] = 0;
+    cluster_heal(&cluster, holder, partner);
+    run_ms(1200);
+    for (unsigned i = 0; i < NODES; i++) {
+        ck_assert(holder_as_seen_by(i)->has_health);
+        ck_assert_uint_eq(holder_as_seen_by(i)->unreached_count, 0);
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(a_dead_partner_is_reported_only_to_partners)
+{
+    start(NODES, 1);
+    const uint16_t *replicas = core(holder)->topology.latest.partitions[0].new.members;
+    uint64_t news_ns = core(holder)->heartbeat.news_ns;
+    uint16_t dead = MAX(replicas[1], replicas[2]); /* Not the Sentinel master, which is news. */
+    cluster_kill(&cluster, dead, false /* power */);
+    run_ms(8000);
+    ck_assert(view_member_misses(holder_as_seen_by(MIN(replicas[1], replicas[2])), dead));
+    ck_assert(!view_member_misses(holder_as_seen_by(other), dead));
+    ck_assert_uint_eq(core(holder)->heartbeat.news_ns, news_ns);
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(a_report_cannot_name_an_unknown_member)
+{
+    start(6, 1);
+    const uint16_t named[] = {UINT16_MAX, holder, other, 6};
+    member_health_on_report(&core(other)->health, holder,
+                            &(struct control_health){.unreached = named, .unreached_count = 4});
+    ck_assert_uint_eq(holder_as_seen_by(other)->unreached_count, 1);
+    ck_assert(view_member_misses(holder_as_seen_by(other), other));
+    cluster_release(&cluster);
+}
+END_TEST
+
 START_TEST(quiet_members_stay_alive_without_udp)
 {
     start(NODES, 1);
@@ -262,6 +316,8 @@ UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
           links_are_watched_once_they_are_used, a_write_survives_the_silent_cut_of_a_quiet_link,
           both_sides_of_a_split_find_all_that_they_have_lost, quiet_members_stay_alive_without_udp,
           a_new_member_is_not_suspected_before_it_has_started,
+          all_members_learn_of_a_cut_between_partners_and_of_its_end,
+          a_dead_partner_is_reported_only_to_partners, a_report_cannot_name_an_unknown_member,
           a_commit_is_known_beyond_the_partners_within_a_second,
           a_jump_of_all_clocks_leaves_none_skewed,
           a_lost_message_is_passed_over_in_time_and_then_forgotten,

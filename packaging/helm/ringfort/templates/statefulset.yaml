@@ -121,7 +121,7 @@ spec:
             httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
-          # An update can delete a pod while another one is down. The node then keeps running until all replicas are back.
+          # An update can delete a pod while another one is down. The node then keeps running until the other replicas can serve without it.
           lifecycle:
             preStop:
               exec:

@@ -1,0 +1,233 @@
+#include "node/cluster/member_health.h"
+
+#include "base/mutant.h"
+#include "quorum/membership.h"
+
+#include <string.h>
+
+enum {
+    LATE_MS = 1000,
+    HUNG_SAMPLES = 3,    /* One late sample can be the result of a pause of the process. */
+    SAMPLE_GAP_MS = 900, /* Under heavy writes, the shell sends additional statistics. */
+    RECOVERY_MS = 3000,
+    LASTING_MS = 5000, /* Gossip suspects a member that has died within this time. */
+};
+
+void member_health_release(struct member_health *health)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(health->reports); i++) {
+        mem_free(health->reports[i].unreached);
+    }
+    mem_free(health->lasting.unreached);
+}
+
+/* Make `stored` a copy of `report`. Return true if that changes it. */
+static bool store(struct health_report *stored, struct health_report report)
+{
+    size_t size = report.unreached_count * sizeof(report.unreached[0]);
+
+    if (stored->is_known == report.is_known && stored->disk_is_slow == report.disk_is_slow &&
+        stored->disk_hangs == report.disk_hangs &&
+        stored->unreached_count == report.unreached_count &&
+        (size == 0 || memcmp(stored->unreached, report.unreached, size) == 0)) {
+        return false;
+    }
+    mem_free(stored->unreached);
+    *stored = report;
+    stored->unreached = size > 0 ? memcpy(mem_alloc(size), report.unreached, size) : NULL;
+    return true;
+}
+
+static bool is_partner(const struct member_health *health, uint16_t member)
+{
+    return member != health->members->self && !member_table_has_left(health->members, member) &&
+           quorum_is_partner(health->env->quorum, member);
+}
+
+/* -- This node's disk. */
+
+static bool disk_hangs(const struct member_health *health)
+{
+    return health->late_count == HUNG_SAMPLES;
+}
+
+static void judge_disk(struct member_health *health, bool is_late)
+{
+    struct node_env *env = health->env;
+    uint64_t since_ms = node_env_since_ms(env, health->late_ns);
+    bool has_hung = disk_hangs(health);
+
+    if (is_late && since_ms >= SAMPLE_GAP_MS) {
+        health->late_count = MIN(health->late_count + 1, (unsigned)HUNG_SAMPLES);
+        health->late_ns = env->now.ns;
+    } else if (since_ms >= RECOVERY_MS) {
+        health->late_count = 0;
+    }
+    if (disk_hangs(health) == has_hung) {
+        return;
+    }
+    node_env_mark(env, DIRTY_VIEW);
+    if (has_hung) {
+        node_env_log_change(env, LOG_INFO, "the disk of this node responds again");
+    } else {
+        node_env_log_change(env, LOG_WARNING,
+                            "the disk of this node hangs: a sync or read has not finished after "
+                            "%llu ms; check the disk (dmesg, iostat)",
+                            (unsigned long long)env->shell.disk_wait_ms);
+    }
+}
+
+/* A slow disk may be about to hang too, so it is no reason to withdraw. It is no reason to return
+ * either, because that would move the clients back and forth. */
+static bool can_take_clients(const struct member_health *health, uint16_t member)
+{
+    const struct member_table *members = health->members;
+    const struct link_peer *peer = &health->links->peers[member];
+    const struct health_report *report = &health->reports[member];
+    bool is_no_better = health->is_withdrawn ? report->disk_hangs : report->disk_is_slow;
+
+    if (!peer->live || peer->status.rebuilding || peer->status.stopping ||
+        (is_no_better && !MUTANT(all_hung_nodes_withdraw))) {
+        return false;
+    }
+    /* The clients of a regional database must stay in their region. */
+    return !options_any_regional(&health->env->options) ||
+           region_is_same(members->items[member].ring.rack,
+                          members->items[members->self].ring.rack);
+}
+
+static bool has_better_partner(const struct member_health *health)
+{
+    for (uint16_t i = 0; i < health->members->count; i++) {
+        if (is_partner(health, i) && can_take_clients(health, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void member_health_on_stats(struct member_health *health)
+{
+    struct node_env *env = health->env;
+    bool is_late = env->shell.disk_wait_ms >= LATE_MS;
+
+    if (env->state != NODE_SERVING) {
+        return;
+    }
+    judge_disk(health, is_late);
+    /* If all disks recover together, the last node to notice must not withdraw. */
+    bool withdraws =
+        disk_hangs(health) && (is_late || health->is_withdrawn) && has_better_partner(health);
+    if (withdraws == health->is_withdrawn) {
+        return;
+    }
+    health->is_withdrawn = withdraws;
+    quorum_set_withdrawn(env->quorum, health->members->self, withdraws);
+    node_env_mark(env, DIRTY_VIEW | DIRTY_HEARTBEAT);
+    if (withdraws) {
+        node_env_log_change(env, LOG_WARNING,
+                            "this node passes its requests on, and accepts no traffic until its "
+                            "disk responds");
+    } else {
+        node_env_log_change(env, LOG_INFO, "this node accepts traffic again%s",
+                            disk_hangs(health) ? ", because no partner has a working disk" : "");
+    }
+}
+
+/* -- Reports. */
+
+/* Return true if a member that this node cannot reach has long been alive for the others. */
+static bool is_loss_lasting(const struct member_health *health, uint16_t member)
+{
+    struct verdict verdict = {.is_known = false};
+
+    liveness_describe(health->liveness, member, &verdict);
+    return verdict.is_known && verdict.state == RUMOR_ALIVE && verdict.since_ms >= LASTING_MS &&
+           node_env_since_ms(health->env, health->links->peers[member].changed_ns) >= LASTING_MS;
+}
+
+struct health_news member_health_update(struct member_health *health)
+{
+    uint16_t all[CONFIGURATION_MEMBERS_MAX], lost[CONFIGURATION_MEMBERS_MAX];
+    bool hangs = disk_hangs(health);
+    struct health_report own = {
+        .disk_is_slow = health->late_count > 0, .disk_hangs = hangs, .unreached = all};
+    struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
+    struct health_news news;
+
+    for (uint16_t i = 0; i < health->members->count; i++) {
+        if (link_is_up(health->links, i) || !is_partner(health, i) ||
+            MUTANT(cut_link_not_reported)) {
+            continue;
+        }
+        all[own.unreached_count++] = i;
+        if (is_loss_lasting(health, i)) {
+            lost[lasting.unreached_count++] = i;
+        }
+    }
+    news.for_partners = store(&health->reports[health->members->self], own);
+    news.for_others = store(&health->lasting, lasting);
+    if (news.for_partners) {
+        node_env_mark(health->env, DIRTY_VIEW);
+    }
+    return news;
+}
+
+struct control_health member_health_report_to(const struct member_health *health, uint16_t member)
+{
+    const struct health_report *report =
+        is_partner(health, member) ? &health->reports[health->members->self] : &health->lasting;
+
+    return (struct control_health){.disk_is_slow = report->disk_is_slow,
+                                   .disk_hangs = report->disk_hangs,
+                                   .unreached = report->unreached,
+                                   .unreached_count = report->unreached_count};
+}
+
+void member_health_on_report(struct member_health *health, uint16_t member,
+                             const struct control_health *report)
+{
+    const struct member_table *members = health->members;
+    uint16_t unreached[CONFIGURATION_MEMBERS_MAX];
+    struct health_report checked = {.is_known = report != NULL, .unreached = unreached};
+
+    if (report != NULL) {
+        checked.disk_is_slow = report->disk_is_slow || report->disk_hangs;
+        checked.disk_hangs = report->disk_hangs;
+        for (uint32_t i = 0; i < report->unreached_count; i++) {
+            if (report->unreached[i] < members->count && report->unreached[i] != member) {
+                unreached[checked.unreached_count++] = report->unreached[i];
+            }
+        }
+        if (report->disk_hangs != health->reports[member].disk_hangs) {
+            node_env_log_change(health->env, report->disk_hangs ? LOG_WARNING : LOG_INFO,
+                                "the disk of %s %s", member_table_name(members, member),
+                                report->disk_hangs ? "hangs" : "responds again");
+        }
+    }
+    if (store(&health->reports[member], checked)) {
+        node_env_mark(health->env, DIRTY_VIEW);
+    }
+}
+
+void member_health_describe(const struct member_health *health, uint16_t member,
+                            struct view_member *out)
+{
+    static const struct health_report NONE;
+    const struct health_report *report =
+        link_is_up(health->links, member) ? &health->reports[member] : &NONE;
+
+    out->unreached = report->unreached;
+    out->unreached_count = report->unreached_count;
+    if (member == health->members->self) { /* A single node has no tick, and so no report. */
+        out->has_health = true;
+        out->disk_is_slow = health->late_count > 0;
+        out->disk_hangs = disk_hangs(health);
+        out->is_withdrawn = health->is_withdrawn;
+    } else {
+        out->has_health = report->is_known;
+        out->disk_is_slow = report->disk_is_slow;
+        out->disk_hangs = report->disk_hangs;
+        out->is_withdrawn = health->links->peers[member].status.is_withdrawn;
+    }
+}

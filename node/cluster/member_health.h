@@ -1,0 +1,64 @@
+/* node/cluster/member_health.h - whether each member's disk responds, and which of its partners it
+ * cannot reach.
+ *
+ * A member can answer every PING and still be of no use to a quorum. Each member therefore reports
+ * on itself in its PINGs. A report never changes whether any member is live.
+ *
+ * Once a second, the shell says for how long its oldest disk operation has been running. A sample
+ * of a second or more is late:
+ *
+ *              a late sample            two more late samples
+ *     prompt -----------------> slow --------------------------> hung
+ *        ^                        |                                |
+ *        +------------------------+--- none for three seconds -----+
+ *
+ * A node whose disk hangs *withdraws*: it passes its requests on, and no node sends clients to it.
+ * It does so only while a partner has a better disk, so some node always keeps the clients.
+ *
+ * Partners get every change at once. The other members get only what lasts: a hung disk, and the
+ * loss of a partner that is alive according to gossip. The death of a member therefore does not
+ * make each of its partners ping the whole cluster. */
+#pragma once
+
+#include "node/cluster/liveness.h"
+#include "node/peer/control.h"
+
+/* The caller sets the pointers to modules and zeroes the rest. */
+struct member_health {
+    struct node_env *env;
+    const struct member_table *members;
+    const struct links *links;
+    const struct liveness *liveness;
+
+    unsigned late_count; /* The late samples since the disk was last prompt. */
+    uint64_t late_ns;    /* The time of the last one. */
+    bool is_withdrawn;
+    struct health_report {
+        bool is_known, disk_is_slow, disk_hangs;
+        uint16_t unreached_count;
+        uint16_t *unreached;              /* Owned. */
+    } reports[CONFIGURATION_MEMBERS_MAX]; /* This node's own entry is what its partners get. */
+    struct health_report lasting;         /* What the other members get. */
+};
+
+/* Who needs a PING, because this node's report to them has changed. */
+struct health_news {
+    bool for_partners, for_others;
+};
+
+/* Free the reports. */
+void member_health_release(struct member_health *health);
+/* Judge this node's disk by new shell statistics, and withdraw or return if that is due. */
+void member_health_on_stats(struct member_health *health);
+/* Bring this node's reports up to date. Call this function at each tick. */
+struct health_news member_health_update(struct member_health *health);
+/* Return this node's report to `member`. Its list is borrowed until the next update. */
+struct control_health member_health_report_to(const struct member_health *health, uint16_t member);
+/* Store a copy of a member's report, without any index that names no other member. NULL discards
+ * the report, for a member that sends none or whose connection has closed. */
+void member_health_on_report(struct member_health *health, uint16_t member,
+                             const struct control_health *report);
+/* Set the fields of `out` that describe the health of a member, which may be this node. The list is
+ * borrowed until DIRTY_VIEW is next set. */
+void member_health_describe(const struct member_health *health, uint16_t member,
+                            struct view_member *out);

@@ -1,0 +1,70 @@
+#!/usr/bin/python3 -B
+"""Tests that an idle node notices a disk that hangs, gives up its clients, and returns.
+
+    hung_disk.py RINGFORT STALL_LIBRARY
+
+The first of three nodes runs with tests/bench/stall.c.
+"""
+
+import json
+import os
+import pathlib
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check_equal, main, read_text, run, run_claims, served, wait_until
+
+
+def status(node):
+    with node.connect() as connection:
+        return json.loads(connection.call("RF.STATUS", "JSON"))
+
+
+def wait_healthy(cluster):
+    for index in range(3):
+        wait_until(lambda: status(cluster[index])["safe_to_restart"], f"n{index + 1} is safe to restart")
+
+
+def an_idle_node_notices_the_hang(cluster, stall_file):
+    stall_file.touch()
+    wait_until(lambda: not status(cluster[0])["accepts_traffic"], "n1 accepts no traffic")
+    wait_until(lambda: "the disk of this node hangs" in read_text(cluster[0].log), "n1 logs the reason")
+    wait_until(lambda: "disk_hung" in [alert["kind"] for alert in status(cluster[1])["alerts"]], "n2 has the alert")
+
+
+def only_that_node_may_restart(cluster, _):
+    wait_until(lambda: "n1 cannot store" in status(cluster[1])["not_safe_to_restart"], "n2 names n1")
+    wait_until(lambda: status(cluster[0])["safe_to_restart"], "n1 is safe to restart")
+
+
+def the_node_passes_its_requests_on(cluster, _):
+    with cluster[0].connect(60) as hung, cluster[1].connect(60) as other:
+        check_equal(served(other, "INCR", "key"), 1, "a write through n2")
+        check_equal(served(hung, "GET", "key"), b"1", "a read through n1")
+        check_equal(served(hung, "INCR", "key"), 2, "a transaction through n1")
+
+
+def the_node_returns_by_itself(cluster, stall_file):
+    stall_file.unlink()
+    wait_until(lambda: status(cluster[0])["accepts_traffic"], "n1 accepts traffic")
+    wait_healthy(cluster)
+
+
+def body():
+    given = arguments("stall")
+    first = re.findall(r"=> (\S*libasan\.so\S*)", run(["ldd", given.ringfort]))  # libasan must be preloaded first.
+    with Cluster(given.ringfort, 3, {"partitions": 16, "request-timeout-ms": 20000}) as cluster:
+        stall_file = pathlib.Path(cluster.root, "stall")
+        node = cluster[0]
+        node.terminate()
+        node.launch(["env", f"RINGFORT_STALL_FILE={stall_file}", f"LD_PRELOAD={' '.join([*first, given.stall])}",
+                     *wait_until(node.start_command, "the demo prints the command of n1")])
+        node.wait_serving()
+        wait_healthy(cluster)
+        run_claims([an_idle_node_notices_the_hang, only_that_node_may_restart, the_node_passes_its_requests_on,
+                    the_node_returns_by_itself], cluster, stall_file)
+
+
+if __name__ == "__main__":
+    main(body)
