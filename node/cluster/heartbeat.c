@@ -165,25 +165,12 @@ static void take_turn(struct heartbeat *heartbeat)
     }
 }
 
-static void ping_partners(struct heartbeat *heartbeat)
-{
-    for (uint16_t i = 0; i < heartbeat->members->count; i++) {
-        struct connection *connection = heartbeat->links->peers[i].connection;
-        if (connection != NULL && quorum_is_partner(heartbeat->env->quorum, i)) {
-            heartbeat_ping(heartbeat, connection);
-        }
-    }
-}
-
 void heartbeat_on_tick(struct heartbeat *heartbeat)
 {
     bool has_new_doubt = update_doubts(heartbeat);
-    struct health_news news = member_health_update(heartbeat->health);
+    bool has_new_health = member_health_update(heartbeat->health);
 
-    if (news.for_partners) {
-        ping_partners(heartbeat);
-    }
-    if (update_state(heartbeat) || has_new_doubt || news.for_others) {
+    if (update_state(heartbeat) || has_new_doubt || has_new_health) {
         heartbeat->news_ns = heartbeat->env->now.ns;
     }
     take_turn(heartbeat);

@@ -146,14 +146,13 @@ static bool is_loss_lasting(const struct member_health *health, uint16_t member)
            node_env_since_ms(health->env, health->links->peers[member].changed_ns) >= LASTING_MS;
 }
 
-struct health_news member_health_update(struct member_health *health)
+bool member_health_update(struct member_health *health)
 {
     uint16_t all[CONFIGURATION_MEMBERS_MAX], lost[CONFIGURATION_MEMBERS_MAX];
     bool hangs = disk_hangs(health);
     struct health_report own = {
         .disk_is_slow = health->late_count > 0, .disk_hangs = hangs, .unreached = all};
     struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
-    struct health_news news;
 
     for (uint16_t i = 0; i < health->members->count; i++) {
         if (link_is_up(health->links, i) || !is_partner(health, i) ||
@@ -165,23 +164,29 @@ struct health_news member_health_update(struct member_health *health)
             lost[lasting.unreached_count++] = i;
         }
     }
-    news.for_partners = store(&health->reports[health->members->self], own);
-    news.for_others = store(&health->lasting, lasting);
-    if (news.for_partners) {
+    if (store(&health->reports[health->members->self], own)) {
         node_env_mark(health->env, DIRTY_VIEW);
     }
-    return news;
+    return store(&health->lasting, lasting);
 }
 
 struct control_health member_health_report_to(const struct member_health *health, uint16_t member)
 {
     const struct health_report *report =
         is_partner(health, member) ? &health->reports[health->members->self] : &health->lasting;
+    uint16_t *unreached = ARENA_ARRAY(&health->env->step, uint16_t, report->unreached_count);
+    uint32_t count = 0;
 
+    /* A link may have come up since the last tick, as has that of a connection's first PING. */
+    for (unsigned i = 0; i < report->unreached_count; i++) {
+        if (!link_is_up(health->links, report->unreached[i])) {
+            unreached[count++] = report->unreached[i];
+        }
+    }
     return (struct control_health){.disk_is_slow = report->disk_is_slow,
                                    .disk_hangs = report->disk_hangs,
-                                   .unreached = report->unreached,
-                                   .unreached_count = report->unreached_count};
+                                   .unreached = unreached,
+                                   .unreached_count = count};
 }
 
 void member_health_on_report(struct member_health *health, uint16_t member,

@@ -15,9 +15,9 @@
  * A node whose disk hangs *withdraws*: it passes its requests on, and no node sends clients to it.
  * It does so only while a partner has a better disk, so some node always keeps the clients.
  *
- * Partners get every change at once. The other members get only what lasts: a hung disk, and the
- * loss of a partner that is alive according to gossip. The death of a member therefore does not
- * make each of its partners ping the whole cluster. */
+ * Partners get every change within a second. The other members get only what lasts: a hung disk,
+ * and the loss of a partner that is alive according to gossip. The death of a member therefore does
+ * not make each of its partners ping the whole cluster. */
 #pragma once
 
 #include "node/cluster/liveness.h"
@@ -41,18 +41,14 @@ struct member_health {
     struct health_report lasting;         /* What the other members get. */
 };
 
-/* Who needs a PING, because this node's report to them has changed. */
-struct health_news {
-    bool for_partners, for_others;
-};
-
 /* Free the reports. */
 void member_health_release(struct member_health *health);
 /* Judge this node's disk by new shell statistics, and withdraw or return if that is due. */
 void member_health_on_stats(struct member_health *health);
-/* Bring this node's reports up to date. Call this function at each tick. */
-struct health_news member_health_update(struct member_health *health);
-/* Return this node's report to `member`. Its list is borrowed until the next update. */
+/* Bring this node's reports up to date. Call this function at each tick. Return true if the members
+ * that are not partners need a PING, because their report has changed. */
+bool member_health_update(struct member_health *health);
+/* Return this node's report to `member`. Its list is valid until the step ends. */
 struct control_health member_health_report_to(const struct member_health *health, uint16_t member);
 /* Store a copy of a member's report, without any index that names no other member. NULL discards
  * the report, for a member that sends none or whose connection has closed. */
