@@ -178,8 +178,8 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
                            budget - MIN(stats->storage.cache_bytes, budget - budget / 8));
     clients_on_stats(node->clients, node->env.now);
     capacity_on_stats(&node->capacity);
-    disk_space_on_stats(&node->disk_space);
     member_health_on_stats(&node->health);
+    disk_space_on_stats(&node->disk_space, member_health_stops_writes(&node->health));
     startup_report_gaps(node);
     if (stats->storage.has_corrupt_file && node->env.state == NODE_SERVING) {
         quorum_on_corrupt_file(node->env.quorum, node->env.now);

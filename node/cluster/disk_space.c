@@ -80,10 +80,9 @@ static void update_stall(struct disk_space_monitor *disk, enum disk_space level)
         node_env_log(disk->env, stall == WRITE_STALL_NONE ? LOG_INFO : LOG_WARNING, "%s",
                      MESSAGES[stall]);
     }
-    quorum_set_write_stall(disk->env->quorum, stall);
 }
 
-void disk_space_on_stats(struct disk_space_monitor *disk)
+void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes)
 {
     struct node_env *env = disk->env;
     struct links *links = disk->links;
@@ -92,6 +91,7 @@ void disk_space_on_stats(struct disk_space_monitor *disk)
 
     quorum_set_disk_free(env->quorum, env->now, env->shell.disk_free_bytes);
     update_stall(disk, MAX(level, disk->level));
+    quorum_set_write_stall(env->quorum, stops_writes ? WRITE_STALL_STOPPED : disk->stall);
     if (level == DISK_SPACE_LOW && disk->level == DISK_SPACE_OK &&
         quorum_expects_space(env->quorum)) {
         return; /* The writers of caches wait, and the writes in flight must not fail. */

@@ -34,8 +34,9 @@ enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
  * equally. Pure. */
 enum write_stall disk_space_stall(const struct storage_stats *storage, enum disk_space level,
                                   uint64_t free_bytes, const struct options *options);
-/* Update the level and the write stall from new shell statistics, and notify the peers. */
-void disk_space_on_stats(struct disk_space_monitor *disk);
+/* Update the level and the write stall from new shell statistics, and notify the peers. With
+ * `stops_writes`, the replicas of this node take no writes, whatever the state of compaction. */
+void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes);
 /* Pass a member's reported level to the quorum layer, and log if it differs from `previous`. */
 void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum disk_space previous);
 /* Return the level of a member, which may be this node. */

@@ -134,6 +134,11 @@ void member_health_on_stats(struct member_health *health)
     }
 }
 
+bool member_health_stops_writes(const struct member_health *health)
+{
+    return health->is_withdrawn && health->env->shell.disk_wait_ms >= LATE_MS;
+}
+
 /* -- Reports. */
 
 /* Return true if a member that this node cannot reach has long been alive for the others. */

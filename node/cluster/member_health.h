@@ -45,6 +45,9 @@ struct member_health {
 void member_health_release(struct member_health *health);
 /* Judge this node's disk by new shell statistics, and withdraw or return if that is due. */
 void member_health_on_stats(struct member_health *health);
+/* Return true if this node has withdrawn, and its disk has not responded yet. Further writes would
+ * fill the memtables, which cannot be flushed, and would then block the event loop. */
+bool member_health_stops_writes(const struct member_health *health);
 /* Bring this node's reports up to date. Call this function at each tick. Return true if the members
  * that are not partners need a PING, because their report has changed. */
 bool member_health_update(struct member_health *health);

@@ -646,13 +646,16 @@ static void on_second(uv_timer_t *handle)
     if (stats.disk_free_bytes != UINT64_MAX) {
         ballast_ensure(server->options, stats.disk_free_bytes);
     }
-    datadir_tick(&server->datadir, stats.disk_free_bytes, node_shrinkage(server->node),
-                 node_feature_level(server->node));
+    stats.disk_wait_ms = disk_watch(&server->disk);
+    /* Some maintenance syncs files in this thread, and would hang together with the disk. */
+    if (stats.disk_wait_ms < DISK_SLOW_MS) {
+        datadir_tick(&server->datadir, stats.disk_free_bytes, node_shrinkage(server->node),
+                     node_feature_level(server->node));
+    }
     stats.compaction = server->datadir.compactor.report;
     disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);
     stats.syncs = stats.storage.syncs;
-    stats.disk_wait_ms = disk_watch(&server->disk);
     stats.fsyncs = disk_fsyncs(&server->disk);
     stats.traces_written = server->traces.written_count;
     stats.traces_dropped = server->traces.dropped_count;

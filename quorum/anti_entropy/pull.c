@@ -122,7 +122,7 @@ static bool may_pull(struct anti_entropy *anti_entropy)
     struct env *env = anti_entropy->env;
     uint64_t retry_ns;
 
-    if (!disk_space_here(env, false)) {
+    if (!disk_space_here(env, false) || env->members[env->options.self].is_withdrawn) {
         return false;
     }
     if (!is_paced(anti_entropy) || throttle_permits(env, &anti_entropy->stream, &retry_ns)) {

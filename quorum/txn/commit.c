@@ -968,8 +968,10 @@ static enum outcome plan(struct transaction *txn)
     struct txn_protocol *protocol = txn->protocol;
     struct env *env = protocol->env;
     struct attempt_header *header = &txn->header;
+    /* A node that has withdrawn refuses its own vote, and commits with those of the others. */
+    bool is_stalled = write_stall_refuses(env) && !env->members[env->options.self].is_withdrawn;
 
-    if (env->now.ns >= env->drain_ns || (!header->only_reads && write_stall_refuses(env))) {
+    if (env->now.ns >= env->drain_ns || (!header->only_reads && is_stalled)) {
         return OUTCOME_BUSY;
     }
     txn->groups = ARENA_ARRAY(&txn->arena, uint16_t, txn->count);

@@ -350,6 +350,7 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
     uint64_t sequence;
 
     if (!rounds_can_run(protocol->rounds, partition_of_key(protocol->env, key)) ||
+        protocol->env->members[protocol->env->options.self].is_withdrawn ||
         locks_find(&layer->locks, &filter) != NULL ||
         !store_peek_for(&layer->store, key, LOAD_METADATA, &object, &sequence)) {
         start(protocol, key, false /* wants_latest */, NO_RANGE, deadline_ns, waiter);

@@ -45,6 +45,14 @@ def the_node_passes_its_requests_on(cluster, _):
         check_equal(served(hung, "INCR", "key"), 2, "a transaction through n1")
 
 
+def large_writes_do_not_block_the_node(cluster, _):
+    """The values would fill all write buffers, and make the store enable blob files, which needs a sync."""
+    with cluster[0].connect(60) as hung:
+        for index in range(32):
+            served(hung, "SET", f"large{index}", os.urandom(500_000))
+        check_equal(served(hung, "STRLEN", "large0"), 500_000, "a large value")
+
+
 def the_node_returns_by_itself(cluster, stall_file):
     stall_file.unlink()
     wait_until(lambda: status(cluster[0])["accepts_traffic"], "n1 accepts traffic")
@@ -54,7 +62,7 @@ def the_node_returns_by_itself(cluster, stall_file):
 def body():
     given = arguments("stall")
     first = re.findall(r"=> (\S*libasan\.so\S*)", run(["ldd", given.ringfort]))  # libasan must be preloaded first.
-    with Cluster(given.ringfort, 3, {"partitions": 16, "request-timeout-ms": 20000}) as cluster:
+    with Cluster(given.ringfort, 3, {"partitions": 16, "write-buffer-bytes": "4mb"}, long_timeout=True) as cluster:
         stall_file = pathlib.Path(cluster.root, "stall")
         node = cluster[0]
         node.terminate()
@@ -63,7 +71,7 @@ def body():
         node.wait_serving()
         wait_healthy(cluster)
         run_claims([an_idle_node_notices_the_hang, only_that_node_may_restart, the_node_passes_its_requests_on,
-                    the_node_returns_by_itself], cluster, stall_file)
+                    large_writes_do_not_block_the_node, the_node_returns_by_itself], cluster, stall_file)
 
 
 if __name__ == "__main__":
