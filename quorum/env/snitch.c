@@ -42,8 +42,12 @@ uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_
 {
     int self = env->replicas[partition].self;
     uint32_t others = among & ~(self >= 0 ? 1U << self : 0);
+    uint32_t withdrawn = 0;
 
-    return slow_at(env, partition, others, LATENCY_READ) |
+    for (unsigned i = 0; i < env->replicas[partition].count; i++) {
+        withdrawn |= (uint32_t)env->members[env->replicas[partition].members[i]].is_withdrawn << i;
+    }
+    return (others & withdrawn) | slow_at(env, partition, others, LATENCY_READ) |
            slow_at(env, partition, others, LATENCY_ACK);
 }
 
