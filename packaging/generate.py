@@ -86,7 +86,7 @@ class Program:
         if "--KEY VALUE" in subcommand.usage:
             flags |= {f"--{option.key}" for option in self.options}
         if "-h" in flags:
-            flags |= {flag.split()[0] for flag, _, _ in self.connection_flags}
+            flags |= {"--host", "--port", *(flag.split()[0] for flag, _, _ in self.connection_flags)}
         return sorted(flags)
 
     def words_after(self):
@@ -129,7 +129,8 @@ def ringfort_page(program):
         "DESCRIPTION": [roff("Ringfort shards and replicates keys over a cluster of equal nodes. One program runs a node "
                              "and administers the cluster. Applications connect with any Redis client.")],
         "SUBCOMMANDS": [item(f"ringfort {each.usage}", each.summary, *each.paragraphs) for each in program.subcommands],
-        "CONNECTION OPTIONS": [roff("Every subcommand that connects to a node takes these flags."),
+        "CONNECTION OPTIONS": [roff("Every subcommand that connects to a node takes these flags. `--host` and `--port` are "
+                                    "the long forms of `-h` and `-p`."),
                                *(item(flag, f"{text} Environment variable: `{variable}`.")
                                  for flag, variable, text in program.connection_flags)],
         "CONFIGURATION": [roff("Set an option as `key = value` in the configuration file, or as `--key value`. Sizes take "

@@ -95,8 +95,9 @@ static bool set_value(const char *subcommand, const struct flag *flag, const cha
     }
     if (flag->text != NULL) {
         *flag->text = value;
-        return (strcmp(flag->name, "-h") != 0 && strcmp(flag->name, "--nodes") != 0) ||
-               check_no_credentials(subcommand, value);
+        bool is_address = strcmp(flag->name, "-h") == 0 || strcmp(flag->name, "--host") == 0 ||
+                          strcmp(flag->name, "--nodes") == 0;
+        return !is_address || check_no_credentials(subcommand, value);
     }
     char *end;
     double number = strtod(value, &end);

@@ -60,6 +60,8 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
     uint64_t port = 0;
     const struct flag flags[] = {
         {"-h", .text = &target->host},
+        {"--host", .text = &target->host},
+        {"--port", .integer = &port, .min = 1, .max = UINT16_MAX},
         {"-p", .integer = &port, .min = 1, .max = UINT16_MAX},
         {"--cluster", .text = &options->cluster_name},
         {"--user", .text = &options->user},
@@ -75,8 +77,8 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
 
     *target =
         (struct target){.subcommand = syntax->subcommand, .options = options_from_environment()};
-    /* A subcommand that runs nodes has no -h and -p. */
-    if (!flags_parse(syntax, syntax->takes_node_options ? flags + 2 : flags, count, arguments)) {
+    /* A subcommand that runs nodes has no flags for the host and the port. */
+    if (!flags_parse(syntax, syntax->takes_node_options ? flags + 4 : flags, count, arguments)) {
         return false;
     }
     if (options->tls.key_file != NULL && options->tls.cert_file == NULL) {

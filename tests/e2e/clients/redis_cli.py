@@ -228,7 +228,8 @@ def an_operator_can_connect_at_the_client_limit(cluster):
         check_equal(first.call("CONFIG", "SET", "max-clients", "1"), "OK", "CONFIG SET")
         with node.connect() as second:
             check_equal(second.read(), "ERR max number of clients reached", "what one client too many reads")
-        check("state:serving" in run([cluster.binary, "status", "-p", str(node.port)]), "ringfort status answers")
+        check("state:serving" in run([cluster.binary, "status", "--host", "127.0.0.1", "--port", str(node.port)]),
+              "ringfort status answers")
         check_equal(first.call("CONFIG", "SET", "max-clients", before), "OK", "CONFIG SET")
 
 

@@ -211,7 +211,8 @@ def no_credentials_are_printed(cluster, *_):
                   ["restore", "rclone::nothing,secret_access_key=hunter2:b"], ["restore", "s3://bucket"], ["import", "redis:/u:hunter2@h"],
                   ["restore", "https://KEY:hunter2/b"], ["restore", "--key-file", "AGE-SECRET-KEY-1hunter2", "b"],
                   ["import", "-p", str(cluster[0].port), "redis://localhost?password=hunter2"], ["restore", "--at", "s3://KEY:hunter2@b", "b"],
-                  ["status", "-h", "redis://u:hunter2@h"], ["join", "redis://u:hunter2@h"], ["export", "s3://KEY:hunter2@b/dump.rdb"]):
+                  ["status", "-h", "redis://u:hunter2@h"], ["status", "--host", "redis://u:hunter2@h"],
+                  ["join", "redis://u:hunter2@h"], ["export", "s3://KEY:hunter2@b/dump.rdb"]):
         status, output = exit_of([cluster.binary, *words], 120)
         check(status in (1, 2) and "hunter2" not in output, output)
 
