@@ -125,6 +125,11 @@ const struct dataset_totals *quorum_dataset(struct quorum *quorum)
     return dataset_totals(&quorum->dataset);
 }
 
+uint64_t quorum_partition_bytes(struct quorum *quorum, uint16_t partition)
+{
+    return dataset_partition_bytes(&quorum->dataset, partition);
+}
+
 struct unconfirmed quorum_region_lag(const struct quorum *quorum, uint16_t member)
 {
     return member < quorum->env.options.members_count

@@ -32,6 +32,8 @@ void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out);
 /* Return the keys and the logical size of each database over the whole cluster, borrowed until the
  * next call of the quorum. The figures of other nodes' partitions can be a moment old. */
 const struct dataset_totals *quorum_dataset(struct quorum *quorum);
+/* Return the logical size in bytes of any partition of the cluster, from the same figures. */
+uint64_t quorum_partition_bytes(struct quorum *quorum, uint16_t partition);
 /* Return the state of a partition. Only replicas exchange their state, so for a partition that
  * this node does not store, `rebuilding` says by member index which members are catching up. */
 struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,

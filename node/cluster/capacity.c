@@ -171,14 +171,55 @@ void capacity_on_stats(struct capacity *capacity)
     capacity->fit = fit;
 }
 
-void capacity_on_report(struct capacity *capacity, uint16_t member, uint64_t used_mb,
-                        uint64_t available_mb)
+struct capacity_disk capacity_disk_of(const struct capacity *capacity, uint16_t member)
+{
+    if (member == capacity->members->self) {
+        return (struct capacity_disk){capacity_used_bytes(capacity),
+                                      capacity->env->shell.disk_free_bytes};
+    }
+    if (!link_is_up(capacity->links, member) || !capacity->reports[member].is_known) {
+        return (struct capacity_disk){UINT64_MAX, UINT64_MAX};
+    }
+    return capacity->reports[member].disk;
+}
+
+bool capacity_describe(const struct capacity *capacity, struct control_capacity *out)
+{
+    uint64_t available = capacity_available_bytes(capacity, capacity->members->self);
+    uint64_t used = capacity_used_bytes(capacity);
+
+    if (available == UINT64_MAX) {
+        return false;
+    }
+    *out = (struct control_capacity){
+        .used_mb = used / MEGABYTE,
+        .available_mb = available / MEGABYTE,
+        .free_mb = 1 + capacity->env->shell.disk_free_bytes / MEGABYTE,
+        .used_rest_kb = (uint16_t)(used % MEGABYTE / 1024),
+    };
+    return true;
+}
+
+void capacity_on_report(struct capacity *capacity, uint16_t member,
+                        const struct control_capacity *report)
 {
     const uint64_t max_mb = (UINT64_MAX >> 20) / CONFIGURATION_MEMBERS_MAX; /* Sums cannot wrap. */
+    struct capacity_disk disk = {UINT64_MAX, UINT64_MAX};
+    uint64_t used_bytes = 0, available_bytes = UINT64_MAX;
 
     ASSERT(member_table_is_peer(capacity->members, member));
+    if (report != NULL) {
+        used_bytes = MIN(report->used_mb, max_mb) << 20;
+        disk.used_bytes = used_bytes + report->used_rest_kb * 1024ULL;
+        if (report->available_mb <= max_mb) {
+            available_bytes = report->available_mb << 20;
+        }
+        if (report->free_mb > 0) {
+            disk.free_bytes = MIN(report->free_mb - 1, max_mb) << 20;
+        }
+    }
     capacity->reports[member].is_known = true;
-    capacity->reports[member].used_bytes = MIN(used_mb, max_mb) << 20;
-    capacity->reports[member].available_bytes =
-        available_mb > max_mb ? UINT64_MAX : available_mb << 20;
+    capacity->reports[member].used_bytes = used_bytes;
+    capacity->reports[member].available_bytes = available_bytes;
+    capacity->reports[member].disk = disk;
 }

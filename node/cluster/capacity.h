@@ -15,6 +15,11 @@
 /* Whether this node's incoming partitions fit on its disk: all, some, or not one more. */
 enum capacity_fit { CAPACITY_ALL, CAPACITY_SOME, CAPACITY_NONE };
 
+/* A member's disk as it is displayed. A figure that is unknown is UINT64_MAX. */
+struct capacity_disk {
+    uint64_t used_bytes, free_bytes;
+};
+
 /* The caller sets the first five fields and zeroes the rest. */
 struct capacity {
     struct node_env *env;
@@ -26,6 +31,7 @@ struct capacity {
     enum capacity_fit fit; /* As last logged. */
     struct {
         uint64_t available_bytes, used_bytes; /* Both are 0 until the member reports them. */
+        struct capacity_disk disk;
         bool is_known;
     } reports[CONFIGURATION_MEMBERS_MAX];
     uint32_t incoming[CONFIGURATION_MEMBERS_MAX]; /* The cache of capacity_incoming. */
@@ -37,6 +43,8 @@ struct capacity {
 uint64_t capacity_available_bytes(const struct capacity *capacity, uint16_t member);
 /* Return the size of this node's store in bytes, without the garbage of its blob files. */
 uint64_t capacity_used_bytes(const struct capacity *capacity);
+/* Return the disk of a member, which may be this node. It is unknown unless the member is live. */
+struct capacity_disk capacity_disk_of(const struct capacity *capacity, uint16_t member);
 /* Return the number of complete replicas on the live members. This visits every partition. */
 uint32_t capacity_count_live_replicas(const struct capacity *capacity);
 /* Return the bytes that the live members store, divided by `replicas_count` unless that is 0. */
@@ -55,6 +63,8 @@ void capacity_room(const struct capacity *capacity, uint32_t *out);
 void capacity_forget_member(struct capacity *capacity, uint16_t member);
 /* Log a warning when new shell statistics show that this node's incoming partitions do not fit. */
 void capacity_on_stats(struct capacity *capacity);
-/* Record the figures in a member's PING, in MiB. An absurd `available_mb` means unlimited. */
-void capacity_on_report(struct capacity *capacity, uint16_t member, uint64_t used_mb,
-                        uint64_t available_mb);
+/* Write this node's figures for a PING. Return false if it cannot know them. */
+bool capacity_describe(const struct capacity *capacity, struct control_capacity *out);
+/* Record the figures in a member's PING. NULL, or an absurd `available_mb`, means unlimited. */
+void capacity_on_report(struct capacity *capacity, uint16_t member,
+                        const struct control_capacity *report);

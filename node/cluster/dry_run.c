@@ -1,5 +1,7 @@
 #include "node/cluster/dry_run.h"
 
+#include "base/size_text.h"
+#include "quorum/stats.h"
 #include "ring/change_target.h"
 #include "ring/redundancy.h"
 
@@ -9,11 +11,20 @@ typedef unsigned long long ull;
 
 enum { MEGABYTE = 1024 * 1024 };
 
+/* The logical sizes of the data, in bytes. Partitions can differ widely, as with hash tags. */
+struct sizes {
+    uint64_t before[CONFIGURATION_MEMBERS_MAX], after[CONFIGURATION_MEMBERS_MAX];
+    uint64_t incoming[CONFIGURATION_MEMBERS_MAX];
+    uint64_t copied;         /* The sum of `incoming`. */
+    uint64_t total, largest; /* Of one copy of all partitions, and of the largest one. */
+};
+
 /* The outcome of a change. The arrays count partitions per member. */
 struct forecast {
     struct configuration next; /* The configuration with the request granted. */
     struct place target;       /* The placement once handoff has finished. */
-    uint32_t before[CONFIGURATION_MEMBERS_MAX], after[CONFIGURATION_MEMBERS_MAX];
+    struct sizes sizes;
+    uint64_t before[CONFIGURATION_MEMBERS_MAX], after[CONFIGURATION_MEMBERS_MAX];
     /* The fair shares by weight, rounded up; 0 for inactive members. */
     uint32_t fair_before[CONFIGURATION_MEMBERS_MAX], fair_after[CONFIGURATION_MEMBERS_MAX];
     unsigned active_count;
@@ -43,6 +54,27 @@ static bool find_target(const struct dry_run *dry_run, const struct configuratio
     return true;
 }
 
+static void add_sizes(const struct dry_run *dry_run, struct forecast *forecast, uint32_t partition)
+{
+    const struct configured_set *holders = topology_complete_replicas(dry_run->topology, partition);
+    uint64_t bytes = quorum_partition_bytes(dry_run->env->quorum, (uint16_t)partition);
+    struct sizes *sizes = &forecast->sizes;
+
+    sizes->total += bytes;
+    sizes->largest = MAX(sizes->largest, bytes);
+    for (unsigned i = 0; i < holders->count; i++) {
+        sizes->before[holders->members[i]] += bytes;
+    }
+    for (unsigned i = 0; i < place_replicas_count(&forecast->target); i++) {
+        uint16_t member = place_replicas(&forecast->target, partition)[i];
+        sizes->after[member] += bytes;
+        if (!configured_set_has(holders, member)) {
+            sizes->incoming[member] += bytes;
+            sizes->copied += bytes;
+        }
+    }
+}
+
 /* Return false, with nothing to release, if the planner needs further slices. */
 static bool forecast_init(struct forecast *forecast, const struct dry_run *dry_run,
                           const struct change_request *request)
@@ -63,6 +95,7 @@ static bool forecast_init(struct forecast *forecast, const struct dry_run *dry_r
         for (unsigned i = 0; i < place_replicas_count(&forecast->target); i++) {
             forecast->after[place_replicas(&forecast->target, p)[i]]++;
         }
+        add_sizes(dry_run, forecast, p);
     }
     (void)change_target_shares(latest, forecast->fair_before);
     forecast->active_count = change_target_shares(&forecast->next, forecast->fair_after);
@@ -76,12 +109,11 @@ static void put_copies(const struct dry_run *dry_run, const struct forecast *for
                        struct buf *out)
 {
     uint32_t copies = change_copies_left(&forecast->next, &forecast->target);
-    uint64_t each = capacity_partition_bytes(dry_run->capacity);
     uint64_t rate = MAX(dry_run->env->options.transfer_bytes_per_second, (uint64_t)1);
 
     ASSERT(forecast->active_count > 0);
-    uint64_t megabytes = copies * each / MEGABYTE;
-    uint64_t seconds = copies * each / (rate * forecast->active_count);
+    uint64_t megabytes = forecast->sizes.copied / MEGABYTE;
+    uint64_t seconds = forecast->sizes.copied / (rate * forecast->active_count);
     buf_printf(out, "copies:%u partition copies to make", copies);
     if (megabytes > 0) {
         buf_printf(out, ", about %llu MB", (ull)megabytes);
@@ -94,19 +126,58 @@ static void put_copies(const struct dry_run *dry_run, const struct forecast *for
     buf_printf(out, "\n");
 }
 
-/* Append the range of `counts` relative to the fair shares. */
-static void put_spread(const uint32_t *counts, const uint32_t *fair, struct buf *out)
+/* Append the range of `amounts` relative to the fair shares. An average partition has `each`. */
+static void put_spread(const uint64_t *amounts, double each, const uint32_t *fair, struct buf *out)
 {
     double least = 1e9, most = 0;
 
     for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
         if (fair[i] > 0) {
-            double ratio = (double)counts[i] / fair[i];
+            double ratio = (double)amounts[i] / (each * fair[i]);
             least = MIN(least, ratio);
             most = MAX(most, ratio);
         }
     }
     buf_printf(out, "%.2f to %.2f", least, most);
+}
+
+/* The shares are those of the bytes. A cluster without data can only count its partitions. */
+static void put_balance(struct arena *arena, const struct forecast *forecast, struct buf *out)
+{
+    const struct sizes *sizes = &forecast->sizes;
+    bool has_data = sizes->total > 0;
+    double each = has_data ? (double)sizes->total / forecast->next.partitions_count : 1;
+
+    buf_printf(out, "balance:members have ");
+    put_spread(has_data ? sizes->before : forecast->before, each, forecast->fair_before, out);
+    buf_printf(out, " of their fair share now, ");
+    put_spread(has_data ? sizes->after : forecast->after, each, forecast->fair_after, out);
+    buf_printf(out, " afterward\n");
+    if (has_data) {
+        buf_printf(out, "data:%s without copies, of which the largest partition has %s\n",
+                   size_text(arena, sizes->total), size_text(arena, sizes->largest));
+    }
+}
+
+static void put_members(const struct dry_run *dry_run, const struct forecast *forecast,
+                        struct buf *out)
+{
+    const struct configuration *next = &forecast->next;
+    struct arena *arena = &dry_run->env->step;
+
+    buf_printf(out, "\n%-16s %10s %6s %9s %9s %12s\n", "member", "partitions", "after", "data",
+               "after", "on disk now");
+    for (uint16_t i = 0; i < next->members_count; i++) {
+        if (next->members[i].status == MEMBER_GONE) {
+            continue;
+        }
+        bool is_new = next->members[i].admitted == next->number;
+        uint64_t on_disk = is_new ? UINT64_MAX : capacity_disk_of(dry_run->capacity, i).used_bytes;
+        buf_printf(out, "%-16s %10llu %6llu %9s %9s %12s\n", next->members[i].ring.name,
+                   (ull)forecast->before[i], (ull)forecast->after[i],
+                   size_text(arena, forecast->sizes.before[i]),
+                   size_text(arena, forecast->sizes.after[i]), size_text(arena, on_disk));
+    }
 }
 
 /* -- Weakened guarantees. */
@@ -130,6 +201,16 @@ static uint32_t count_rack_conflicts(const struct forecast *forecast)
     return count;
 }
 
+/* Estimate the disk space for a member's incoming data, if an average partition takes `each` bytes
+ * on disk. This allows for compression and metadata. */
+static uint64_t incoming_disk_bytes(const struct forecast *forecast, uint16_t member, uint64_t each)
+{
+    const struct sizes *sizes = &forecast->sizes;
+    double share = (double)sizes->incoming[member] / (double)MAX(sizes->total, (uint64_t)1);
+
+    return (uint64_t)MIN(share * (double)each * forecast->next.partitions_count, (double)INT64_MAX);
+}
+
 /* Name the members whose disks are too small. `joiner_bytes` is the space on a joining node, or 0
  * if that is unknown. */
 static void put_full_disks(const struct dry_run *dry_run, const struct forecast *forecast,
@@ -144,7 +225,8 @@ static void put_full_disks(const struct dry_run *dry_run, const struct forecast 
         bool is_new = next->members[i].admitted == next->number;
         bool is_known = is_new ? joiner_bytes > 0 : link_is_up(dry_run->links, i);
         uint64_t available = is_new ? joiner_bytes : capacity_available_bytes(dry_run->capacity, i);
-        uint64_t needed = incoming[i] * each;
+        /* Handoff reserves the average size for each partition, but the real ones must fit too. */
+        uint64_t needed = MAX(incoming[i] * each, incoming_disk_bytes(forecast, i, each));
         if (is_known && needed > available) {
             buf_printf(
                 out,
@@ -249,19 +331,9 @@ const char *dry_run_report(const struct dry_run *dry_run, const struct change_re
         return NULL;
     }
     put_copies(dry_run, forecast, out);
-    buf_printf(out, "balance:members have ");
-    put_spread(forecast->before, forecast->fair_before, out);
-    buf_printf(out, " of their fair share now, ");
-    put_spread(forecast->after, forecast->fair_after, out);
-    buf_printf(out, " afterward\n");
+    put_balance(&dry_run->env->step, forecast, out);
     put_violations(dry_run, forecast, request, out);
-    buf_printf(out, "\n%-16s %10s %6s\n", "member", "partitions", "after");
-    for (unsigned i = 0; i < forecast->next.members_count; i++) {
-        if (forecast->next.members[i].status != MEMBER_GONE) {
-            buf_printf(out, "%-16s %10u %6u\n", forecast->next.members[i].ring.name,
-                       forecast->before[i], forecast->after[i]);
-        }
-    }
+    put_members(dry_run, forecast, out);
     place_release(&forecast->target);
     configuration_release(&forecast->next);
     return NULL;

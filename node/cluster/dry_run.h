@@ -1,8 +1,8 @@
 /* node/cluster/dry_run.h - describes what a membership change would do, without making it.
  *
- * The report has a line `copies:` (data to move), a line `balance:`, a line `violates:` for each
- * weakened guarantee, a line `force:` if the change must be forced, and a table of the partitions
- * per member. */
+ * The report has a line `copies:` (data to move), the lines `balance:` and `data:`, a line
+ * `violates:` for each weakened guarantee, a line `force:` if the change must be forced, and a
+ * table of the partitions and bytes per member. */
 #pragma once
 
 #include "node/cluster/capacity.h"

@@ -13,7 +13,6 @@ enum { TURN_MS = 500 };
 
 void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
 {
-    uint64_t available = capacity_available_bytes(heartbeat->capacity, heartbeat->members->self);
     struct control_capacity capacity;
     struct control_progress progress;
     struct control_health health = member_health_report_to(heartbeat->health, connection->member);
@@ -30,10 +29,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
     };
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
-    if (available != UINT64_MAX) {
-        capacity =
-            (struct control_capacity){.used_mb = capacity_used_bytes(heartbeat->capacity) >> 20,
-                                      .available_mb = available >> 20};
+    if (capacity_describe(heartbeat->capacity, &capacity)) {
         ping.capacity = &capacity;
     }
     if (heartbeat->topology->latest.number > 1) {
@@ -226,9 +222,6 @@ static void on_doubts(struct heartbeat *heartbeat, const struct control_ping *pi
 
 static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct control_ping *ping)
 {
-    const struct control_capacity unknown = {.available_mb = UINT64_MAX};
-    const struct control_capacity *capacity = ping->capacity != NULL ? ping->capacity : &unknown;
-
     on_doubts(heartbeat, ping);
     member_health_on_report(heartbeat->health, member, ping->health);
     peer_record_on_commit(heartbeat->records, member, ping->commit);
@@ -245,7 +238,7 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
         actor_gc_on_state(heartbeat->actor_gc, member, ping->progress->actor_gc);
         progress_on_eta(heartbeat->progress, member, ping->progress->transfer_eta_s);
     }
-    capacity_on_report(heartbeat->capacity, member, capacity->used_mb, capacity->available_mb);
+    capacity_on_report(heartbeat->capacity, member, ping->capacity);
 }
 
 void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connection,

@@ -47,7 +47,10 @@ FIELDS_OF(client_counts, true,
 /* The disk space of a member. */
 STRUCT(control_capacity, true,
     FIELD_NUMBER(1, uint64_t, used_mb)
-    FIELD_NUMBER(2, uint64_t, available_mb) /* For partitions. */)
+    FIELD_NUMBER(2, uint64_t, available_mb) /* For partitions. */
+    /* For display: 1 + the free MiB of the file system; 0: unknown. */
+    FIELD_NUMBER(3, uint64_t, free_mb)
+    FIELD_NUMBER(4, uint16_t, used_rest_kb) /* For display: what `used_mb` rounds off. */)
 
 /* What a member knows about its own disk and links. */
 STRUCT(control_health, true,
@@ -136,7 +139,8 @@ CONTROL(1, HELLO, hello, on_unsupported, node, it->cluster_id.size % 16 == 0,
     /* The configured options that must be equal on all members: `config/common_options.h`. */
     FIELD_BYTES(24, options, .max = 4096)
     /* The highest feature level that the sender supports. */
-    FIELD_NUMBER(25, uint8_t, feature_level, .max = FEATURE_LEVEL_MAX))
+    FIELD_NUMBER(25, uint8_t, feature_level, .max = FEATURE_LEVEL_MAX)
+    FIELD_BYTES(26, version) /* Of the program, for display. Empty before version 2.2. */)
 
 /* The dialer accepts the receiver's HELLO. */
 CONTROL(2, ACCEPT, accept, on_unsupported, node, true,

@@ -137,6 +137,18 @@ const struct dataset_totals *dataset_totals(struct dataset *dataset)
     return totals;
 }
 
+uint64_t dataset_partition_bytes(struct dataset *dataset, uint16_t partition)
+{
+    uint64_t bytes = 0;
+
+    ASSERT(partition < dataset->env->options.partitions_count);
+    (void)dataset_totals(dataset); /* This reads the changes of the local replicas. */
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        bytes += dataset->rows[partition].databases[d].bytes;
+    }
+    return bytes;
+}
+
 /* Take the number of keys that a member has evicted. A lower count is that of a new process. */
 static void set_evicted(struct dataset *dataset, uint16_t member, uint8_t database, uint64_t count)
 {

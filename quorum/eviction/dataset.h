@@ -79,6 +79,8 @@ void dataset_init(struct dataset *dataset, struct vnode_layer *layer);
 void dataset_release(struct dataset *dataset);
 /* Return the current figures, borrowed until the next call of the module. */
 const struct dataset_totals *dataset_totals(struct dataset *dataset);
+/* Return the logical size of a partition in bytes, over all databases. */
+uint64_t dataset_partition_bytes(struct dataset *dataset, uint16_t partition);
 /* Call `watcher`, without a result, when the figures may differ from those that dataset_totals
  * has last returned. The callback must not call the module. */
 void dataset_watch(struct dataset *dataset, struct callback watcher);
