@@ -12,6 +12,7 @@ enum {
     RELAYS_MAX = 32,    /* Concurrent probes for other members. Further requests are dropped. */
     DEAD_PINGS_MAX = 3, /* Pings to dead members per period. */
     LEAVE_MESSAGES_MAX = 16, /* Members that are notified of a graceful shutdown. */
+    MISSED_PROBES_MAX = 6,   /* So many unanswered probes in a row mean that UDP is blocked. */
 };
 
 /* Per-member state, created when the member's first valid datagram arrives. */
@@ -42,7 +43,9 @@ struct gossip {
     struct gossip_options options;
     struct prng prng;
     struct table table;
-    struct link **links; /* Indexed by member. */
+    struct link **links;             /* Indexed by member. */
+    struct gossip_contact *contacts; /* Indexed by member. */
+    uint32_t missed;                 /* Like gossip_contact.missed, but over all members. */
     struct probe_order order;
     struct probe probe;
     struct relay relays[RELAYS_MAX];
@@ -355,6 +358,17 @@ static void probe_indirect(struct gossip *gossip)
     }
 }
 
+static void count_missed_probe(struct gossip *gossip)
+{
+    const struct probe *probe = &gossip->probe;
+    struct gossip_contact *contact = &gossip->contacts[probe->member];
+
+    if (contact->acked_ns < probe->began_ns && was_seen(gossip, probe->member, probe->began_ns)) {
+        contact->missed++;
+        gossip->missed++;
+    }
+}
+
 static void probe_end(struct gossip *gossip, uint64_t now_ns)
 {
     struct probe *probe = &gossip->probe;
@@ -362,6 +376,7 @@ static void probe_end(struct gossip *gossip, uint64_t now_ns)
     if (probe->member == ROSTER_NONE || !gossip->table.records[probe->member].is_member) {
         return;
     }
+    count_missed_probe(gossip);
     if (probe->acked || was_seen(gossip, probe->member, probe->began_ns)) {
         gossip->stats.health -= gossip->stats.health > 0;
         return;
@@ -531,6 +546,18 @@ static uint16_t sender_of(const struct gossip *gossip, const struct datagram *in
     return misdirected ? ROSTER_NONE : from;
 }
 
+static void note_contact(struct gossip *gossip, uint64_t now_ns, uint16_t from, bool is_ack)
+{
+    struct gossip_contact *contact = &gossip->contacts[from];
+
+    contact->received_ns = now_ns;
+    if (is_ack) {
+        contact->acked_ns = now_ns;
+        contact->missed = 0;
+        gossip->missed = 0;
+    }
+}
+
 void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *address,
                         struct bytes datagram)
 {
@@ -547,6 +574,7 @@ void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *addr
         gossip->stats.refused++;
         return;
     }
+    note_contact(gossip, now_ns, from, in.kind == DATAGRAM_ACK);
     if (in.to_run_id != gossip->options.run_id && !MUTANT(gossip_replay)) {
         /* The sender does not know this run yet, or the datagram is a replay. Ignore its contents,
          * but reply so that a real sender learns the current run id. */
@@ -619,6 +647,7 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
                options->io.context);
     table_add(&gossip->table, now_ns, options->self, options->incarnation);
     gossip->links = mem_alloc_zero(capacity, sizeof(gossip->links[0]));
+    gossip->contacts = mem_alloc_zero(capacity, sizeof(gossip->contacts[0]));
     probe_order_init(&gossip->order, capacity);
     gossip->probe = (struct probe){.member = ROSTER_NONE, .indirect_ns = UINT64_MAX};
     for (unsigned i = 0; i < RELAYS_MAX; i++) {
@@ -641,6 +670,7 @@ void gossip_free(struct gossip *gossip)
     buf_release(&gossip->out);
     probe_order_release(&gossip->order);
     mem_free(gossip->links);
+    mem_free(gossip->contacts);
     table_release(&gossip->table);
     mem_free(gossip);
 }
@@ -656,6 +686,7 @@ void gossip_remove(struct gossip *gossip, uint16_t member)
     table_remove(&gossip->table, member);
     mem_free(gossip->links[member]);
     gossip->links[member] = NULL;
+    gossip->contacts[member] = (struct gossip_contact){0};
     probe_order_remove(&gossip->order, member);
     for (unsigned i = 0; i < RELAYS_MAX; i++) {
         struct relay *relay = &gossip->relays[i];
@@ -687,6 +718,21 @@ const struct table_record *gossip_record(const struct gossip *gossip, uint16_t m
 {
     ASSERT(member < gossip->table.capacity);
     return &gossip->table.records[member];
+}
+
+struct gossip_contact gossip_contact(const struct gossip *gossip, uint16_t member)
+{
+    ASSERT(member < gossip->table.capacity);
+    return gossip->contacts[member];
+}
+
+/* In a large cluster each member is probed rarely, so a node that gets no answers at all does not
+ * wait for several turns of the same member. */
+bool gossip_is_udp_blocked(const struct gossip *gossip, uint16_t member)
+{
+    uint32_t missed = gossip_contact(gossip, member).missed;
+
+    return missed > 0 && MAX(missed, gossip->missed) >= MISSED_PROBES_MAX;
 }
 
 void gossip_stats(const struct gossip *gossip, struct gossip_stats *out)

@@ -66,6 +66,13 @@ struct gossip_stats {
     unsigned health; /* Lifeguard's local health multiplier: 0 is healthy. */
 };
 
+/* What has arrived from one member by UDP. This serves diagnosis, and changes no state. */
+struct gossip_contact {
+    uint64_t received_ns; /* When its last datagram arrived; 0: never. */
+    uint64_t acked_ns;    /* When its last ACK arrived, which needs both directions; 0: never. */
+    uint32_t missed; /* The probes in a row that it has not answered while it was seen on TCP. */
+};
+
 /* Create an instance whose only member is this node. The first probe is due within one period.
  * `options` is copied. Free the result with gossip_free. */
 struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns);
@@ -91,5 +98,9 @@ MUST_CHECK enum err gossip_on_state(struct gossip *gossip, uint64_t now_ns, stru
 
 /* Return the state of `member`, borrowed from the instance. */
 const struct table_record *gossip_record(const struct gossip *gossip, uint16_t member);
+/* Return what has arrived from `member`. */
+struct gossip_contact gossip_contact(const struct gossip *gossip, uint16_t member);
+/* Return whether `member` is seen on TCP, but has missed more probes than packet loss explains. */
+bool gossip_is_udp_blocked(const struct gossip *gossip, uint16_t member);
 /* Copy the counters to *out. */
 void gossip_stats(const struct gossip *gossip, struct gossip_stats *out);

@@ -200,9 +200,9 @@ static void on_dial_failed(struct node *node, const struct event_peer_failed *ev
     bootstrap_step(&node->bootstrap); /* A starting node does not wait for an unreachable peer. */
 }
 
-static void on_peer_closed(struct node *node, uint64_t id)
+static void on_peer_closed(struct node *node, const struct event_peer_closed *event)
 {
-    struct connection *connection = link_find(&node->links, id);
+    struct connection *connection = link_find(&node->links, event->id);
 
     if (connection == NULL) {
         return;
@@ -210,7 +210,7 @@ static void on_peer_closed(struct node *node, uint64_t id)
     if (connection->state >= CONNECTION_ESTABLISHED) {
         duplicate_on_closed(&node->duplicates, connection);
     }
-    link_on_closed(&node->links, connection);
+    link_on_closed(&node->links, connection, event->has_wrong_secret);
     shutdown_step(node);
 }
 
@@ -295,7 +295,7 @@ static void dispatch(struct node *node, const struct event *event)
         frames_on_bytes(node, event->peer_bytes.id, event->peer_bytes.bytes);
         return;
     case EVENT_PEER_CLOSED:
-        on_peer_closed(node, event->peer_closed.id);
+        on_peer_closed(node, &event->peer_closed);
         return;
     case EVENT_PEER_BLOCKED:
         on_peer_blocked(node, &event->peer_blocked);

@@ -109,6 +109,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .clock = clock_skew_report(handshake->clock_skew),
         .options = buf_bytes(&handshake->options),
         .feature_level = handshake->levels->supported,
+        .version = bytes_of(RINGFORT_VERSION),
     };
     for (enum node_address i = 0; i < ADDRESSES_COUNT; i++) {
         advertise[i] = bytes_of(node_env_address(env, i));
@@ -178,7 +179,7 @@ void handshake_on_refused(struct handshake *handshake, struct connection *connec
         node_env_log(handshake->env, LOG_WARNING, "%s refused this node: %s",
                      member_table_name(handshake->members, connection->member), reason);
     }
-    link_close(handshake->links, connection);
+    link_close_refused(handshake->links, connection);
     (void)feature_levels_check(handshake->levels, control->refused.feature_level);
 }
 
@@ -345,6 +346,15 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
 
 /* -- Admission. */
 
+/* The releases before 2.2 send no version, but each of them has its own feature level. */
+static struct bytes version_of(const struct control_hello *hello)
+{
+    if (hello->version.size == 0) {
+        return bytes_of(hello->feature_level == 0 ? "2.0" : "2.1");
+    }
+    return bytes_is_alphanumeric(hello->version, ".-+~") ? hello->version : BYTES_LITERAL("");
+}
+
 static void record_hello(struct handshake *handshake, const struct connection *connection,
                          const struct control_hello *hello)
 {
@@ -362,6 +372,7 @@ static void record_hello(struct handshake *handshake, const struct connection *c
                   i < hello->advertise_count ? hello->advertise[i] : BYTES_LITERAL(""));
     }
     copy_text(peer->cluster_ip, sizeof(peer->cluster_ip), hello->cluster_ip);
+    copy_text(peer->version, sizeof(peer->version), version_of(hello));
     peer->refusal[0] = '\0';
     if (connection->local_ip[0] != '\0') {
         memcpy(handshake->local_ip, connection->local_ip, sizeof(handshake->local_ip));

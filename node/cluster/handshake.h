@@ -23,6 +23,7 @@ struct handshake_peer {
     uint32_t store_epoch;
     char advertise[ADDRESSES_COUNT][128];
     char cluster_ip[48]; /* The IP address of the cluster-mode listener; "" if unknown. */
+    char version[32];    /* Of its program; "" if unknown. */
     char refusal[160];   /* The member's last logged reason for refusing this node. */
     struct common_options_set differing; /* Where its configuration differs from this node's. */
 };

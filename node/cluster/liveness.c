@@ -1,9 +1,13 @@
 #include "node/cluster/liveness.h"
 
+#include "base/time_units.h"
+
 #include <string.h>
 
 enum {
     SYNC_PEERS = 16, /* A starting node exchanges the full state with about this many members. */
+    IN_FLIGHT_MS = 1000, /* A datagram can arrive this long after its sender has failed. */
+    RECENT_PERIODS = 20, /* An older datagram says nothing about the present. */
 };
 
 /* -- Callbacks of the failure detector. */
@@ -279,6 +283,30 @@ void liveness_describe(const struct liveness *liveness, uint16_t member, struct 
         memcpy(out->accusers + size, name, strlen(name) + 1);
         size += strlen(name);
     }
+}
+
+/* Return whether a datagram that arrived at `at_ns` shows that a member which is not live runs. */
+static bool is_sign_of_life(const struct liveness *liveness, uint16_t member, uint64_t at_ns)
+{
+    const struct node_env *env = liveness->env;
+
+    return at_ns > liveness->links->peers[member].changed_ns + IN_FLIGHT_MS * NS_PER_MS &&
+           node_env_since_ms(env, at_ns) < (uint64_t)RECENT_PERIODS * env->options.gossip.probe_ms;
+}
+
+enum udp_state liveness_udp_state(const struct liveness *liveness, uint16_t member)
+{
+    if (liveness->gossip == NULL) {
+        return UDP_LIKE_TCP;
+    }
+    if (link_is_up(liveness->links, member)) {
+        return gossip_is_udp_blocked(liveness->gossip, member) ? UDP_BLOCKED : UDP_LIKE_TCP;
+    }
+    struct gossip_contact contact = gossip_contact(liveness->gossip, member);
+    if (is_sign_of_life(liveness, member, contact.acked_ns)) {
+        return UDP_WORKS;
+    }
+    return is_sign_of_life(liveness, member, contact.received_ns) ? UDP_ONLY_ARRIVES : UDP_LIKE_TCP;
 }
 
 bool liveness_may_be_alive(const struct liveness *liveness, uint16_t member)

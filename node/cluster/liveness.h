@@ -46,6 +46,8 @@ void liveness_leave(struct liveness *liveness);
 
 /* Describe a member's state. A member that does not take part in gossip is reported as alive. */
 void liveness_describe(const struct liveness *liveness, uint16_t member, struct verdict *out);
+/* Return what datagrams show about a member, or UDP_LIKE_TCP if gossip is off. */
+enum udp_state liveness_udp_state(const struct liveness *liveness, uint16_t member);
 /* Return whether gossip considers a member alive or merely suspect. False if gossip is off. */
 bool liveness_may_be_alive(const struct liveness *liveness, uint16_t member);
 /* Return whether gossip considers every member alive. True for a single node. */

@@ -17,6 +17,7 @@ void member_health_release(struct member_health *health)
 {
     for (size_t i = 0; i < ARRAY_COUNT(health->reports); i++) {
         mem_free(health->reports[i].unreached);
+        mem_free(health->heard[i].members);
     }
     mem_free(health->lasting.unreached);
 }
@@ -151,6 +152,32 @@ static bool is_loss_lasting(const struct member_health *health, uint16_t member)
            node_env_since_ms(health->env, health->links->peers[member].changed_ns) >= LASTING_MS;
 }
 
+static void store_heard(struct member_health *health, uint16_t member, const uint16_t *heard,
+                        uint16_t count)
+{
+    struct heard_list *stored = &health->heard[member];
+    size_t size = count * sizeof(heard[0]);
+
+    if (stored->count == count && (size == 0 || memcmp(stored->members, heard, size) == 0)) {
+        return;
+    }
+    mem_free(stored->members);
+    *stored = (struct heard_list){count, size > 0 ? memcpy(mem_alloc(size), heard, size) : NULL};
+    node_env_mark(health->env, DIRTY_VIEW);
+}
+
+static void update_heard(struct member_health *health, const struct health_report *own)
+{
+    uint16_t heard[CONFIGURATION_MEMBERS_MAX], count = 0;
+
+    for (unsigned i = 0; i < own->unreached_count; i++) {
+        if (liveness_udp_state(health->liveness, own->unreached[i]) != UDP_LIKE_TCP) {
+            heard[count++] = own->unreached[i];
+        }
+    }
+    store_heard(health, health->members->self, count > 0 ? heard : NULL, count);
+}
+
 bool member_health_update(struct member_health *health)
 {
     uint16_t all[CONFIGURATION_MEMBERS_MAX], lost[CONFIGURATION_MEMBERS_MAX];
@@ -169,6 +196,7 @@ bool member_health_update(struct member_health *health)
             lost[lasting.unreached_count++] = i;
         }
     }
+    update_heard(health, &own);
     if (store(&health->reports[health->members->self], own)) {
         node_env_mark(health->env, DIRTY_VIEW);
     }
@@ -179,6 +207,7 @@ struct control_health member_health_report_to(const struct member_health *health
 {
     const struct health_report *report =
         is_partner(health, member) ? &health->reports[health->members->self] : &health->lasting;
+    const struct heard_list *heard = &health->heard[health->members->self];
     uint16_t *unreached = ARENA_ARRAY(&health->env->step, uint16_t, report->unreached_count);
     uint32_t count = 0;
 
@@ -191,7 +220,9 @@ struct control_health member_health_report_to(const struct member_health *health
     return (struct control_health){.disk_is_slow = report->disk_is_slow,
                                    .disk_hangs = report->disk_hangs,
                                    .unreached = unreached,
-                                   .unreached_count = count};
+                                   .unreached_count = count,
+                                   .heard = heard->members,
+                                   .heard_count = heard->count};
 }
 
 void member_health_on_report(struct member_health *health, uint16_t member,
@@ -204,6 +235,7 @@ void member_health_on_report(struct member_health *health, uint16_t member,
     if (report != NULL) {
         checked.disk_is_slow = report->disk_is_slow || report->disk_hangs;
         checked.disk_hangs = report->disk_hangs;
+        store_heard(health, member, report->heard, (uint16_t)report->heard_count);
         for (uint32_t i = 0; i < report->unreached_count; i++) {
             if (report->unreached[i] < members->count && report->unreached[i] != member) {
                 unreached[checked.unreached_count++] = report->unreached[i];
@@ -227,6 +259,9 @@ void member_health_describe(const struct member_health *health, uint16_t member,
     const struct health_report *report =
         link_is_up(health->links, member) ? &health->reports[member] : &NONE;
 
+    out->heard = health->heard[member].members;
+    out->heard_count = health->heard[member].count;
+    out->reports_all = is_partner(health, member);
     out->unreached = report->unreached;
     out->unreached_count = report->unreached_count;
     if (member == health->members->self) { /* A single node has no tick, and so no report. */

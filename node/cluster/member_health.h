@@ -39,6 +39,12 @@ struct member_health {
         uint16_t *unreached;              /* Owned. */
     } reports[CONFIGURATION_MEMBERS_MAX]; /* This node's own entry is what its partners get. */
     struct health_report lasting;         /* What the other members get. */
+    /* By member: the unreached partners whose datagrams it receives. This only serves diagnosis, so
+     * a change waits for the next PING. */
+    struct heard_list {
+        uint16_t count;
+        uint16_t *members; /* Owned. */
+    } heard[CONFIGURATION_MEMBERS_MAX];
 };
 
 /* Free the reports. */

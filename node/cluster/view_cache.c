@@ -101,6 +101,10 @@ static void fill_reachability(const struct view_cache *cache, uint16_t member,
     out->bootstrapping = !out->live && connection != NULL && peer->status.phase == PHASE_EMPTY &&
                          node_env_since_ms(env, received_ns) < env->options.peer_alive_ms;
     out->exited = peer->exited;
+    out->dial_failure = peer->failure;
+    out->timed_out = peer->timed_out;
+    out->refusal = cache->handshake->peers[member].refusal;
+    out->udp = liveness_udp_state(cache->liveness, member);
     out->bytes_sent = peer->bytes_sent;
     out->report_bytes_sent = peer->report_bytes_sent;
     out->duplicated = link_is_held(cache->links, member);
@@ -139,6 +143,11 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     out->clock_skewed = cache->clock_skew->clocks[member].skewed;
     out->feature_level = feature_levels_of(cache->topology->levels, member);
     out->has_configuration = progress_has_stored(cache->progress, member);
+    (void)snprintf(out->version, sizeof(out->version), "%s",
+                   out->self ? RINGFORT_VERSION : cache->handshake->peers[member].version);
+    struct capacity_disk disk = capacity_disk_of(cache->capacity, member);
+    out->disk_used_bytes = disk.used_bytes;
+    out->disk_free_bytes = disk.free_bytes;
     out->differing = cache->handshake->peers[member].differing;
     out->disk_space = disk_space_of(cache->disk_space, member);
     /* Counting runs the planner, which is needless if all pending copies would fit on this member.

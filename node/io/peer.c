@@ -83,7 +83,9 @@ static void on_broken(struct tcp_stream *stream, const char *reason)
         log_line(set->log, LOG_DEBUG, "peer connection %s: %s", peer->address, reason);
     }
     (void)map_remove(&peer->set->peers, peer->id);
-    struct event event = {.type = EVENT_PEER_CLOSED, .peer_closed = {.id = peer->id}};
+    bool has_wrong_secret = stream->tls != NULL && tls_session_error(stream->tls) != NULL &&
+                            !tls_session_is_established(stream->tls);
+    struct event event = {.type = EVENT_PEER_CLOSED, .peer_closed = {peer->id, has_wrong_secret}};
     loop_event(stream->loop, &event);
     tcp_stream_close(stream);
 }

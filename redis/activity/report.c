@@ -53,6 +53,8 @@ static void put_figures(struct clients *clients, struct buf *out)
         [REPORT_CATCH_UP_ETA_MS] = figures->catch_up_eta_ms,
         [REPORT_CPU_PERCENT] = figures->shell.cpu_percent,
         [REPORT_MEMORY_BYTES] = figures->shell.resident_bytes,
+        [REPORT_HINTS_PENDING] = figures->quorum.hints_pending,
+        [REPORT_READ_REPAIRS] = figures->quorum.read_repair_started,
     };
 
     if (clients->io.count_snapshots != NULL) {

@@ -28,7 +28,9 @@ enum report_figure {
     REPORT_CATCH_UP_ETA_MS,
     REPORT_CPU_PERCENT,
     REPORT_MEMORY_BYTES,
-    REPORT_SNAPSHOTS, /* The open ones. A node of 2.0 reports none. */
+    REPORT_SNAPSHOTS,     /* The open ones. A node of 2.0 reports none. */
+    REPORT_HINTS_PENDING, /* A node before 2.2 reports 0 for this figure and the next. */
+    REPORT_READ_REPAIRS,  /* Since the node has started. */
     REPORT_FIGURES,
 };
 

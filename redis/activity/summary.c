@@ -51,6 +51,8 @@ static void put_node(const struct summary *summary, unsigned member, const struc
         [REPORT_CPU_PERCENT] = "cpu_percent",
         [REPORT_MEMORY_BYTES] = "memory_bytes",
         [REPORT_SNAPSHOTS] = "snapshots",
+        [REPORT_HINTS_PENDING] = "hints_pending",
+        [REPORT_READ_REPAIRS] = "read_repairs",
     };
     const struct timeline_counts *last = &report->samples[summary->request->intervals_count - 1];
     uint64_t requests =

@@ -32,6 +32,25 @@ struct verdict {
     char accusers[RUMOR_ACCUSERS_MAX * 64];
 };
 
+/* How the last attempt to connect to a member has failed. */
+enum dial_failure {
+    DIAL_UNKNOWN,      /* No attempt has failed since the last connection. */
+    DIAL_NO_ANSWER,    /* Its host was not reached. */
+    DIAL_PORT_CLOSED,  /* Its host has refused the connection. */
+    DIAL_SILENT,       /* The connection was accepted, but the handshake has timed out. */
+    DIAL_CLOSED,       /* The connection was accepted, and then closed without a reason. */
+    DIAL_REFUSED,      /* The member has refused this node in the handshake. */
+    DIAL_WRONG_SECRET, /* The TLS handshake has failed. */
+};
+
+/* What datagrams show about a member, where that differs from what its TCP connection shows. */
+enum udp_state {
+    UDP_LIKE_TCP,
+    UDP_BLOCKED,      /* The member is live, but does not answer probes. */
+    UDP_ONLY_ARRIVES, /* It is not live. Its datagrams arrive, but it answers none. */
+    UDP_WORKS,        /* It is not live, but answers datagrams. */
+};
+
 /* One member of the cluster. Strings are NUL-terminated. */
 struct view_member {
     char name[64], rack[64];
@@ -58,8 +77,14 @@ struct view_member {
     uint8_t feature_level;  /* The highest one that it supports; 0 unless it is connected. */
     uint16_t named_master;  /* 1 + the member that it names to Sentinel clients; 0: none. */
     struct verdict verdict;
-    enum disk_space disk_space; /* The level of free space on the member's disk. */
-    uint32_t incoming;          /* As clients_io.incoming, but 0 if its disk has ample space. */
+    enum dial_failure dial_failure;
+    enum udp_state udp;
+    bool timed_out; /* Its last connection has ended after a long silence, unlike at an exit. */
+    const char *refusal; /* With DIAL_REFUSED: the reason that it gave. */
+    char version[32];    /* Of its program at its last handshake; "" if unknown. */
+    uint64_t disk_used_bytes, disk_free_bytes; /* UINT64_MAX if unknown. */
+    enum disk_space disk_space;                /* The level of free space on the member's disk. */
+    uint32_t incoming;   /* As clients_io.incoming, but 0 if its disk has ample space. */
     uint64_t missing;    /* Estimated bytes of those partitions that do not fit on its disk. */
     bool at_capacity;    /* Not even one more partition fits on the member's disk. */
     uint64_t boot;       /* The member's number of starts, as last reported. */
@@ -79,6 +104,9 @@ struct view_member {
     bool is_withdrawn; /* The member has given up its clients, because its disk hangs. */
     uint16_t unreached_count;
     const uint16_t *unreached; /* The indexes of the partners to which it has no live link. */
+    uint16_t heard_count;
+    const uint16_t *heard; /* Those of them whose datagrams it still receives. */
+    bool reports_all; /* It is this node's partner. Others omit the members that gossip suspects. */
 };
 
 /* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */

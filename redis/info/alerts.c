@@ -3,6 +3,7 @@
 #include "config/cluster_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/info/format.h"
+#include "redis/info/reachability.h"
 #include "redis/session/admission.h"
 #include "ring/change_request.h"
 #include "ring/change_target.h"
@@ -43,6 +44,9 @@ static const struct {
     [ALERT_CERTIFICATE_EXPIRY] = {"certificate_expiry", "certificate"},
     [ALERT_BACKUP_OVERDUE] = {"backup_overdue", "backup"},
     [ALERT_OVERLOAD] = {"overload", "overload"},
+    [ALERT_LINK_DOWN] = {"link_down", "link"},
+    [ALERT_UDP_BLOCKED] = {"udp_blocked", "udp"},
+    [ALERT_WRONG_SECRET] = {"wrong_secret", "secret"},
 };
 
 /* The list of alerts under construction. */
@@ -51,6 +55,7 @@ struct collector {
     const struct cluster_view *view;
     struct arena *arena;
     struct alert **tail;
+    const struct reachability *reachability;
     unsigned live_regions;  /* Bit i: item i of the counts per region has a live member. */
     unsigned advised_count; /* The members that are down and have got advice. */
 };
@@ -120,8 +125,8 @@ static void check_region_reach(struct collector *to)
         if ((present & ~to->live_regions & 1U << i) != 0) {
             add(to, ALERT_REGION_DOWN,
                 arena_printf(to->arena,
-                             "no member of region %s is reachable: restore the link or start its "
-                             "members, and remove them only if they are permanently lost",
+                             "no member of region %s is reachable, but they may be running: "
+                             "restore the link, or start them if they have stopped",
                              regions->items[i].name));
         }
     }
@@ -224,6 +229,17 @@ static void check_copies(struct collector *to)
     }
 }
 
+/* Return what to do if too many members are missing. A recovery beside members that still run
+ * would split the cluster, and lose the writes of one side. */
+static const char *advice_for_outage(const struct collector *to)
+{
+    if (reachability_may_be_partitioned(to->reachability)) {
+        return "the unreachable members may be running and serving clients, so reconnect them";
+    }
+    return "start the members that are down or, only if they are permanently lost, see `ringfort "
+           "help recover`";
+}
+
 static void check_membership(struct collector *to)
 {
     const struct cluster_view *view = to->view;
@@ -232,8 +248,10 @@ static void check_membership(struct collector *to)
     if (view->ready && !view->can_agree) {
         add(to, ALERT_CHANGES_BLOCKED,
             format_live_count(view) < view->present_count
-                ? "membership changes are blocked because too few members can vote: start the "
-                  "members that are down, or see `ringfort help recover`"
+                ? arena_printf(
+                      to->arena,
+                      "membership changes are blocked because too few members can vote: %s",
+                      advice_for_outage(to))
                 : "membership changes are blocked because too many members have lost their votes, "
                   "as after a restore: run `ringfort recover -p PORT --i-accept-data-loss` once");
     }
@@ -255,10 +273,8 @@ static void check_membership(struct collector *to)
     }
     if (view->stuck > 0) {
         add(to, ALERT_HANDOFF_STUCK,
-            arena_printf(to->arena,
-                         "%u partitions have too few live replicas to copy from: start the "
-                         "members that are down, or see `ringfort help recover`",
-                         view->stuck));
+            arena_printf(to->arena, "%u partitions have too few live replicas to copy from: %s",
+                         view->stuck, advice_for_outage(to)));
     }
 }
 
@@ -418,7 +434,7 @@ static void check_overload(struct collector *to)
     }
 }
 
-/* Return what to do about a member that is down. The advice names only a subcommand that the
+/* Return what to do about a member that has stopped. The advice names only a subcommand that the
  * cluster would accept. Finding that out visits all members, so only the first ones get it. */
 static const char *advice_for_down(struct collector *to, const char *name)
 {
@@ -440,6 +456,17 @@ static const char *advice_for_down(struct collector *to, const char *name)
                         name);
 }
 
+static enum alert_kind kind_of_down(const struct view_member *member, enum process_state process)
+{
+    if (member->dial_failure == DIAL_WRONG_SECRET) {
+        return ALERT_WRONG_SECRET;
+    }
+    if (process == PROCESS_RUNS && !member->bootstrapping && member->dial_failure != DIAL_REFUSED) {
+        return ALERT_LINK_DOWN;
+    }
+    return ALERT_MEMBER_DOWN;
+}
+
 /* `awaited` means that a handoff cannot finish without this member, and `is_partial` that its host
  * has a live one. A host or a region that is down has one alert, under its own name. */
 static void check_down(struct collector *to, uint16_t index, bool awaited, bool is_partial)
@@ -457,13 +484,23 @@ static void check_down(struct collector *to, uint16_t index, bool awaited, bool 
     if (!is_partial && !host_is_first(member->name) && !awaited) {
         return;
     }
-    const char *advice = is_partial
-                             ? "other members of its host are live, so see the log of its service"
-                             : advice_for_down(to, host);
+    enum process_state process = reachability_process(to->reachability, index);
+    const char *advice;
+    if (process != PROCESS_STOPPED) {
+        advice = reachability_explain(to->reachability, index);
+    } else if (is_partial) {
+        advice = "other members of its host are live, so see the log of its service";
+    } else {
+        advice = arena_printf(
+            to->arena,
+            "its port is closed, so it has stopped, unless a firewall rejects this node: %s",
+            advice_for_down(to, host));
+    }
     int region = region_counts_find(&to->view->agreed->regions, member->rack);
+    bool is_region_down = region >= 0 && (to->live_regions & 1U << region) == 0;
     if ((is_partial || host_is_first(member->name)) &&
-        (region < 0 || (to->live_regions & 1U << region) != 0)) {
-        add(to, ALERT_MEMBER_DOWN,
+        (!is_region_down || process == PROCESS_RUNS)) {
+        add(to, kind_of_down(member, process),
             arena_printf(to->arena, "%s is not reachable: %s", member->name, advice));
     }
     if (awaited) {
@@ -592,11 +629,33 @@ static void check_members(struct collector *to)
     }
 }
 
+/* The link to a member that is not live is part of that member's alert. */
+static void check_links(struct collector *to)
+{
+    for (unsigned i = 0; i < to->reachability->links_count; i++) {
+        struct broken_link link = to->reachability->links[i];
+        if (!to->view->members[link.from].live || !to->view->members[link.to].live) {
+            continue;
+        }
+        const char *text = reachability_describe_link(to->reachability, link);
+        if (link.fault == LINK_FAULT_NO_UDP) {
+            add(to, ALERT_UDP_BLOCKED,
+                arena_printf(to->arena, "%s: open the peer ports for UDP, which gossip uses",
+                             text));
+        } else {
+            add(to, ALERT_LINK_DOWN,
+                arena_printf(to->arena, "%s: both members are running, so check the network",
+                             text));
+        }
+    }
+}
+
 const struct alert *alerts_list(struct clients *clients)
 {
     struct alert *first = NULL;
-    struct collector to = {clients, clients_view(clients), &clients->arena, &first, 0, 0};
+    struct collector to = {clients, clients_view(clients), &clients->arena, .tail = &first};
 
+    to.reachability = reachability_examine(to.view, to.arena);
     check_quorum(&to);
     check_split(&to);
     check_local_data(&to);
@@ -605,6 +664,7 @@ const struct alert *alerts_list(struct clients *clients)
     check_options(&to);
     check_region_reach(&to);
     check_members(&to);
+    check_links(&to);
     check_certificate(&to);
     check_backup(&to);
     check_overload(&to);

@@ -2,10 +2,12 @@
 
 #include "base/groups.h"
 #include "base/json.h"
+#include "base/size_text.h"
 #include "base/time_units.h"
 #include "redis/info/alerts.h"
 #include "redis/info/figures.h"
 #include "redis/info/format.h"
+#include "redis/info/reachability.h"
 #include "ring/host.h"
 
 #include <stdio.h>
@@ -196,17 +198,47 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
         const char *label = alerts_kind_label(alert->kind);
         unsigned shown = counts[alert->kind]++;
         if (shown < SHOWN_MAX) {
-            buf_printf(out, "%s:%s\n", label, alert->text);
+            buf_printf(out, "%s: %s\n", label, alert->text);
         } else if (shown == SHOWN_MAX) {
-            buf_printf(out, "%s:and %u more\n", label, alerts_count(alert, alert->kind));
+            buf_printf(out, "%s: and %u more\n", label, alerts_count(alert, alert->kind));
         }
     }
 }
 
-/* Append the readiness, the alerts, and the work in progress. */
+/* Return one line on the most serious condition. */
+static const char *verdict_of(struct clients *clients, const struct figures *figures)
+{
+    const struct cluster_view *view = figures->view;
+    struct arena *arena = &clients->arena;
+    const char *not_ready = alerts_why_not_ready(clients);
+    const char *reach = arena_printf(arena, "%s reaches %u of %u members", self_name(view),
+                                     format_live_count(view), view->present_count);
+
+    if (!view->ready) {
+        return arena_printf(arena, "not serving; this node is %s", not_ready);
+    }
+    if (view->lost > 0) {
+        return arena_printf(arena, "%s; %s, and has no quorum for %u of %llu partitions",
+                            view->unserved == 0 ? "regional only" : "unavailable", reach,
+                            view->lost, (ull)figures->cluster_partitions);
+    }
+    const char *state = "healthy";
+    if (figures->partitions_under_replicated > 0) {
+        state = "degraded";
+    } else if (figures->alert_list != NULL) {
+        state = "needs attention";
+    } else if (view->moving + view->copies_left > 0) {
+        state = "rebalancing";
+    } else if (not_ready != NULL) {
+        state = "catching up";
+    }
+    return arena_printf(arena, "%s; %s, and every partition has a quorum", state, reach);
+}
+
+/* Append the readiness and the work in progress. */
 static void put_health(struct clients *clients, const struct figures *figures, struct buf *out)
 {
-    const struct alert *alerts = alerts_list(clients);
+    const struct alert *alerts = figures->alert_list;
     const struct cluster_view *view = figures->view;
 
     put_check("ready", alerts_why_not_ready(clients), out);
@@ -219,7 +251,6 @@ static void put_health(struct clients *clients, const struct figures *figures, s
         buf_printf(out, "replication:%llu of %llu partitions are under-replicated\n",
                    (ull)figures->partitions_under_replicated, (ull)figures->cluster_partitions);
     }
-    put_alerts(alerts, out);
     if (view->lost > 0) {
         put_blocked(clients, out);
     }
@@ -240,27 +271,28 @@ static void put_health(struct clients *clients, const struct figures *figures, s
     }
 }
 
-static void put_gossip(const struct verdict *verdict, struct buf *out)
+static const char *gossip_text(struct arena *arena, const struct verdict *verdict)
 {
+    const char *text = format_gossip_state(verdict);
     char age[FORMAT_DURATION_SIZE];
 
-    buf_printf(out, "%s", format_gossip_state(verdict));
     if (verdict->state != RUMOR_ALIVE) {
         format_duration(verdict->since_ms, age);
-        buf_printf(out, " for %s", age);
+        text = arena_printf(arena, "%s for %s", text, age);
     }
     if (verdict->accusers[0] != '\0') {
-        buf_printf(out, ", reported by %s", verdict->accusers);
+        text = arena_printf(arena, "%s, reported by %s", text, verdict->accusers);
     }
+    return text;
 }
 
-enum { COLUMNS_COUNT = 10, NUMERIC_COLUMNS_FIRST = 7 };
+enum { COLUMNS_COUNT = 14, NUMERIC_COLUMNS_FIRST = 7, NUMERIC_COLUMNS_END = 12 };
 enum { HOST_COLUMNS_COUNT = 7, HOST_NUMERIC_COLUMNS_FIRST = 5 };
 enum { REGION_COLUMNS_COUNT = 6, REGION_NUMERIC_COLUMNS_FIRST = 3 };
 enum { RACK_COLUMNS_COUNT = 4, RACK_NUMERIC_COLUMNS_FIRST = 3 };
 enum { ROWS_MAX = 32 }; /* A longer table would push the alerts off the screen. */
 
-/* One row of a table, without the column for gossip, whose width does not matter. */
+/* One row of a table. */
 struct row {
     const char *cells[COLUMNS_COUNT];
     const struct verdict *verdict; /* NULL unless the row is that of a member. */
@@ -279,7 +311,9 @@ static struct row member_row(struct clients *clients, const struct view_member *
          address_text(arena, member->cluster_host, member->cluster_port),
          address_text(arena, member->peer_host, member->peer_port),
          member->rack[0] == '\0' ? "-" : member->rack, arena_printf(arena, "%u", member->weight),
-         arena_printf(arena, "%u", partitions), arena_printf(arena, "%u", primaries)},
+         arena_printf(arena, "%u", partitions), arena_printf(arena, "%u", primaries),
+         size_text(arena, member->disk_used_bytes), size_text(arena, member->disk_free_bytes),
+         gossip_text(arena, &member->verdict), member->version[0] == '\0' ? "-" : member->version},
         &member->verdict};
 }
 
@@ -291,7 +325,7 @@ static bool is_well(const struct row *row)
 }
 
 /* Append rows of `columns_count` cells. Each column is as wide as its widest cell, and the columns
- * from `numeric_first` on are aligned to the right. The table of members ends with gossip. A
+ * from `numeric_first` up to NUMERIC_COLUMNS_END are aligned to the right. A
  * table with more than ROWS_MAX rows below its heading only counts those that are well. */
 static void put_table(const struct row *rows, unsigned count, unsigned columns_count,
                       unsigned numeric_first, struct buf *out)
@@ -310,14 +344,13 @@ static void put_table(const struct row *rows, unsigned count, unsigned columns_c
             continue;
         }
         for (unsigned c = 0; c < columns_count; c++) {
-            buf_printf(out, "%s%*s", c == 0 ? "" : "  ", c < numeric_first ? -widths[c] : widths[c],
-                       rows[r].cells[c]);
-        }
-        if (rows[r].verdict != NULL) {
-            buf_printf(out, "  ");
-            put_gossip(rows[r].verdict, out);
-        } else if (columns_count == COLUMNS_COUNT) {
-            buf_printf(out, "  gossip");
+            int width = -widths[c];
+            if (c >= numeric_first && c < NUMERIC_COLUMNS_END) {
+                width = widths[c];
+            } else if (c + 1 == columns_count) {
+                width = 0;
+            }
+            buf_printf(out, "%s%*s", c == 0 ? "" : "  ", width, rows[r].cells[c]);
         }
         buf_put_u8(out, '\n');
     }
@@ -464,7 +497,8 @@ static void put_tables(struct clients *clients, const struct cluster_view *view,
         buf_put_u8(out, '\n');
     }
     rows[0] = (struct row){.cells = {"member", "state", "since", "client address", "cluster mode",
-                                     "peer address", "rack", "weight", "partitions", "primary"}};
+                                     "peer address", "rack", "weight", "partitions", "primary",
+                                     "data size", "free disk", "gossip", "version"}};
     for (unsigned i = 0; i < count; i++) {
         rows[i + 1] = member_row(clients, view->members + order[i], partitions[order[i]],
                                  primaries[order[i]]);
@@ -528,7 +562,9 @@ void status_put_text(struct clients *clients, struct buf *out)
     char age[FORMAT_DURATION_SIZE];
 
     format_duration((clients->now.ns - clients->started_ns) / NS_PER_MS, age);
-    buf_printf(out, "version:%s\ncluster:%s\nnode:%s\nuptime:%s\n", RINGFORT_VERSION,
+    buf_printf(out, "verdict: %s\n", verdict_of(clients, figures));
+    put_alerts(figures->alert_list, out);
+    buf_printf(out, "\nversion:%s\ncluster:%s\nnode:%s\nuptime:%s\n", RINGFORT_VERSION,
                view->cluster_name, self_name(view), age);
     buf_printf(out, "state:%s\n",
                view->ready             ? "serving"
@@ -549,6 +585,8 @@ void status_put_text(struct clients *clients, struct buf *out)
 
 /* ---- JSON ---- */
 
+enum { UNREACHABLE_LISTED_MAX = 16 }; /* The reply must not grow with the square of the members. */
+
 static void put_json_gossip(const struct verdict *verdict, struct buf *out)
 {
     json_put_text(out, "gossip", format_gossip_state(verdict));
@@ -558,6 +596,21 @@ static void put_json_gossip(const struct verdict *verdict, struct buf *out)
         size_t size = strcspn(at, " ");
         json_put_bytes(out, NULL, (struct bytes){(const uint8_t *)at, size});
         at += size + (at[size] == ' ');
+    }
+    json_end_array(out);
+}
+
+/* Append what a member reports of its own health. Only a live member of 2.2 or later does that. */
+static void put_json_report(const struct cluster_view *view, const struct view_member *member,
+                            struct buf *out)
+{
+    if (!member->has_health) {
+        return;
+    }
+    json_put_bool(out, "can_store", view_member_can_store(member));
+    json_begin_array(out, "unreachable");
+    for (unsigned i = 0; i < MIN(member->unreached_count, (uint16_t)UNREACHABLE_LISTED_MAX); i++) {
+        json_put_text(out, NULL, view->members[member->unreached[i]].name);
     }
     json_end_array(out);
 }
@@ -594,6 +647,10 @@ static void put_json_member(struct clients *clients, struct buf *out,
     json_put_u64(out, "partitions_primary", load.primaries);
     json_put_u64(out, "partitions_incoming", load.incoming);
     json_put_u64(out, "disk_shortfall_bytes", member->missing);
+    json_put_optional(out, "disk_used_bytes", member->disk_used_bytes, UINT64_MAX);
+    json_put_optional(out, "disk_free_bytes", member->disk_free_bytes, UINT64_MAX);
+    json_put_text(out, "version", member->version);
+    put_json_report(clients_view(clients), member, out);
     json_end_object(out);
 }
 
@@ -640,6 +697,24 @@ static void put_json_partitions(struct clients *clients, const struct figures *f
     json_put_u64(out, "partitions_under_replicated", figures->partitions_under_replicated);
     json_put_u64(out, "partitions_without_quorum", view->lost);
     json_put_text(out, "map", map);
+}
+
+static void put_json_links(struct clients *clients, const struct cluster_view *view,
+                           struct buf *out)
+{
+    const struct reachability *all = reachability_examine(view, &clients->arena);
+
+    json_begin_array(out, "broken_links");
+    for (unsigned i = 0; i < all->links_count; i++) {
+        struct broken_link link = all->links[i];
+        json_begin_object(out, NULL);
+        json_put_text(out, "from", view->members[link.from].name);
+        json_put_text(out, "to", view->members[link.to].name);
+        json_put_text(out, "fault", reachability_fault_name(link.fault));
+        json_put_text(out, "text", reachability_describe_link(all, link));
+        json_end_object(out);
+    }
+    json_end_array(out);
 }
 
 static void put_json_regions(struct clients *clients, const struct figures *figures,
@@ -711,6 +786,8 @@ void status_put_json(struct clients *clients, struct buf *out)
     json_put_u64(out, "partitions_moving", view->moving);
     json_put_u64(out, "partitions_syncing", catching_up_count(&figures->quorum));
     put_json_health(clients, view, out);
+    json_put_text(out, "verdict", verdict_of(clients, figures));
+    put_json_links(clients, view, out);
     put_json_partitions(clients, figures, out);
     if (figures->regions_count > 1) {
         put_json_regions(clients, figures, out);

@@ -423,6 +423,8 @@ def regions_show_a_cut_and_their_lag(cluster, browser):
     browser.wait_for("#health", "Regional only")
     browser.wait_for("#regions > :last-child", "unreachable")
     browser.wait_for("#regions > :last-child", "behind")
+    browser.wait_for("#links", "the link from n4 to n1 is down")
+    check(browser.evaluate("document.querySelectorAll('#links polygon').length") > 0, "the broken links have arrows")
     browser.screenshot(SHOTS / "regions-cut.png")
     browser.screenshot(SHOTS / "regions-narrow.png", width=390, theme="dark")
     stop(cluster.load)

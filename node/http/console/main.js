@@ -5,6 +5,7 @@ import { drawCharts } from "./charts.js";
 import { byId } from "./dom.js";
 import * as format from "./format.js";
 import { clearKeys, showKeys } from "./keys.js";
+import { drawLinks } from "./links.js";
 import { drawPanels, drawSlowlog, requestRate } from "./panels.js";
 import { clearRecovery, drawRecovery, fetchRecovery } from "./recovery.js";
 import { drawRing } from "./ring.js";
@@ -30,6 +31,7 @@ function draw() {
   drawPanels(latest.status, latest.activity); // This also sets the title and the header.
   drawUsage(latest.activity);
   if (!byId("console").hidden) {
+    drawLinks(latest.status);
     drawSlowlog(latest.slowlog);
     drawRing(latest.status, latest.ring);
     drawCharts(history, Number(byId("range").value));

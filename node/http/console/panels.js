@@ -128,7 +128,7 @@ function hostReport(reports) {
     const values = reports.map((report) => report?.[name]).filter((value) => value !== undefined && value !== null);
     return [name, values.length > 0 ? combine(values) : undefined];
   };
-  const sums = ["keys", "disk_used_bytes", "cpu_percent", "memory_bytes", "requests", "connections"];
+  const sums = ["keys", "disk_used_bytes", "cpu_percent", "memory_bytes", "requests", "connections", "hints_pending", "read_repairs"];
   const maxima = ["disk_free_bytes", "p99_us"];
   return Object.fromEntries([...sums.map((name) => of(name, sum)), ...maxima.map((name) => of(name, (values) => Math.max(...values)))]);
 }
@@ -172,7 +172,9 @@ function drawNodes(status, activity) {
       number(format.integer(partitions)),
       number(format.integer(requests)),
       number(format.latency(p99 || null)),
-      number(format.integer(connections)));
+      number(format.integer(connections)),
+      number(format.integer(report?.hints_pending)),
+      number(format.integer(report?.read_repairs)));
   };
   const memberRow = (member, kind) => row(kind,
     [colorOf(member), element("b", member.name), element("small", `${member.client} ${member.rack}`)],

@@ -68,7 +68,7 @@ def n_above_the_member_count_applies_when_nodes_join(cluster):
     wanted = "the cluster is configured for n 5, r 3, w 3, but each key has 4 replicas until more nodes join"
     check(wanted in ringfort(cluster, "set-n", "5"), "set-n reports the actual N")
     output = ringfort(cluster, "status")
-    check("\nn:4\n" in output and f"\nreplicas:{wanted}" in output, f"status says both: {output}")
+    check("\nn:4\n" in output and f"\nreplicas: {wanted}" in output, f"status says both: {output}")
     output = ringfort(cluster, "cancel")
     check(wanted in output, f"cancel reports that the change is already complete: {output}")
     check("until more nodes join" not in ringfort(cluster, "set-n", "3"), "nothing more is wanted")

@@ -155,6 +155,7 @@ def a_killed_host_leaves_no_process_and_all_keys_available(a, b, *_):
     b.kill()
     wait_until(lambda: all(map(has_ended, pids)), "the members end with their service")
     wait_until(lambda: not any(member["live"] for member in a.status(0)["members"] if member["host"] == "b"), "b is down")
+    wait_until(lambda: any("start it" in alert["text"] for alert in a.status(0)["alerts"]), "the port of b is closed")
     down = [alert["text"] for alert in a.status(0)["alerts"] if alert["kind"] == "member_down"]
     check(len(down) == 1 and "`ringfort replace b " in down[0], f"one alert for the host: {down}")
     check_keys(a)

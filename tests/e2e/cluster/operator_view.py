@@ -120,8 +120,7 @@ def a_replica_is_dropped_only_by_force(cluster):
 
 def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
     remove_data(cluster[2].directory)
-    advice = alerts(cluster[0])["member_down"]
-    check("start it" in advice, f"the advice of status: {advice}")
+    wait_until(lambda: "start it" in alerts(cluster[0]).get("member_down", ""), lambda: f"the advice of status: {alerts(cluster[0])}")
     status, output = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
                             cluster[2].directory, "--client-listen", "off", "--peer-listen",
                             f"127.0.0.1:{cluster[2].peer_port}"], 90)

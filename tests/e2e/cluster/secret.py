@@ -45,6 +45,12 @@ def check_keys(nodes):
                 check_equal(connection.call("RF.SESSION", token), "OK", f"a session token at {node.name}")
 
 
+def names_the_secret(node, is_certain):
+    """A node without TLS only closes the connection, which can have other causes."""
+    _, text = exit_of([node.cluster.binary, "status", "-p", str(node.port)])
+    return ("\nsecret: " if is_certain else "secret-file") in text and "`ringfort " not in text
+
+
 def is_refused(cluster, node, server_options, label):
     """Start a node with a different secret. The others must log a refusal and continue, and it must
     not serve."""
@@ -61,6 +67,8 @@ def is_refused(cluster, node, server_options, label):
                        lambda other=other: f"one of the two reports that secrets differ:\n"
                        f"{tail(other.log)}\n{tail(log)}")
             check_equal(other.live_count(), 2, f"members that {other.name} sees alive")
+        for each in cluster:
+            wait_until(lambda each=each: names_the_secret(each, is_certain=label != "no-secret"), f"the status of {each.name} has the cause")
         check(process.poll() is None, f"the node keeps retrying:\n{tail(log)}")
         with node.connect() as connection:
             reply = connection.call("GET", "key:1")

@@ -94,7 +94,7 @@ def waits_for_room(cluster):
     """Return whether transfers remain but none is in flight."""
     output = status(cluster[0])
     return (output["partitions_moving"] == 0 and output["copies_left"] > 0 and
-            "blocked:handoff is waiting for n4, which has no disk space for " in status_text(cluster))
+            "blocked: handoff is waiting for n4, which has no disk space for " in status_text(cluster))
 
 
 def the_plan_names_the_disk(cluster):

@@ -89,7 +89,7 @@ def no_node_is_advised_to_leave_while_all_are_full(cluster):
     cluster.set_reserve(2, "low")
     with cluster[0].connect(60) as connection:
         connection.call("RF.SETN", 3, 3, 2)
-        wait_until(lambda: connection.call("RF.STATUS").count(b"blocked:handoff is waiting") == 3, "the change waits for all disks")
+        wait_until(lambda: connection.call("RF.STATUS").count(b"blocked: handoff is waiting") == 3, "the change waits for all disks")
         check(b"ringfort leave" not in (status := connection.call("RF.STATUS")), status.decode())
     cluster.set_reserve(None, "ok")
     run([cluster.binary, "set-n", "-p", str(cluster[0].port), "3", "2", "2"], 120)

@@ -239,7 +239,11 @@ static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
     } else if (was_open) {
         bool peer = !conn->ends[0].is_client;
         struct event event = {.type = peer ? EVENT_PEER_CLOSED : EVENT_CLIENT_CLOSED};
-        *(peer ? &event.peer_closed : &event.client_closed) = (struct connection_id){at->id};
+        if (peer) {
+            event.peer_closed = (struct event_peer_closed){.id = at->id};
+        } else {
+            event.client_closed = (struct connection_id){at->id};
+        }
         node_deliver(sim, at->index, &event);
     } else if (end == 0) { /* The connection was lost before its open event. */
         struct event event = {.type = EVENT_PEER_FAILED, .peer_failed = {.member = at->member}};

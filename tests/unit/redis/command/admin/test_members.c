@@ -242,7 +242,7 @@ TEST(fewer_racks_than_replicas_raise_an_alert)
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:"));
     strcpy(fake->agreed.members[0].ring.rack, "host-a");
     ck_assert_ptr_nonnull(
-        strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:the members are in only 2"));
+        strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks: the members are in only 2"));
     strcpy(fake->agreed.members[1].ring.rack, "host-b");
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:"));
     fake_free(fake);
