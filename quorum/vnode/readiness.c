@@ -65,7 +65,9 @@ void readiness_update(struct readiness *readiness, uint16_t index)
         return;
     }
     for (unsigned i = 0; i < list->count; i++) {
-        if ((int)i == list->self || !replica_is_ready(readiness->vnodes, index, i)) {
+        /* A report waits for a sync, so a member whose disk hangs sends none. */
+        if ((int)i == list->self || !replica_is_ready(readiness->vnodes, index, i) ||
+            env->members[list->members[i]].is_withdrawn) {
             continue;
         }
         if (partition->report_valid[i] &&

@@ -174,6 +174,23 @@ START_TEST(every_member_plans_with_the_real_size_of_a_hash_tag)
 }
 END_TEST
 
+START_TEST(a_node_that_starts_beside_a_hung_disk_becomes_ready)
+{
+    start(3);
+    cluster_hang_disk(&cluster, N1, cluster.now_ns + 60 * NS_PER_SECOND);
+    (void)ask(N2, "SET key value");
+    run_s(5);
+    cluster_kill(&cluster, N3, false /* power */);
+    run_s(1);
+    cluster_start(&cluster, N3);
+    run_s(10);
+    expect_in(ask(N3, "RF.STATUS"),
+              "\nready:yes\naccepts_traffic:yes\nsafe_to_restart:no, n1 cannot store");
+    cluster_release(&cluster);
+}
+END_TEST
+
 UNIT_MAIN(neither_side_of_a_partition_gives_up_the_other, a_member_that_has_exited_can_be_replaced,
           every_member_names_the_direction_of_a_cut, blocked_udp_is_named_until_it_passes_again,
-          every_member_plans_with_the_real_size_of_a_hash_tag)
+          every_member_plans_with_the_real_size_of_a_hash_tag,
+          a_node_that_starts_beside_a_hung_disk_becomes_ready)
