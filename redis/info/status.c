@@ -205,6 +205,30 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
     }
 }
 
+/* Return the number of partitions that have enough live replicas for a write, but not enough that
+ * would acknowledge it, because their disks hang. */
+static unsigned count_stalled(const struct clients *clients, const struct cluster_view *view)
+{
+    bool waits_for_sync = clients->options->sync == SYNC_ALWAYS;
+    unsigned count = 0;
+
+    for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
+        const struct configured_set *replicas = &view->agreed->partitions[p].new;
+        unsigned live = 0, hung = 0;
+        uint8_t r, w;
+        for (unsigned i = 0; i < replicas->count; i++) {
+            const struct view_member *member = &view->members[replicas->members[i]];
+            live += member->live;
+            hung += member->disk_hangs && (waits_for_sync || member->is_withdrawn);
+        }
+        if (hung > 0) {
+            configuration_quorums(view->agreed, replicas, &r, &w);
+            count += live < w + hung;
+        }
+    }
+    return count;
+}
+
 /* Return one line on the most serious condition. */
 static const char *verdict_of(struct clients *clients, const struct figures *figures)
 {
@@ -221,6 +245,12 @@ static const char *verdict_of(struct clients *clients, const struct figures *fig
         return arena_printf(arena, "%s; %s, and has no quorum for %u of %llu partitions",
                             view->unserved == 0 ? "regional only" : "unavailable", reach,
                             view->lost, (ull)figures->cluster_partitions);
+    }
+    unsigned stalled = count_stalled(clients, view);
+    if (stalled > 0) {
+        return arena_printf(
+            arena, "stalled; %s, but %u of %llu partitions have too few working disks for a quorum",
+            reach, stalled, (ull)figures->cluster_partitions);
     }
     const char *state = "healthy";
     if (figures->partitions_under_replicated > 0) {

@@ -190,7 +190,21 @@ START_TEST(a_node_that_starts_beside_a_hung_disk_becomes_ready)
 }
 END_TEST
 
+START_TEST(the_verdict_counts_no_hung_disk_toward_a_quorum)
+{
+    start(3);
+    cluster_hang_disk(&cluster, N1, cluster.now_ns + 60 * NS_PER_SECOND);
+    run_s(6);
+    expect_in(ask(N2, "RF.STATUS"), "verdict: needs attention;");
+    cluster_kill(&cluster, N3, false /* power */);
+    run_s(1);
+    expect_in(ask(N2, "RF.STATUS"), "verdict: stalled; n2 reaches 2 of 3 members, but 16 of 16 ");
+    cluster_release(&cluster);
+}
+END_TEST
+
 UNIT_MAIN(neither_side_of_a_partition_gives_up_the_other, a_member_that_has_exited_can_be_replaced,
           every_member_names_the_direction_of_a_cut, blocked_udp_is_named_until_it_passes_again,
           every_member_plans_with_the_real_size_of_a_hash_tag,
-          a_node_that_starts_beside_a_hung_disk_becomes_ready)
+          a_node_that_starts_beside_a_hung_disk_becomes_ready,
+          the_verdict_counts_no_hung_disk_toward_a_quorum)
