@@ -1,6 +1,7 @@
 #include "node/cluster/member_health.h"
 
 #include "base/mutant.h"
+#include "node/cluster/disk_space.h"
 #include "quorum/membership.h"
 
 #include <string.h>
@@ -50,6 +51,19 @@ static bool is_partner(const struct member_health *health, uint16_t member)
 static bool disk_hangs(const struct member_health *health)
 {
     return health->late_count == HUNG_SAMPLES;
+}
+
+/* A store that refuses all writes until compaction catches up is of no more use to a quorum than
+ * one whose syncs are late. */
+static bool disk_is_slow(const struct member_health *health)
+{
+    const struct node_env *env = health->env;
+    uint64_t free_bytes = env->shell.disk_free_bytes;
+    enum disk_space level =
+        disk_space_level(DISK_SPACE_OK, free_bytes, env->options.disk_reserve_bytes);
+
+    return health->late_count > 0 || disk_space_stall(&env->shell.storage, level, free_bytes,
+                                                      &env->options) == WRITE_STALL_STOPPED;
 }
 
 static void judge_disk(struct member_health *health, bool is_late)
@@ -183,7 +197,7 @@ bool member_health_update(struct member_health *health)
     uint16_t all[CONFIGURATION_MEMBERS_MAX], lost[CONFIGURATION_MEMBERS_MAX];
     bool hangs = disk_hangs(health);
     struct health_report own = {
-        .disk_is_slow = health->late_count > 0, .disk_hangs = hangs, .unreached = all};
+        .disk_is_slow = disk_is_slow(health), .disk_hangs = hangs, .unreached = all};
     struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
 
     for (uint16_t i = 0; i < health->members->count; i++) {
@@ -266,7 +280,7 @@ void member_health_describe(const struct member_health *health, uint16_t member,
     out->unreached_count = report->unreached_count;
     if (member == health->members->self) { /* A single node has no tick, and so no report. */
         out->has_health = true;
-        out->disk_is_slow = health->late_count > 0;
+        out->disk_is_slow = disk_is_slow(health);
         out->disk_hangs = disk_hangs(health);
         out->is_withdrawn = health->is_withdrawn;
     } else {

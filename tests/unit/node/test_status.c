@@ -203,8 +203,28 @@ START_TEST(the_verdict_counts_no_hung_disk_toward_a_quorum)
 }
 END_TEST
 
+START_TEST(a_write_stall_holds_back_the_restart_of_another_member)
+{
+    struct shell_stats stats = {.disk_free_bytes = 1ULL << 40, .storage.write_stopped = true};
+    struct event event = {.type = EVENT_STATS, .stats = &stats};
+
+    start(3);
+    cluster.stats_ns = 0;
+    run_s(2);
+    cluster_deliver(&cluster, N1, &event);
+    run_s(2);
+    expect_in(ask(N2, "RF.STATUS"), "\nsafe_to_restart:no, n1 cannot store");
+    stats.storage.write_stopped = false;
+    cluster_deliver(&cluster, N1, &event);
+    run_s(2);
+    expect_in(ask(N2, "RF.STATUS"), "\nsafe_to_restart:yes");
+    cluster_release(&cluster);
+}
+END_TEST
+
 UNIT_MAIN(neither_side_of_a_partition_gives_up_the_other, a_member_that_has_exited_can_be_replaced,
           every_member_names_the_direction_of_a_cut, blocked_udp_is_named_until_it_passes_again,
           every_member_plans_with_the_real_size_of_a_hash_tag,
           a_node_that_starts_beside_a_hung_disk_becomes_ready,
-          the_verdict_counts_no_hung_disk_toward_a_quorum)
+          the_verdict_counts_no_hung_disk_toward_a_quorum,
+          a_write_stall_holds_back_the_restart_of_another_member)
