@@ -124,10 +124,12 @@ static void check_region_reach(struct collector *to)
     for (unsigned i = 0; i < regions->count; i++) {
         if ((present & ~to->live_regions & 1U << i) != 0) {
             add(to, ALERT_REGION_DOWN,
-                arena_printf(to->arena,
-                             "no member of region %s is reachable, but they may be running: "
-                             "restore the link, or start them if they have stopped",
-                             regions->items[i].name));
+                arena_printf(
+                    to->arena,
+                    "no member of region %s is reachable, but they may be running: "
+                    "restore the link, or start them if they have stopped; if they cannot be "
+                    "started, see \"When a region is lost\" in docs/operating/regions.md",
+                    regions->items[i].name));
         }
     }
 }
@@ -486,8 +488,13 @@ static void check_down(struct collector *to, uint16_t index, bool awaited, bool 
     }
     enum process_state process = reachability_process(to->reachability, index);
     const char *advice;
-    if (process != PROCESS_STOPPED) {
+    if (process == PROCESS_RUNS) {
         advice = reachability_explain(to->reachability, index);
+    } else if (process == PROCESS_MAY_RUN) {
+        advice = arena_printf(to->arena,
+                              "%s; if you have made sure that it will never run again, see \"A "
+                              "member is not reachable\" in docs/operating/troubleshooting.md",
+                              reachability_explain(to->reachability, index));
     } else if (is_partial) {
         advice = "other members of its host are live, so see the log of its service";
     } else {

@@ -98,6 +98,8 @@ START_TEST(neither_side_of_a_partition_gives_up_the_other)
     for (unsigned round = 0; round < 3; round++) {
         run_s(10);
         expect_cause(N1, "may be running");
+        /* A host that has lost power looks the same. */
+        expect_cause(N1, "if you have made sure that it will never run again, see ");
         expect_cause(N3, "may be running and serving clients");
         cluster_reset(&cluster, N1, N3); /* As TCP does after its timeout. */
         cluster_reset(&cluster, N2, N3);
