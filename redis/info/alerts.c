@@ -599,6 +599,13 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
             arena_printf(to->arena, "the disk of %s hangs, so it stores nothing%s: check that disk",
                          member->name, member->is_withdrawn ? " and passes its requests on" : ""));
     }
+    if (member->disk_hangs && awaited) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena,
+                         "handoff is waiting for %s, whose disk hangs: repair the disk, or stop "
+                         "the node and then remove or replace it",
+                         member->name));
+    }
     if (member->live && quorum != NULL && quorum_evicts_for_disk(quorum, index)) {
         add(to, ALERT_DISK_EVICTION,
             arena_printf(to->arena,

@@ -224,9 +224,23 @@ START_TEST(a_write_stall_holds_back_the_restart_of_another_member)
 }
 END_TEST
 
+START_TEST(a_handoff_that_waits_for_a_hung_disk_is_named)
+{
+    start(4);
+    cluster_hang_disk(&cluster, N1, cluster.now_ns + 60 * NS_PER_SECOND);
+    run_s(6);
+    expect_in(ask(N2, "RF.STATUS JSON"), "check that disk\"}]");
+    (void)ask(N2, "RF.LEAVE n1");
+    run_s(10);
+    expect_in(ask(N2, "RF.STATUS"), "\nblocked: handoff is waiting for n1, whose disk hangs");
+    cluster_release(&cluster);
+}
+END_TEST
+
 UNIT_MAIN(neither_side_of_a_partition_gives_up_the_other, a_member_that_has_exited_can_be_replaced,
           every_member_names_the_direction_of_a_cut, blocked_udp_is_named_until_it_passes_again,
           every_member_plans_with_the_real_size_of_a_hash_tag,
           a_node_that_starts_beside_a_hung_disk_becomes_ready,
           the_verdict_counts_no_hung_disk_toward_a_quorum,
-          a_write_stall_holds_back_the_restart_of_another_member)
+          a_write_stall_holds_back_the_restart_of_another_member,
+          a_handoff_that_waits_for_a_hung_disk_is_named)
