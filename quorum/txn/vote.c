@@ -68,9 +68,20 @@ static bool names_current_stores(const struct env *env, const struct attempt_hea
     return true;
 }
 
-/* Return OUTCOME_DONE if this node counts toward the quorums that the header names. In another
- * epoch, a move may have copied the partition without this attempt's locks. During a rebuild, this
- * node may lack the version that makes a read stale. */
+/* Return true if this node counts toward the quorum of a group that names it. In another epoch, a
+ * move may have copied the partition without this attempt's locks. During a rebuild, this node may
+ * lack the version that makes a read stale. */
+static bool counts_in_group(const struct check *check, const struct attempt_group *group)
+{
+    const struct replica_list *replicas = &check->voter->env->replicas[group->partition];
+
+    return (replicas->epoch == group->epoch || MUTANT(txn_vote_in_any_epoch)) &&
+           replicas->self >= 0 &&
+           (!vnode_is_excluded(&check->voter->layer->vnodes, group->partition) ||
+            MUTANT(txn_rebuilding_votes));
+}
+
+/* Return OUTCOME_DONE if this node counts toward the quorums that the header names. */
 static enum outcome check_groups(const struct check *check)
 {
     struct env *env = check->voter->env;
@@ -86,20 +97,16 @@ static enum outcome check_groups(const struct check *check)
         if (epoch < group->epoch && header->id.coordinator != env->options.self) {
             report_newer_epoch(env, header->id.coordinator, group->partition, group->epoch);
         }
-        if ((epoch != group->epoch && !MUTANT(txn_vote_in_any_epoch)) ||
-            env->replicas[group->partition].self < 0 ||
-            (vnode_is_excluded(&check->voter->layer->vnodes, group->partition) &&
-             !MUTANT(txn_rebuilding_votes))) {
+        if (!counts_in_group(check, group)) {
             return OUTCOME_NO_QUORUM;
         }
     }
     return self >= 0 ? OUTCOME_DONE : OUTCOME_NO_QUORUM;
 }
 
-/* Return why no item of the attempt can get a yes, or OUTCOME_DONE. That can change while the part
- * waits, so it is checked on each turn. A PREPARE from below the horizon is refused, because its
- * versions could rank below a tombstone that this node has collected and another replica still
- * holds. */
+/* Return why no item of the attempt can get a yes, or OUTCOME_DONE. A PREPARE from below the
+ * horizon is refused, because its versions could rank below a tombstone that this node has
+ * collected and another replica still holds. */
 static enum outcome check_attempt(const struct check *check)
 {
     struct env *env = check->voter->env;
@@ -322,6 +329,10 @@ static bool check_items(struct check *check)
 
     for (; part->checked < part->count; part->checked++) {
         struct entry_item *item = &part->items[part->checked];
+        if (!counts_in_group(check, &check->header.groups[item->it.group])) {
+            note_objection(check, OUTCOME_NO_QUORUM); /* That has changed during a wait. */
+            return true;
+        }
         if (!check_item(check, item)) {
             for (uint32_t i = part->checked + 1; !part->has_prefetched && i < part->count; i++) {
                 voter_prefetch(check->voter, part->items[i].it.key);
@@ -446,20 +457,28 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     }
 }
 
-/* Return false if the part has to wait. An answer to this node may free the entry. */
+/* Return false if the part has to wait. An answer to this node may free the entry.
+ *
+ * The attempt as a whole is checked before the first item, and again before the vote if the part
+ * has waited. That check walks all partitions, so it is not repeated after each loaded key. */
 static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
 {
     struct check check = {.voter = voter, .entry = entry, .part = part, .header = entry->decoded};
+    bool has_waited = part->has_begun;
 
-    if (!part->has_begun) {
+    check.no = no_for(has_waited ? OUTCOME_DONE : check_attempt(&check));
+    if (!has_waited) {
         part->has_begun = true;
         part->earlier = entry->holder.first;
     }
-    check.no = no_for(check_attempt(&check));
     if (check.no.reason == OUTCOME_DONE && part->rechecks) {
         recheck(&check);
     } else if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
         return false;
+    }
+    enum outcome refusal = has_waited ? check_attempt(&check) : OUTCOME_DONE;
+    if (refusal != OUTCOME_DONE) {
+        check.no = no_for(refusal);
     }
     check.no.stale = check.stale;
     check.no.refused = check.refused;
