@@ -53,19 +53,20 @@ struct quorum_scanned {
 /* What background work removes. */
 enum purge_kind { PURGE_EXPIRED_KEY, PURGE_EXPIRED_FIELDS, PURGE_EVICTED_KEY };
 
-/* A background transaction, which removes expired fields or evicts a key. */
+/* A background transaction, which removes expired fields or evicts keys. */
 struct purge {
     enum purge_kind kind;
     struct bytes key;
     int64_t until_ms;              /* Fields: those that have expired by this time. */
     uint64_t size;                 /* Fields: about how many bytes of memory may be used. */
     const struct txn_stamp *stamp; /* An eviction does nothing unless the key has this stamp. */
+    const struct purge *next;      /* NULL, or a further key to evict. All are evicted, or none. */
 };
 
 /* What such a transaction has done. */
 struct purge_result {
     bool has_more; /* Further fields have expired. */
-    bool has_evicted;
+    uint32_t evicted_count;
 };
 
 /* The callbacks of the quorum. They run only inside a quorum_* call, and borrow all arguments. */

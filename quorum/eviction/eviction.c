@@ -201,7 +201,7 @@ static void on_committed(void *context, uint64_t index, const void *answer)
     bool has_evicted = false;
 
     if (result->outcome == OUTCOME_DONE) {
-        has_evicted = io->purged(io->context, result).has_evicted;
+        has_evicted = io->purged(io->context, result).evicted_count > 0;
     }
     end_delete(eviction, &eviction->deletes[index], result->outcome, has_evicted);
 }

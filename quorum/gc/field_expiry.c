@@ -30,7 +30,7 @@ static void start(struct field_expiry *expiry, uint32_t index)
     buf_init(&program, SIZE_MAX);
     io->purge_program(io->context,
                       &(struct purge){PURGE_EXPIRED_FIELDS, key, purge->until_ms,
-                                      MAX(SIZE_SHARED / expiry->count, (uint32_t)SIZE_MIN), NULL},
+                                      .size = MAX(SIZE_SHARED / expiry->count, (uint32_t)SIZE_MIN)},
                       &program);
     const struct txn_request request = {
         .program = buf_bytes(&program), .keys = &key, .keys_count = 1, .timeout_ms = TIMEOUT_MS};

@@ -8,19 +8,19 @@
 #include "redis/types/effects.h"
 #include "redis/types/program.h"
 
-void purge_put_program(const struct clients *clients, const struct purge *purge,
+static void put_header(const struct clients *clients, const struct purge *purge,
                        struct buf *program)
 {
-    char digits[2][RDB_INTEGER_TEXT_SIZE];
     bool evicts = purge->kind == PURGE_EVICTED_KEY;
     struct key_parts parts;
-    bool is_valid = key_decode(purge->key, &parts) == OK;
     struct buf watches;
 
     buf_init(&watches, SIZE_MAX);
-    if (is_valid && evicts && !MUTANT(eviction_ignores_change)) {
-        program_add_watch(&watches,
-                          &(struct program_watch){parts.database, parts.user, *purge->stamp});
+    for (; purge != NULL && evicts && !MUTANT(eviction_ignores_change); purge = purge->next) {
+        if (key_decode(purge->key, &parts) == OK) {
+            program_add_watch(&watches,
+                              &(struct program_watch){parts.database, parts.user, *purge->stamp});
+        }
     }
     /* purge_on_result learns of an eviction from its event, so the program must report that even
      * if it is not to be published. */
@@ -28,7 +28,20 @@ void purge_put_program(const struct clients *clients, const struct purge *purge,
     program_begin(program, &(struct program_header){
                                .resp = 2, .notify_events = events, .watches = buf_bytes(&watches)});
     buf_release(&watches);
-    if (is_valid) {
+}
+
+void purge_put_program(const struct clients *clients, const struct purge *purge,
+                       struct buf *program)
+{
+    char digits[2][RDB_INTEGER_TEXT_SIZE];
+    bool evicts = purge->kind == PURGE_EVICTED_KEY;
+    struct key_parts parts;
+
+    put_header(clients, purge, program);
+    for (; purge != NULL; purge = purge->next) {
+        if (key_decode(purge->key, &parts) != OK) {
+            continue;
+        }
         const struct bytes argv[] = {bytes_of(evicts ? "RF.EVICT" : "RF.HPURGE"), parts.user,
                                      rdb_format_integer(purge->until_ms, digits[0]),
                                      rdb_format_integer((int64_t)purge->size, digits[1])};
@@ -48,19 +61,18 @@ struct purge_result purge_on_result(struct clients *clients, const struct txn_re
         return purged;
     }
     struct reader results = reader_of(parsed.body);
-    if (!program_next_result(&results, &result)) {
-        return purged;
-    }
-    for (struct reader in = reader_of(result.effects); effects_next(&in, &effect);) {
-        if (effect.kind == EFFECT_EVENT) {
-            purged.has_evicted |= effect.number == NOTIFY_EVICTED;
-            keyspace_events_publish(&publisher, (uint32_t)effect.number, effect.first, effect.tag,
-                                    effect.second);
-        } else if (effect.kind == EFFECT_EXPIRED_FIELDS) {
-            clients->stats.expired_fields += effect.number;
+    while (program_next_result(&results, &result)) {
+        for (struct reader in = reader_of(result.effects); effects_next(&in, &effect);) {
+            if (effect.kind == EFFECT_EVENT) {
+                purged.evicted_count += effect.number == NOTIFY_EVICTED;
+                keyspace_events_publish(&publisher, (uint32_t)effect.number, effect.first,
+                                        effect.tag, effect.second);
+            } else if (effect.kind == EFFECT_EXPIRED_FIELDS) {
+                clients->stats.expired_fields += effect.number;
+            }
         }
+        purged.has_more = bytes_equal(result.reply, BYTES_LITERAL(":1\r\n"));
     }
     pubsub_end(&publisher);
-    purged.has_more = bytes_equal(result.reply, BYTES_LITERAL(":1\r\n"));
     return purged;
 }
