@@ -133,6 +133,9 @@ void timers_run(struct timers *timers, struct now now)
         }
         while ((timer = first_of(&root->due)) != NULL && timer->group == group) {
             root->rank_ahead = (unsigned)timer->item.key + !group->options.repeats;
+            if (root->options.on_fire != NULL) {
+                root->options.on_fire(root->options.context, (unsigned)timer->item.key);
+            }
             timer_cancel(group, timer);
             timer->fire(timer->context, timer);
         }

@@ -37,6 +37,8 @@ struct timers_options {
     void *context;
     uint8_t rank;
     bool repeats; /* The rank counts as still ahead while its own timers fire. */
+    /* If not NULL, this is called before each timer of the group's own heap fires. */
+    void (*on_fire)(void *context, unsigned rank);
 };
 
 /* Create a group without timers. Free it with timers_free. */

@@ -23,6 +23,7 @@ static void inbox_flush(struct node *node, uint16_t member)
         message->sent_after_ns = MAX(opened_ns, peer->acked_ns);
         quorum_observe_hlc(env->quorum, message->hlc);
         if (node->identity.phase >= PHASE_STORED && env->state >= NODE_BOOTSTRAPPING) {
+            step_profile_enter(env->profile, "peer message", message_row(message->type)->name);
             clock_skew_on_message(&node->clock_skew, message);
             quorum_on_message(env->quorum, env->now, member, message);
         }
@@ -119,6 +120,7 @@ static void dispatch(struct node *node, struct connection *connection,
     switch (control->type) {
 #define CONTROL_OF(number, NAME, name, tag, handler, module)                                       \
     case WIRE_##NAME:                                                                              \
+        step_profile_enter(node->env.profile, "peer message", #NAME);                              \
         handler(module, connection, control);                                                      \
         return;
 #include "node/peer/control_table.h"

@@ -21,6 +21,12 @@ void node_set_clock(struct node *node, uint64_t (*clock_ns)(void))
     node->env.clock_ns = clock_ns;
 }
 
+void node_set_profile(struct node *node, struct step_profile *profile)
+{
+    ASSERT(node->clients == NULL);
+    node->env.profile = profile;
+}
+
 void node_set_script_timer(struct node *node, void (*watch)(struct vm *vm))
 {
     ASSERT(node->clients == NULL);
@@ -140,6 +146,7 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
         entries[i] = (struct quorum_scanned){scan->entries[i].key, scan->entries[i].value};
     }
     if (!snapshots_on_scan(&node->snapshots, scan, entries)) {
+        step_profile_resume(env->profile, 2 * scan->id + 1);
         quorum_on_scan(env->quorum, env->now, scan->id, scan->err, entries, scan->entries_count,
                        scan->more);
     }
@@ -147,6 +154,7 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
 
 static void on_read(struct node *node, const struct event_disk_read *read)
 {
+    step_profile_resume(node->env.profile, 2 * read->id);
     quorum_on_read(node->env.quorum, node->env.now, read->id, read->err, read->value);
 }
 

@@ -20,6 +20,7 @@
 
 struct node;
 struct quorum;
+struct step_profile;
 struct vm;
 
 /* Create a node with a copy of `options`. The node ignores all events before EVENT_START. */
@@ -28,6 +29,9 @@ struct node *node_new(const struct options *options);
  * makes long pipelines yield, and dates pub/sub messages and their leases. No other protocol
  * reads it. The default is the events' time. */
 void node_set_clock(struct node *node, uint64_t (*clock_ns)(void));
+/* Give the node a profile in which it names its work, before its first event. The profile must
+ * outlive the node. */
+void node_set_profile(struct node *node, struct step_profile *profile);
 /* Give the node the means to interrupt a script (redis/script/vm.h), before its first event. */
 void node_set_script_timer(struct node *node, void (*watch)(struct vm *vm));
 /* Give the node the means to load certificates for CONFIG SET, before its first event. */

@@ -7,6 +7,41 @@
 #include <stdio.h>
 #include <string.h>
 
+static const char *work_of_rank(enum timer_rank rank)
+{
+    switch (rank) {
+    case TIMER_RANK_PEERS:
+        return "connections and membership";
+    case TIMER_RANK_CLIENTS:
+        return "waiting clients";
+    case TIMER_RANK_REQUESTS:
+        return "running requests and transactions";
+    case TIMER_RANK_ANTI_ENTROPY:
+    case TIMER_RANK_PULLS:
+        return "anti-entropy";
+    case TIMER_RANK_SWEEP:
+        return "expiry, eviction and garbage collection";
+    case TIMER_RANK_TRANSFERS:
+        return "moves of partitions";
+    case TIMER_RANK_HINTS:
+        return "hinted handoff";
+    case TIMER_RANK_SCRUB:
+    case TIMER_RANK_DISK_SCAN:
+        return "scrubbing";
+    case TIMER_RANK_RECOVERY:
+        return "the transaction log";
+    default:
+        return "background work";
+    }
+}
+
+static void on_timer_fire(void *context, unsigned rank)
+{
+    struct node_env *env = context;
+
+    step_profile_enter(env->profile, work_of_rank((enum timer_rank)rank), NULL);
+}
+
 void node_env_init(struct node_env *env, const struct options *options)
 {
     ASSERT(env->state == NODE_STOPPED);
@@ -15,7 +50,8 @@ void node_env_init(struct node_env *env, const struct options *options)
     env->budget.limit = &env->options.clients_max_bytes;
     arena_init(&env->step, 256 * 1024);
     list_init(&env->retained);
-    env->timers = timers_new((struct timers_options){.rank = TIMER_RANK_PEERS});
+    env->timers = timers_new((struct timers_options){
+        .context = env, .rank = TIMER_RANK_PEERS, .on_fire = on_timer_fire});
 }
 
 static void drop_retained(struct node_env *env)

@@ -13,6 +13,7 @@
 #include "base/budget.h"
 #include "base/list.h"
 #include "base/prng.h"
+#include "base/step_profile.h"
 #include "base/time_units.h"
 #include "config/options.h"
 #include "node/env/event.h"
@@ -55,11 +56,12 @@ struct node_env {
     uint64_t value_max;     /* max-value-bytes at startup, which all members share. */
     enum node_state state;
     struct now now;
-    uint64_t (*clock_ns)(void); /* See node_set_clock. */
-    struct timers *timers;      /* The node's one heap, which all layers join. */
-    struct quorum *quorum;      /* NULL before EVENT_START. Startup may replace it. */
-    struct shell_stats shell;   /* From the last EVENT_STATS. */
-    unsigned dirty;             /* A set of enum node_dirty. */
+    uint64_t (*clock_ns)(void);   /* See node_set_clock. */
+    struct step_profile *profile; /* See node_set_profile. */
+    struct timers *timers;        /* The node's one heap, which all layers join. */
+    struct quorum *quorum;        /* NULL before EVENT_START. Startup may replace it. */
+    struct shell_stats shell;     /* From the last EVENT_STATS. */
+    unsigned dirty;               /* A set of enum node_dirty. */
 
     struct budget budget; /* The memory for clients, limited by maxmemory-clients. */
 

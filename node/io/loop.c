@@ -27,6 +27,9 @@ static uint64_t slice_end(struct loop *loop, uint64_t began_ns)
     if (now_ns - began_ns >= PAUSE_MS * NS_PER_MS) {
         loop->resumed_ms = now_ns / NS_PER_MS;
     }
+    if (loop->callbacks.on_slice_end != NULL) {
+        loop->callbacks.on_slice_end(loop->callbacks.context);
+    }
     return now_ns;
 }
 

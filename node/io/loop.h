@@ -25,6 +25,8 @@ struct loop_callbacks {
     /* Do urgent work between two callbacks of a long iteration. No event is borrowed at this point.
      * The function may close handles but must not stop the loop. */
     void (*on_slice)(void *context);
+    /* A slice or an iteration has ended. May be NULL. */
+    void (*on_slice_end)(void *context);
 };
 
 /* An event that arose while effects were executed. It is queued because steps do not nest. */

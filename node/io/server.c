@@ -1,5 +1,6 @@
 #include "node/io/server.h"
 
+#include "base/step_profile.h"
 #include "base/time_units.h"
 #include "config/parse.h"
 #include "node/identity/identity.h"
@@ -37,6 +38,8 @@ enum {
     SPACE_CHECK_DIVISOR = 16, /* Or after this fraction of disk-reserve, if that is less. */
     SECOND_SIGNAL_MS = 1000,  /* A second signal after this delay forces an exit. */
     SHARE_MS = 100, /* The interval at which a member decides whether to use the shared port. */
+    LONG_STEP_MS =
+        50, /* A step of this length is logged. Mere load ends one after LOOP_SLICE_MS. */
     FOUNDING_MS = 30000, /* The wait for the other initial members, before `join` is tried again. */
 };
 
@@ -45,6 +48,9 @@ struct server {
     const struct redis_client_options *client; /* For joining. */
     struct log log;
     struct loop loop;
+    struct step_profile profile;
+    struct duration_histogram steps;
+    struct log_limit long_steps;
     struct client_set clients;
     struct peer_set peers;
     struct udp udp;
@@ -254,6 +260,36 @@ static void execute(struct server *server, const struct effect *effect)
     }
 }
 
+/* Return the cause to which an event is charged until the core names a more exact one. */
+static const char *work_of_event(enum event_type type)
+{
+    switch (type) {
+    case EVENT_START:
+    case EVENT_STOP:
+        return "starting or stopping";
+    case EVENT_BATCH_END:
+        return "writing to the store";
+    case EVENT_TIMER:
+        return "timers";
+    case EVENT_CLIENT_BYTES:
+        return "input from clients";
+    case EVENT_PEER_BYTES:
+    case EVENT_PEER_UDP:
+        return "input from peers";
+    case EVENT_HTTP_REQUEST:
+        return "HTTP requests";
+    case EVENT_DISK_READ:
+    case EVENT_DISK_SCAN:
+        return "data from the store";
+    case EVENT_DURABLE:
+        return "requests that waited for a sync";
+    case EVENT_STATS:
+        return "statistics";
+    default:
+        return "connections";
+    }
+}
+
 static void step(struct server *server, struct event *event)
 {
     if (server->is_stopped) {
@@ -263,6 +299,7 @@ static void step(struct server *server, struct event *event)
     server->is_stepping = true;
     server->has_stepped = event->type != EVENT_BATCH_END;
     loop_stamp(&server->loop, event);
+    step_profile_enter(&server->profile, work_of_event(event->type), NULL);
     struct effects effects;
     node_step(server->node, event, &effects);
     for (size_t i = 0; i < effects.count; i++) {
@@ -433,6 +470,7 @@ static void create_node(struct server *server)
     mem_free(options);
     node_set_script_timer(server->node, script_timer_watch);
     node_set_clock(server->node, uv_hrtime);
+    node_set_profile(server->node, &server->profile);
     node_set_tls_loader(server->node, (struct tls_loader){tls_reload_with, &server->tls});
     server->clients.options = server->http.host.options = node_options(server->node);
     server->log.options = node_options(server->node);
@@ -529,6 +567,7 @@ static void end_batches(struct server *server)
         struct event event = {.type = EVENT_BATCH_END};
         step(server, &event);
     }
+    step_profile_enter(&server->profile, "output to clients and peers", NULL);
     loop_flush(&server->loop);
     step_deferred(server);
     if (server->unchecked_bytes > space_check_bytes(server->options)) {
@@ -544,6 +583,25 @@ static void on_slice(void *context)
     struct server *server = context;
     peer_set_read_now(&server->peers);
     end_batches(server);
+}
+
+static void on_slice_end(void *context)
+{
+    struct server *server = context;
+    struct step_summary summary;
+
+    if (!step_profile_end(&server->profile, &summary)) {
+        return;
+    }
+    duration_histogram_add(&server->steps, summary.ns / NS_PER_US);
+    if (summary.ns >= LONG_STEP_MS * NS_PER_MS) {
+        const struct step_cause *cause = &summary.largest.cause;
+        log_limited(&server->log, &server->long_steps,
+                    "long step: the event loop was busy for %llu ms, of which %llu ms for %s%s%s",
+                    (unsigned long long)(summary.ns / NS_PER_MS),
+                    (unsigned long long)(summary.largest.ns / NS_PER_MS), cause->kind,
+                    cause->name != NULL ? " " : "", cause->name != NULL ? cause->name : "");
+    }
 }
 
 static void on_iteration_end(void *context)
@@ -632,6 +690,7 @@ static void watch_membership(struct server *server)
 static void on_second(uv_timer_t *handle)
 {
     struct server *server = handle->data;
+    step_profile_enter(&server->profile, work_of_event(EVENT_STATS), NULL);
     log_tick(&server->log, false /* all */);
     http_tick(&server->http);
     tls_reload_tick(&server->tls);
@@ -653,6 +712,7 @@ static void on_second(uv_timer_t *handle)
     disk_check(&server->disk, &stats.storage);
     stats.syncs = stats.storage.syncs;
     stats.fsyncs = disk_fsyncs(&server->disk);
+    stats.steps = server->steps;
     stats.traces_written = server->traces.written_count;
     stats.traces_dropped = server->traces.dropped_count;
     struct event event = {.type = EVENT_STATS, .stats = &stats};
@@ -847,8 +907,10 @@ int server_run(struct options *options, const struct redis_client_options *clien
     systemd_report_starting("waiting for free disk space");
     ballast_wait_for_space(&server->log, options); /* Wait before any port is open. */
     systemd_report_starting("opening the store");
+    server->profile = (struct step_profile){.clock_ns = uv_hrtime};
     struct loop *loop = &server->loop;
-    loop_init(loop, (struct loop_callbacks){server, on_event, on_iteration_end, on_slice});
+    loop_init(loop,
+              (struct loop_callbacks){server, on_event, on_iteration_end, on_slice, on_slice_end});
     client_set_init(&server->clients, loop, &server->log, options, open_max);
     peer_set_init(&server->peers, loop, &server->log, options,
                   4 * OPTIONS_MEMBERS_MAX /* Dialed, accepted, and those being replaced. */ +

@@ -435,6 +435,7 @@ static void run_handler(struct invocation *in)
     struct call *call = in->call;
     bool is_monitored = sessions_monitors_count(in->clients) > 0;
 
+    step_profile_enter(in->clients->io.profile, "command", in->command->name);
     dispatch_announce(in);
     if (in->clients->options->trace_one_in != 0 || in->has_options || in->session->multi != NULL) {
         call_trace_attach(call, call_trace_begin(in, call->timing.queued_us));

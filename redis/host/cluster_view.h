@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/eta.h"
+#include "base/step_profile.h"
 #include "config/common_options.h"
 #include "config/options.h"
 #include "config/tls_options.h"
@@ -342,6 +343,7 @@ struct clients_io {
     /* Begin a graceful shutdown. */
     void (*stop)(void *context);
     uint64_t (*clock_ns)(void);          /* See node_set_clock. May be NULL. */
+    struct step_profile *profile;        /* See node_set_profile. May be NULL. */
     void (*watch_script)(struct vm *vm); /* See node_set_script_timer. May be NULL. */
     const struct event_log *events;      /* The node's recent changes of state. */
     struct tls_loader tls_loader;

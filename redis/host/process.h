@@ -38,6 +38,7 @@ struct shell_stats {
     uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
     uint64_t traces_written, traces_dropped; /* Lines of the trace file. */
     struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
+    struct duration_histogram steps;  /* The durations of the steps of the event loop. */
     struct storage_stats storage;
     struct compaction_report compaction;
 };

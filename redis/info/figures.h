@@ -61,6 +61,9 @@
         "Longest time since the start for which the event loop served no connection.") \
     SAMPLED(event_loop_stall_ms_max, shell->slice_us_max / 1000, GAUGE, RINGFORT, NULL, \
         "Longest time for which the event loop was unresponsive.") \
+    MEMBER(event_loop_step_us, shell.steps, HISTOGRAM, NONE, \
+        "ringfort_event_loop_step_duration_seconds", \
+        "Duration of the steps of the event loop, during which other requests wait.") \
     SAMPLED(syscalls_read, shell->syscalls_read, COUNTER, RINGFORT, NULL, "Read system calls.") \
     SAMPLED(syscalls_write, shell->syscalls_write, COUNTER, RINGFORT, NULL, "Write system calls.") \
     FAMILY(GAUGE, "ringfort_memory_bytes", \

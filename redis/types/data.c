@@ -286,6 +286,9 @@ void data_execute(struct data_call *call)
         !check_space(call)) {
         record_call(call, EFFECT_CALL_REJECTED, database);
     } else {
+        if (!call->from_script) {
+            step_profile_enter(context->host.profile, "command", call->command->name);
+        }
         arena_reset(context->scratch);
         context->uses_start = context->uses == NULL ? 0 : context->uses->size;
         if (call->from_script && command_accesses_data(call->command)) {

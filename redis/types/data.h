@@ -10,6 +10,7 @@
  * must therefore take all its memory from data_arena, and must not own a struct buf. Pure. */
 #pragma once
 
+#include "base/step_profile.h"
 #include "config/options.h"
 #include "quorum/record/op.h"
 #include "quorum/record/value_type.h"
@@ -49,9 +50,10 @@ struct data_host {
     uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel,
                                   bool cluster_mode);
     uint32_t turn_us; /* If not 0: users are competing, so a time slice is at most this long. */
-    uint64_t (*clock_ns)(void); /* If not NULL, a program reports its time with EFFECT_TIME. */
-    bool has_users;             /* The cluster has several users. */
-    bool orders_messages;       /* As clients_io.orders_messages. */
+    uint64_t (*clock_ns)(void);   /* If not NULL, a program reports its time with EFFECT_TIME. */
+    struct step_profile *profile; /* May be NULL. */
+    bool has_users;               /* The cluster has several users. */
+    bool orders_messages;         /* As clients_io.orders_messages. */
     /* Return what this node knows of the use of an encoded key with this time of its last write. */
     struct key_access (*access)(const void *context, struct bytes key, int64_t written_ms);
     /* Return true if the commands that add data must be refused. May be NULL. */

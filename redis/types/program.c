@@ -366,6 +366,9 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
     }
     execution->reply.buf = output;
     context->host.turn_us = host->turn_us;
+    if (execution->call.command != NULL) {
+        step_profile_enter(host->profile, "command", execution->call.command->name);
+    }
     execution->resumed_ns = read_clock(execution);
     bool has_ended = data_has_failed(context) || runner_resume(execution->runner);
     execution->used_ns += read_clock(execution) - execution->resumed_ns;

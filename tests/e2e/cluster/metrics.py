@@ -21,7 +21,7 @@ import redis
 import yaml
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Failed, arguments, check, check_equal, encode, main, run, run_claims, wait_until
+from cluster import Cluster, Failed, arguments, check, check_equal, encode, main, read_text, run, run_claims, wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 RULES = ROOT / "packaging/prometheus/alerts.yml"
@@ -317,6 +317,30 @@ def partitions_reflect_a_dead_and_then_rebuilding_node(cluster):
     wait_for(victim, {'transfer_bytes_total{direction="received"}': positive})
 
 
+# --- Long steps
+
+
+def a_long_step_is_counted_and_logged_with_its_cause(cluster):
+    node = cluster[0]
+    histogram = "event_loop_step_duration_seconds"
+
+    def pause_during_script():
+        with node.connect(60) as connection:
+            connection.send(encode("EVAL", "for i = 1, 3e7 do end", 0))
+            time.sleep(0.02)
+            with frozen(node):
+                time.sleep(FAULT_S)
+            connection.read()
+        return re.search(r"long step: .* ms for command eval", read_text(node.log))
+
+    def is_counted():
+        found = samples(node)
+        return 0 < found[histogram + '_bucket{le="0.025"}'] < found[histogram + "_count"]
+
+    wait_until(pause_during_script, "the log names the script")
+    wait_until(is_counted, "the histogram has short and long steps")
+
+
 def body():
     given = arguments("stall")
     with StallableCluster(given.ringfort, given.stall) as cluster:
@@ -325,6 +349,9 @@ def body():
         run_claims([slowlog_blames_a_slow_disk, slowlog_blames_paused_replicas, slowlog_blames_a_busy_script,
                     redis_py_parses_the_entries], cluster, keys_without(cluster[0], cluster[3]))
         run_claims([partitions_reflect_frozen_nodes, partitions_reflect_a_dead_and_then_rebuilding_node], cluster)
+    # At this level, the limit on the rate of the warnings hides none of them.
+    with Cluster(given.ringfort, 1, {"log-level": "debug"}) as cluster:
+        run_claims([a_long_step_is_counted_and_logged_with_its_cause], cluster)
 
 
 if __name__ == "__main__":

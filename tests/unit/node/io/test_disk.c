@@ -208,7 +208,8 @@ static void run(void (*first)(void), size_t wanted)
     at_first_iteration = first;
     events_wanted = wanted;
     events_count = 0;
-    loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end, on_slice});
+    loop_init(&loop,
+              (struct loop_callbacks){NULL, on_event, on_iteration_end, .on_slice = on_slice});
     bool is_found;
     char directory[] = "/tmp/ringfort-disk-XXXXXX", path[64];
     ck_assert_ptr_nonnull(mkdtemp(directory));

@@ -107,7 +107,8 @@ static void run(void (*iteration)(unsigned iteration), unsigned turns_max)
     iterations = broken = drained = released = stepped = sliced = 0;
     flushed = 0;
     buf_init(&received, OUT_MAX);
-    loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end, on_slice});
+    loop_init(&loop,
+              (struct loop_callbacks){NULL, on_event, on_iteration_end, .on_slice = on_slice});
     tcp_stream_init(&stream, &loop, its_callbacks, OUT_MAX);
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
     ck_assert_int_eq(uv_tcp_open(&stream.tcp, ends[0]), 0);

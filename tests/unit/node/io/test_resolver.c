@@ -83,7 +83,8 @@ static void given(void)
     options_init(&options);
     log_init(&logger, &options);
     sem_init(&slow_gate, 0, 0);
-    loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end, on_iteration_end});
+    loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end,
+                                             .on_slice = on_iteration_end});
     peer_set_init(&peers, &loop, &logger, &options, 64);
     uv_ip4_addr("127.0.0.1", 0, &address);
     listener = socket(AF_INET, SOCK_STREAM, 0);
