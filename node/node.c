@@ -136,6 +136,7 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
 {
     struct node_env *env = &node->env;
 
+    step_profile_resume(env->profile, 2 * scan->id + 1);
     if (startup_is_loading(node)) {
         startup_on_scan(node, scan);
         return;
@@ -146,7 +147,6 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
         entries[i] = (struct quorum_scanned){scan->entries[i].key, scan->entries[i].value};
     }
     if (!snapshots_on_scan(&node->snapshots, scan, entries)) {
-        step_profile_resume(env->profile, 2 * scan->id + 1);
         quorum_on_scan(env->quorum, env->now, scan->id, scan->err, entries, scan->entries_count,
                        scan->more);
     }

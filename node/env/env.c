@@ -138,6 +138,7 @@ void node_env_scan(struct node_env *env, uint64_t id, const struct storage_range
     copy->from = arena_copy_bytes(&env->step, range->from);
     copy->to = passes_end ? end : arena_copy_bytes(&env->step, range->to);
     copy->prefixes = arena_copy_bytes(&env->step, range->prefixes);
+    step_profile_suspend(env->profile, 2 * id + 1); /* Reads have the even numbers. */
     node_env_effect(env, EFFECT_DISK_SCAN)->disk_scan = (struct effect_disk_scan){id, copy};
 }
 
