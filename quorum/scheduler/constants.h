@@ -84,6 +84,6 @@ enum {
     YIELDS_PER_TURN = 4,    /* Batches that use up their share. */
     RESUMED_PER_TURN = 2,   /* Fewer than that, so that long programs leave room for new ones. */
     PROGRAMS_PER_RUN = 512, /* The share of one batch: so many programs, */
-    LOADS_PER_RUN = 2048,   /* and so many loads, */
-    LOAD_BYTES = 512,       /* each of which counts once more for so many bytes. */
+    LOADS_PER_RUN = 1024,   /* and so many loads, */
+    LOAD_BYTES = 1024,      /* each of which counts once more for so many bytes. */
 };

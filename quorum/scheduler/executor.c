@@ -923,7 +923,7 @@ struct txn_lead txn_executor_lead_needed(const struct txn_executor *executor)
 static enum txn_executor_progress run(struct txn_executor *executor)
 {
     if (executor->phase == TXN_EXECUTOR_EXECUTING) {
-        bool proceeds = true;
+        bool proceeds = true, had_programs = executor->cursor != executor->jobs;
         executor->loads_budget = LOADS_PER_RUN;
         start_wanted_loads(executor);
         for (unsigned left = PROGRAMS_PER_RUN;
@@ -935,6 +935,10 @@ static enum txn_executor_progress run(struct txn_executor *executor)
             return TXN_EXECUTOR_WAITING;
         }
         if (executor->wanted_count > 0 || executor->cursor != executor->jobs) {
+            return TXN_EXECUTOR_YIELDED;
+        }
+        /* Planning a commit visits every key, so a large one gets a turn of its own. */
+        if (had_programs && txn_is_bulk(txn_cost(txn_view_count(executor->view), 0))) {
             return TXN_EXECUTOR_YIELDED;
         }
         const struct env *env = executor->env;

@@ -15,8 +15,7 @@
 #include "quorum/vnode/layer.h"
 
 enum {
-    RUN_COST_MAX = 1024 * 1024, /* Other events pass after so much work, as txn_cost counts it. */
-    PREFETCHED_MAX = 256,
+    TURN_SIZE_MAX = 1024 * 1024, /* Other events pass after so many bytes of values. */
 };
 
 static struct entry_part *part_at(struct list *link)
@@ -263,7 +262,7 @@ static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
 
 static void prefetch(struct txn_voter *voter, struct entry_part *part, uint32_t first)
 {
-    uint32_t end = MIN(part->count, first + PREFETCHED_MAX);
+    uint32_t end = MIN(part->count, first + VOTER_ITEMS_PER_TURN);
 
     for (part->prefetched = MAX(part->prefetched, first); part->prefetched < end;
          part->prefetched++) {
@@ -273,10 +272,21 @@ static void prefetch(struct txn_voter *voter, struct entry_part *part, uint32_t 
     }
 }
 
+/* Return true if a large entry has caught up with the records that are being read for it. If it
+ * waited for each of them, it would send each dot in a message of its own, and would never end its
+ * turn while the store answers from memory. */
+static bool has_caught_up_with_reads(struct txn_voter *voter, const struct entry_part *part,
+                                     uint32_t index)
+{
+    return part->entry->unfinished_count > VOTER_ITEMS_PER_TURN && index < part->prefetched &&
+           store_is_loading(&voter->layer->store, part->items[index].it.key);
+}
+
 static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
 {
     const struct attempt_header header = entry->decoded;
-    uint64_t cost = 0;
+    uint64_t size = 0;
+    uint32_t count = 0;
 
     LIST_FOR (link, &entry->parts) {
         struct entry_part *part = part_at(link);
@@ -285,7 +295,8 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
             if (!is_ready(item)) {
                 continue;
             }
-            if (cost >= RUN_COST_MAX) {
+            if (count == VOTER_ITEMS_PER_TURN || size >= TURN_SIZE_MAX ||
+                (count > 0 && has_caught_up_with_reads(voter, part, i))) {
                 voter_run_later(voter, entry);
                 return;
             }
@@ -293,10 +304,15 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
                 prefetch(voter, part, i + 1);
                 return;
             }
-            cost += txn_cost(1, item->it.version.payload.size);
+            count++;
+            size += item->it.version.payload.size;
             entry->news_ns = voter->env->now.ns;
             set_state(part, item, ITEM_FINISHED);
         }
+    }
+    /* Several messages with further dots can arrive together, and must not each get a turn. */
+    if (count > 0 && entry->unfinished_count >= VOTER_ITEMS_PER_TURN) {
+        voter_run_later(voter, entry);
     }
 }
 
@@ -341,7 +357,7 @@ void apply_continue(struct txn_voter *voter, struct entry *entry)
         group_commit_defer(commit, entry->parts_count <= 1 && voter->env->drain_ns == UINT64_MAX);
 
     ASSERT(entry->outcome != TXN_UNDECIDED);
-    if (entry->outcome == TXN_COMMIT && entry->unfinished_count > 0 && !entry->is_waiting) {
+    if (entry->outcome == TXN_COMMIT && entry->unfinished_count > 0 && voter_may_run(entry)) {
         apply_ready_items(voter, entry);
     }
     if (!entry->is_applied && (entry->outcome == TXN_ABORT || entry->unfinished_count == 0)) {

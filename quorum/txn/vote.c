@@ -321,27 +321,49 @@ static bool check_item(struct check *check, struct entry_item *item)
     return true;
 }
 
-/* Return false if the part has to wait. */
+/* Start to read the records of the items that follow the current one in this turn. */
+static void prefetch(struct check *check)
+{
+    struct entry_part *part = check->part;
+
+    if (part->has_prefetched) {
+        return;
+    }
+    part->has_prefetched = true;
+    for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
+        voter_prefetch(check->voter, part->items[i].it.key);
+    }
+}
+
+/* Return false if the part has to wait. A turn ends at a fixed position and not after a count,
+ * because a record that the store has in memory arrives without any other event in between. */
 static bool check_items(struct check *check)
 {
     struct entry_part *part = check->part;
     bool takes_locks = !check->entry->only_reads || !part->is_last;
 
-    for (; part->checked < part->count; part->checked++) {
+    while (part->checked < part->count) {
         struct entry_item *item = &part->items[part->checked];
         if (!counts_in_group(check, &check->header.groups[item->it.group])) {
             note_objection(check, OUTCOME_NO_QUORUM); /* That has changed during a wait. */
             return true;
         }
         if (!check_item(check, item)) {
-            for (uint32_t i = part->checked + 1; !part->has_prefetched && i < part->count; i++) {
-                voter_prefetch(check->voter, part->items[i].it.key);
-            }
-            part->has_prefetched = true;
+            prefetch(check);
             return false;
         }
-        if (check->no.reason == OUTCOME_DONE && takes_locks) {
+        part->checked++;
+        if (check->no.reason != OUTCOME_DONE) {
+            continue;
+        }
+        if (takes_locks) {
             entry_lock_item(&check->voter->entries, check->entry, item);
+        }
+        if (part->checked % VOTER_ITEMS_PER_TURN == 0 && part->checked < part->count) {
+            part->has_prefetched = false;
+            check->entry->news_ns = check->voter->env->now.ns;
+            voter_run_later(check->voter, check->entry);
+            return false;
         }
     }
     return true;
@@ -497,7 +519,7 @@ void vote_continue(struct txn_voter *voter, struct entry *entry)
     struct tracer *tracer = &voter->env->tracer;
 
     for (struct entry_part *part;
-         entry != NULL && !entry->is_waiting && (part = first_open_part(entry)) != NULL;) {
+         entry != NULL && voter_may_run(entry) && (part = first_open_part(entry)) != NULL;) {
         bool is_last = entry->only_reads && part->is_last;
         uint64_t outer = part->span != 0 ? tracer_resume(tracer, part->span) : tracer->current;
         part->span = 0;

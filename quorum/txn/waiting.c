@@ -11,7 +11,12 @@ void voter_run_later(struct txn_voter *voter, struct entry *entry)
     if (list_empty(&entry->runnable)) {
         list_push_back(&voter->runnable, &entry->runnable);
     }
-    timer_set_by(voter->env->timers, &voter->work, voter->env->now.ns);
+    timer_set_by(voter->env->timers, &voter->work, voter->env->now.ns + 1);
+}
+
+bool voter_may_run(const struct entry *entry)
+{
+    return !entry->is_waiting && list_empty(&entry->runnable);
 }
 
 /* Continue with an entry whose wait has ended. That happens at once, because by a later turn the

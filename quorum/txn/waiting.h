@@ -4,8 +4,14 @@
 #include "quorum/txn/voter.h"
 #include "quorum/vnode/store.h"
 
+/* The voter checks or applies so many items of an entry before it lets other events pass. That
+ * takes a millisecond or two. The locks hide from other requests how far the entry has come. */
+enum { VOTER_ITEMS_PER_TURN = 256 };
+
 /* Have the voter continue with an entry on its next turn. */
 void voter_run_later(struct txn_voter *voter, struct entry *entry);
+/* Return false if the entry waits for a record, for a lock or for the voter's next turn. */
+bool voter_may_run(const struct entry *entry);
 
 enum voter_load {
     VOTER_LOADED,

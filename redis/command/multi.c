@@ -23,8 +23,8 @@
 #define ABORTED "EXECABORT Transaction discarded because of"
 
 enum {
-    SLICE_NS = 10 * NS_PER_MS, /* EXEC yields to the event loop after this time. */
-    AUDITED_MAX = 1024, /* The audited commands of a transaction, which are logged at once. */
+    SLICE_NS = 2 * NS_PER_MS, /* EXEC yields to the event loop after this time. */
+    AUDITED_MAX = 1024,       /* The audited commands of a transaction, which are logged at once. */
     STREAMED_SIZE_MAX = 64 * 1024, /* The replies of such a queue are collected in one event. */
 };
 

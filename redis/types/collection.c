@@ -17,8 +17,8 @@ enum {
     PAGE_VERSION_SIZE = 8,
     ELEMENT_SLACK = 1024, /* What a data type may add to a value of max-value-bytes. */
     PAGE_WORK = 64,       /* The units of data_charge for decoding or encoding a page. */
-    SEARCH_WORK = 2,      /* The units for finding an element. */
-    CHANGE_WORK = 8,      /* The units for changing an element. */
+    SEARCH_WORK = 6,      /* The units for finding an element. */
+    CHANGE_WORK = 20,     /* The units for changing an element. */
 };
 
 struct collection {

@@ -15,6 +15,7 @@ enum { WORK_PER_US = SLICE_WORK / 2000 };
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 enum {
     CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
+    KEY_WORK = 12,                   /* Finding or changing a key in the view. */
     BYTES_PER_WORK = 512,            /* Allocating or reading 16 MB fills a slice. */
     COPY_SIZE = 256 * 1024,          /* data_append copies this much at a time, */
     COPY_WORK = SLICE_WORK / 2,      /* usually to memory that has yet to be mapped. */
@@ -548,7 +549,7 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
             data_notify(call, NOTIFY_MISS, "keymiss", &key);
         }
     }
-    data_charge(call, 4);
+    data_charge(call, KEY_WORK);
     return key;
 }
 
@@ -570,7 +571,7 @@ void data_prefetch(struct data_call *call, struct bytes name)
                                      &ignored);
         }
     }
-    data_charge(call, 4);
+    data_charge(call, KEY_WORK);
 }
 
 struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name)
@@ -584,7 +585,7 @@ struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value)
 {
     (void)txn_view_rewrite(data_view(call->context), key, value);
-    data_charge(call, 4 + (uint32_t)(value->bytes.size / 256));
+    data_charge(call, KEY_WORK + (uint32_t)(value->bytes.size / 256));
 }
 
 /* Report the expiry of the ended hash that a write is about to replace, unless the command has
@@ -638,7 +639,7 @@ void data_delete(struct data_call *call, const struct data_key *key)
     if (was_expired) { /* Otherwise the replica that deletes the value announces this. */
         data_notify(call, NOTIFY_EXPIRED, "expired", key);
     }
-    data_charge(call, 4);
+    data_charge(call, KEY_WORK);
 }
 
 void data_notify(struct data_call *call, enum notify_class class, const char *event,

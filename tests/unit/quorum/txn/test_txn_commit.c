@@ -173,6 +173,16 @@ TEST(a_slow_or_dead_replica_costs_a_second_round_and_no_timeout)
     }
 }
 
+/* Commit more keys than a voter handles in one turn. */
+static const struct outcome_of *commit_in_turns(struct txn_cluster *cluster, uint16_t node,
+                                                const struct txn_access *accesses, uint32_t count)
+{
+    const struct outcome_of *outcome = txn_cluster_commit(cluster, node, accesses, count);
+
+    txn_cluster_run(cluster, 5);
+    return outcome;
+}
+
 TEST(a_replica_that_missed_many_keys_needs_one_more_attempt)
 {
     enum { KEYS = 300 };
@@ -180,13 +190,13 @@ TEST(a_replica_that_missed_many_keys_needs_one_more_attempt)
     struct txn_access *accesses = write_many(cluster, KEYS);
 
     txn_cluster_kill(cluster, A, true /* noticed */);
-    ck_assert(txn_cluster_commit(cluster, B, accesses, KEYS)->ok);
+    ck_assert(commit_in_turns(cluster, B, accesses, KEYS)->ok);
     txn_cluster_restart(cluster, A);
-    ck_assert_uint_eq(txn_cluster_commit(cluster, A, accesses, KEYS)->stale_count, KEYS);
+    ck_assert_uint_eq(commit_in_turns(cluster, A, accesses, KEYS)->stale_count, KEYS);
     for (unsigned i = 0; i < KEYS; i++) {
         accesses[i].read = txn_cluster_read_latest(cluster, A, accesses[i].read.key)->record;
     }
-    ck_assert(txn_cluster_commit(cluster, A, accesses, KEYS)->ok);
+    ck_assert(commit_in_turns(cluster, A, accesses, KEYS)->ok);
     txn_cluster_free(cluster);
 }
 
