@@ -109,6 +109,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
         .timer = {.fire = on_timer, .context = anti_entropy, .rank = TIMER_RANK_ANTI_ENTROPY},
         .pull_timer = {.fire = on_pull_timer, .context = anti_entropy, .rank = TIMER_RANK_PULLS},
     };
+    tombstone_pass_init(&anti_entropy->tombstones, anti_entropy->sweep);
     anti_entropy->pulls =
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
     anti_entropy->own = mem_alloc_zero(layer->env->options.partitions_count, sizeof(uint16_t));
@@ -466,11 +467,6 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
     }
     vnode_unpin_replicated(partition, replicas_count, (unsigned)self);
     vnode_save_pins(anti_entropy->vnodes, index);
-    if (partition->tombstones_due && round->tombstones_left > 0 &&
-        !handoff_keeps_tombstones(anti_entropy->vnodes, index) &&
-        vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
-        round->tombstones_left -= tombstone_gc(anti_entropy->sweep, index, round->tombstones_left);
-    }
     round->missing += pull_update_lag(anti_entropy, index);
     if (replica_list_spans_regions(&env->replicas[index])) {
         region_lag_update(&anti_entropy->lag, index);
@@ -497,7 +493,6 @@ static void round_begin(struct anti_entropy *anti_entropy)
         .next = start + 61, /* A prime stride rotates through the partitions. */
         .log_left = anti_entropy->log_gc.is_urgent ? SIZE_MAX : ROUND_LOG_BYTES_MAX,
         .blocks_left = ROUND_BLOCKS_MAX,
-        .tombstones_left = ROUND_TOMBSTONES_MAX,
         .is_split = env->options.partitions_count >= SPLIT_PARTITIONS_MIN &&
                     anti_entropy->commit->sequence != round->sequence,
         .sequence = anti_entropy->commit->sequence,
@@ -577,6 +572,7 @@ static void on_timer(void *context, struct timer *timer)
         if (step < parts) {
             round_visit_part(anti_entropy, step, parts);
         } else if (step == parts) {
+            tombstone_pass_begin(&anti_entropy->tombstones, ROUND_TOMBSTONES_MAX);
             anti_entropy->missing = round->missing;
             pull_request(anti_entropy);
             orphan_resolve_due(anti_entropy->store->orphans, anti_entropy->coordinator);

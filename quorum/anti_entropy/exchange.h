@@ -21,6 +21,7 @@
 #include "quorum/anti_entropy/region_lag.h"
 #include "quorum/env/throttle.h"
 #include "quorum/gc/log_gc.h"
+#include "quorum/gc/tombstone_gc.h"
 #include "quorum/vnode/vnode.h"
 
 struct group_commit;
@@ -38,16 +39,15 @@ struct vnodes;
 
 /* The progress of one anti-entropy round. A busy node splits a round into steps. */
 struct anti_entropy_round {
-    unsigned step;            /* The next step; 0: no round is in progress. */
-    uint32_t start;           /* The partition at which this round starts. */
-    uint32_t next;            /* The partition at which the next round starts. */
-    size_t log_left;          /* The remaining budget of log bytes. */
-    uint32_t blocks_left;     /* The remaining budget of archive blocks to delete. */
-    uint32_t tombstones_left; /* The remaining budget of tombstone keys. */
-    uint64_t missing;         /* The writes that the visited partitions lack. */
-    bool is_split;            /* The round yields between its steps. */
-    uint64_t sequence;        /* The open batch when the round began. */
-    bool checkpointed;        /* The last checkpoint was durable when the round began. */
+    unsigned step;        /* The next step; 0: no round is in progress. */
+    uint32_t start;       /* The partition at which this round starts. */
+    uint32_t next;        /* The partition at which the next round starts. */
+    size_t log_left;      /* The remaining budget of log bytes. */
+    uint32_t blocks_left; /* The remaining budget of archive blocks to delete. */
+    uint64_t missing;     /* The writes that the visited partitions lack. */
+    bool is_split;        /* The round yields between its steps. */
+    uint64_t sequence;    /* The open batch when the round began. */
+    bool checkpointed;    /* The last checkpoint was durable when the round began. */
 };
 
 /* The garbage collection budgets of one round. */
@@ -89,6 +89,7 @@ struct anti_entropy {
     uint32_t own_count;
     uint64_t own_changes; /* env->replica_changes when they were listed. */
     struct log_gc log_gc;
+    struct tombstone_pass tombstones;
     struct region_lag lag;
     uint64_t next_round_ns;
     struct timer timer;

@@ -29,9 +29,10 @@ enum {
 enum {
     KEYS_SHARE =
         256, /* The keys of a batch beyond its credit. Each may cause a read and a write. */
-    CREDIT_MAX = 2048, /* Of each lane. */
-    KEYS_FEW = 32,     /* The loads of sweep_key, and the least credit that is worth a batch. */
-    BUSY_MS = 200,     /* Clients count as active for this long after a request. */
+    KEYS_SHARE_BESIDE_CLIENTS = 64, /* These take less time than the pause that follows them. */
+    CREDIT_MAX = 2048,              /* Of each lane. */
+    KEYS_FEW = 32, /* The loads of sweep_key, and the least credit that is worth a batch. */
+    BUSY_MS = 200, /* Clients count as active for this long after a request. */
 };
 
 enum {
@@ -458,7 +459,8 @@ static void earn_credit(struct sweep *sweep)
 static uint32_t allowed_keys(struct sweep *sweep, enum sweep_lane lane)
 {
     struct env *env = sweep->env;
-    uint32_t credit = sweep->credit[lane], keys = credit + KEYS_SHARE;
+    uint32_t share = sweep_has_clients(sweep) ? KEYS_SHARE_BESIDE_CLIENTS : KEYS_SHARE;
+    uint32_t credit = sweep->credit[lane], keys = credit + share;
     uint64_t retry_ns;
 
     if (is_throttled(sweep, lane) && throttle_permits(env, &sweep->stream, &retry_ns)) {

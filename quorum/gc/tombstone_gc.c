@@ -1,14 +1,19 @@
 /* quorum/gc/tombstone_gc.c - tombstone GC: removes the tombstones that every replica has. */
 #include "quorum/gc/tombstone_gc.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/gc/sweep.h"
+#include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
     /* The bytes that an empty queue keeps. There can be 16384 queues. */
     TOMBSTONES_KEEP_SIZE = 256,
+    /* So many keys take less time than the pause that follows them. */
+    KEYS_PER_TURN = 128,
+    PAUSE_MS = 1,
 };
 
 uint32_t tombstone_gc(struct sweep *sweep, uint16_t index, uint32_t budget)
@@ -27,4 +32,66 @@ uint32_t tombstone_gc(struct sweep *sweep, uint16_t index, uint32_t budget)
         vnode_clear_tombstones(partition, TOMBSTONES_KEEP_SIZE);
     }
     return count;
+}
+
+static bool may_collect(struct sweep *sweep, uint16_t index)
+{
+    struct vnode *partition = &sweep->vnodes->partitions[index];
+    const struct replica_list *replicas = &sweep->env->replicas[index];
+
+    return replicas->self >= 0 && partition->tombstones_due &&
+           !handoff_keeps_tombstones(sweep->vnodes, index) &&
+           vnode_may_collect_tombstones(partition, replicas->count, (unsigned)replicas->self);
+}
+
+/* Move on to a partition with keys to examine. Return false at the end of the pass. */
+static bool find_partition(struct tombstone_pass *pass)
+{
+    struct sweep *sweep = pass->sweep;
+
+    while (pass->partition_keys_left == 0 || !may_collect(sweep, pass->partition)) {
+        pass->partition_keys_left = 0;
+        if (pass->partitions_left == 0) {
+            return false;
+        }
+        pass->partitions_left--;
+        pass->partition = (uint16_t)((pass->partition + 1U) % sweep->env->options.partitions_count);
+        pass->partition_keys_left = sweep->vnodes->partitions[pass->partition].tombstones_count;
+    }
+    return true;
+}
+
+static void run_turn(void *context, struct timer *timer)
+{
+    struct tombstone_pass *pass = context;
+    struct env *env = pass->sweep->env;
+    uint32_t turn_left = KEYS_PER_TURN;
+
+    while (pass->keys_left > 0 && find_partition(pass)) {
+        if (turn_left == 0) {
+            timer_set(env->background, timer, env->now.ns + PAUSE_MS * NS_PER_MS);
+            return;
+        }
+        uint32_t budget = MIN(turn_left, MIN(pass->keys_left, pass->partition_keys_left));
+        uint32_t count = tombstone_gc(pass->sweep, pass->partition, budget);
+        turn_left -= count;
+        pass->keys_left -= count;
+        pass->partition_keys_left -= count;
+        if (count < budget) { /* The other tombstones are too recent. */
+            pass->partition_keys_left = 0;
+        }
+    }
+}
+
+void tombstone_pass_init(struct tombstone_pass *pass, struct sweep *sweep)
+{
+    *pass = (struct tombstone_pass){
+        .sweep = sweep, .timer = {.fire = run_turn, .context = pass, .rank = TIMER_RANK_SWEEP}};
+}
+
+void tombstone_pass_begin(struct tombstone_pass *pass, uint32_t keys_max)
+{
+    pass->partitions_left = pass->sweep->env->options.partitions_count;
+    pass->keys_left = keys_max;
+    run_turn(pass, &pass->timer);
 }

@@ -145,11 +145,11 @@ TEST(a_batch_grows_by_the_entries_that_writes_have_added)
     struct txn_cluster *cluster = cluster_of(1);
 
     set_keys(cluster, 0, 2000, 500);
-    ck_assert_uint_eq(next_batch(cluster), 256);
-    ck_assert_uint_eq(next_batch(cluster), 256);
+    ck_assert_uint_eq(next_batch(cluster), 64);
+    ck_assert_uint_eq(next_batch(cluster), 64);
     set_keys(cluster, 2000, 2500, MS_PER_HOUR);
-    ck_assert_uint_eq(next_batch(cluster), 256 + 500);
-    ck_assert_uint_eq(next_batch(cluster), 256);
+    ck_assert_uint_eq(next_batch(cluster), 64 + 500);
+    ck_assert_uint_eq(next_batch(cluster), 64);
     txn_cluster_run(cluster, SETTLE_MS);
 
     ck_assert_uint_eq(cluster->expired_count, 2000);
