@@ -24,10 +24,16 @@ enum {
     STRAGGLER_MS = 200,
     /* A sample of this many keys costs little more than one for a single victim. */
     SAMPLE_MIN = 16,
+    /* The worst part of a sample of this size is close to the worst part of all keys. */
+    SAMPLE_ACCURATE = 256,
     /* maxmemory-samples accepts any number, as in Redis, but a round keeps its sample in memory. */
     SAMPLES_PER_KEY_MAX = 64,
     /* The deletes count toward requests-max, and leave all but this part of it to the clients. */
     DELETES_DIVISOR = 8,
+    /* With so many keys, or keys of this size, the fixed cost of a transaction no longer matters.
+     */
+    BATCH_KEYS_MAX = 64,
+    BATCH_BYTES = 32 * 1024,
     /* A longer pause ends an episode. This limits the log to two lines per minute and limit, and
      * keeps the alert up for one scrape at Prometheus's default interval. */
     EPISODE_GAP_MS = 60000,
@@ -41,6 +47,15 @@ struct candidate {
     struct txn_stamp stamp;
     struct seen_dot *versions;
     uint32_t versions_count;
+};
+
+/* The victims of a transaction that has yet to start. */
+struct batch {
+    struct purge purges[BATCH_KEYS_MAX];
+    struct bytes keys[BATCH_KEYS_MAX];
+    struct eviction_delete *deletes; /* A list. */
+    uint32_t count;
+    uint64_t bytes;
 };
 
 static void wake_after(struct eviction *eviction, uint32_t delay_ms)
@@ -198,12 +213,20 @@ static void on_committed(void *context, uint64_t index, const void *answer)
     const struct txn_result *result = answer;
     struct eviction *eviction = context;
     const struct quorum_io *io = &eviction->env->options.io;
-    bool has_evicted = false;
+    uint32_t count = 0, evicted_count = 0;
 
     if (result->outcome == OUTCOME_DONE) {
-        has_evicted = io->purged(io->context, result).evicted_count > 0;
+        evicted_count = io->purged(io->context, result).evicted_count;
     }
-    end_delete(eviction, &eviction->deletes[index], result->outcome, has_evicted);
+    for (struct eviction_delete *delete = &eviction->deletes[index]; delete != NULL;
+         delete = delete->next) {
+        end_delete(eviction, delete, result->outcome, count++ < evicted_count);
+    }
+    if (evicted_count == 0) {
+        eviction->batch_max = MAX(MIN(eviction->batch_max, count / 2), 1U);
+    } else if (count >= eviction->batch_max) {
+        eviction->batch_max = MIN(count + 1 + count / 4, (uint32_t)BATCH_KEYS_MAX);
+    }
 }
 
 static void on_written(void *context, uint64_t index, const void *answer)
@@ -220,22 +243,43 @@ static void on_written(void *context, uint64_t index, const void *answer)
     end_delete(eviction, delete, result->outcome, has_evicted);
 }
 
-static void start_transaction(struct eviction *eviction, const struct candidate *victim,
-                              uint32_t index)
+/* Start the transaction of a batch that has any victims, and empty the batch. */
+static void start_transaction(struct eviction *eviction, struct batch *batch)
 {
     const struct quorum_io *io = &eviction->env->options.io;
-    const struct purge purge = {PURGE_EVICTED_KEY, victim->key, .stamp = &victim->stamp};
     struct buf program;
 
+    if (batch->count == 0) {
+        return;
+    }
     buf_init(&program, SIZE_MAX);
-    io->purge_program(io->context, &purge, &program);
+    io->purge_program(io->context, batch->purges, &program);
     const struct txn_request request = {.program = buf_bytes(&program),
-                                        .keys = &victim->key,
-                                        .keys_count = 1,
+                                        .keys = batch->keys,
+                                        .keys_count = batch->count,
                                         .timeout_ms = EVICTION_TIMEOUT_MS};
+    uint64_t index = (uint64_t)(batch->deletes - eviction->deletes);
     txn_scheduler_start(eviction->scheduler, &request,
                         (struct callback){on_committed, eviction, index});
     buf_release(&program);
+    *batch = (struct batch){0};
+}
+
+static void add_to_batch(struct eviction *eviction, struct batch *batch,
+                         const struct candidate *victim, struct eviction_delete *delete)
+{
+    if (batch->count >= eviction->batch_max || batch->bytes + victim->bytes > BATCH_BYTES) {
+        start_transaction(eviction, batch);
+    }
+    struct purge *purge = &batch->purges[batch->count];
+    *purge = (struct purge){PURGE_EVICTED_KEY, victim->key, .stamp = &victim->stamp};
+    if (batch->count > 0) {
+        batch->purges[batch->count - 1].next = purge;
+    }
+    batch->keys[batch->count++] = victim->key;
+    batch->bytes += victim->bytes;
+    delete->next = batch->deletes;
+    batch->deletes = delete;
 }
 
 /* Return R for the query of a delete: the default if that meets every acknowledged write of the
@@ -280,8 +324,10 @@ static void start_write(struct eviction *eviction, const struct candidate *victi
     coordinator_start(eviction->coordinator, &op, (struct callback){on_written, eviction, index});
 }
 
-/* Start to delete a key, unless that is in progress. A slot must be free. */
-static void start_delete(struct eviction *eviction, const struct candidate *victim)
+/* Start to delete a key or add it to `batch`, unless its delete is in progress. A slot must be
+ * free. */
+static void start_delete(struct eviction *eviction, struct batch *batch,
+                         const struct candidate *victim)
 {
     struct eviction_share *share = &eviction->shares[eviction->turn];
     uint32_t index = EVICTIONS_MAX;
@@ -305,7 +351,7 @@ static void start_delete(struct eviction *eviction, const struct candidate *vict
     share->running_bytes += victim->bytes;
     share->settled_ns = reported_ns(eviction->env) + STRAGGLER_MS * NS_PER_MS;
     if (options_has_transactions(eviction->env->config, key_database(victim->key))) {
-        start_transaction(eviction, victim, index);
+        add_to_batch(eviction, batch, victim, &eviction->deletes[index]);
     } else {
         start_write(eviction, victim, index);
     }
@@ -396,13 +442,18 @@ static void on_sampled(void *context)
         return;
     }
     qsort(candidates, count, sizeof(*candidates), compare_candidates);
+    struct batch batch = {0};
+    uint64_t victims_bytes = 0;
     for (size_t i = 0; i < victims_count && is_still_wanted(eviction, &candidates[i]); i++) {
+        victims_bytes += candidates[i].bytes;
+        share->victim_bytes = victims_bytes / (i + 1);
         if (i > 0 && share->spent_bytes + candidates[i].bytes > round->plan.share_bytes) {
             share->spent_bytes = MAX(share->spent_bytes, round->plan.share_bytes);
             break;
         }
-        start_delete(eviction, &candidates[i]);
+        start_delete(eviction, &batch, &candidates[i]);
     }
+    start_transaction(eviction, &batch);
     wake_after(eviction, 0);
 }
 
@@ -463,6 +514,21 @@ static struct group choose_group(struct eviction *eviction, uint16_t databases)
     return group;
 }
 
+/* Return the size of the round's sample, given the part of all keys that has to be evicted. If a
+ * third of the keys must go, for example, then so must the worst third of a large sample, and three
+ * keys for each victim are enough. */
+static uint32_t sample_count(const struct eviction *eviction, double excess_part)
+{
+    uint32_t victims_count = eviction->round.plan.victims_max;
+
+    if (samples_of(eviction) == 1) {
+        return victims_count;
+    }
+    uint32_t usual = MAX(victims_count * samples_of(eviction), (uint32_t)SAMPLE_MIN);
+    double enough = MAX(victims_count / MIN(excess_part, 0.5), (double)SAMPLE_ACCURATE);
+    return (uint32_t)MIN((double)usual, enough);
+}
+
 /* Begin a round for the limit `turn`, which is exceeded. If this node cannot evict, or has used up
  * its share, set the timer and return false. */
 static bool begin_round(struct eviction *eviction, const struct size_limit *limit)
@@ -480,6 +546,12 @@ static bool begin_round(struct eviction *eviction, const struct size_limit *limi
     uint64_t own_count = sampler_count(&eviction->sampler, &request);
     struct share_input node = {(double)own_count / (double)group.evictable_count, group.mean_bytes,
                                share->spent_bytes, deletes_max(eviction) - eviction->deletes_count};
+    /* The victims can be far smaller than the mean, as when tiny old keys make room for a few large
+     * values. Rounds that were planned by the mean would then evict only a few keys each. */
+    if (share->victim_bytes > 0 && (double)share->victim_bytes < node.mean_bytes / 2) {
+        node.mean_bytes = (double)share->victim_bytes;
+        node.room_count = (uint32_t)MIN(node.room_count, own_count / samples_of(eviction) + 1);
+    }
     /* For the disk, a node evicts from all its replicas, and so may the N - 1 others of each. */
     if (eviction->turn == LIMIT_DISK && own_count > 0) {
         node.part = 1.0 / env->n;
@@ -494,9 +566,8 @@ static bool begin_round(struct eviction *eviction, const struct size_limit *limi
         timer_set_by(env->background, &eviction->timer, share->settled_ns);
         return false;
     }
-    request.count = round->plan.victims_max * samples_of(eviction);
-    request.count =
-        samples_of(eviction) > 1 ? MAX(request.count, (uint32_t)SAMPLE_MIN) : request.count;
+    double excess_count = (double)(limit->used_bytes - limit->max_bytes) / node.mean_bytes;
+    request.count = sample_count(eviction, excess_count / (double)group.evictable_count);
     buf_clear(&round->candidates);
     arena_reset(&round->arena);
     sampler_start(&eviction->sampler, &request);
@@ -564,6 +635,7 @@ void eviction_init(struct eviction *eviction, struct dataset *dataset,
         .episodes_timer = {.fire = on_episodes_timer,
                            .context = eviction,
                            .rank = TIMER_RANK_SWEEP},
+        .batch_max = 1,
         .window = {.size = EVICTIONS_MIN, .fastest_ns = UINT64_MAX},
         .round.partitions = mem_alloc_zero(dataset->env->options.partitions_count, sizeof(bool)),
     };

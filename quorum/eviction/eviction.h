@@ -12,6 +12,9 @@
  * is a quorum write that ranks just above that version, so a later write wins even if the quorum
  * has missed it.
  *
+ * Small victims of one round share a transaction. A change of any of them fails it, as does a
+ * partition without a quorum, so their number halves after a failure and grows after a success.
+ *
  * The deletes compete with the requests of clients. A window limits those in flight. It halves when
  * a delete takes a good part of request-timeout-ms, and otherwise grows while it is in use.
  *
@@ -48,6 +51,7 @@ struct eviction {
         uint64_t spent_bytes;   /* What this node has evicted in this cycle. */
         uint64_t running_bytes; /* The part of that which is in flight. */
         uint64_t settled_ns;    /* The cycle ends: the size then reflects all nodes' evictions. */
+        uint64_t victim_bytes;  /* The mean size of the last round's victims, or 0. */
     } shares[LIMITS_COUNT];
 
     /* By limit, from its first eviction until a minute after its last. */
@@ -71,11 +75,13 @@ struct eviction {
         struct buf key; /* Empty if the slot is free. */
         uint64_t bytes;
         uint64_t started_ns;
-        uint64_t operations_count; /* The plain operations of this node until then. */
+        uint64_t operations_count;    /* The plain operations of this node until then. */
+        struct eviction_delete *next; /* In the same transaction, or NULL. */
         uint8_t limit;
         bool fills_window; /* The window has limited its round. */
     } deletes[EVICTIONS_MAX];
     uint32_t deletes_count;
+    uint32_t batch_max; /* The keys that one transaction may have. */
     struct delete_window window;
 };
 

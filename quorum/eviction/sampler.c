@@ -14,7 +14,8 @@ enum {
     /* The scans of a sample share the disk with the clients, so only this many are in flight. */
     SCANS_MAX = 16,
     /* Neighbouring keys can be alike, so a sample comes from at least so many places, and takes at
-     * most so many keys from each. */
+     * most so many keys from each, unless it is large enough to come from SCANS_MAX places anyway.
+     */
     PLACES_MIN = 4,
     NEIGHBOURS_MAX = 16,
     /* A scan is short beside the keys of other databases, and grows among tombstones. */
@@ -126,7 +127,12 @@ static void read_key(struct sampler *sampler, struct bytes key)
 
 static uint32_t neighbours_of(const struct sampler *sampler)
 {
-    return MIN(MAX(sampler->request.count / PLACES_MIN, 1U), (uint32_t)NEIGHBOURS_MAX);
+    uint32_t count = sampler->request.count;
+
+    if (count / SCANS_MAX > NEIGHBOURS_MAX) {
+        return MIN(count / SCANS_MAX, (uint32_t)SCAN_ENTRIES_MAX);
+    }
+    return MIN(MAX(count / PLACES_MIN, 1U), (uint32_t)NEIGHBOURS_MAX);
 }
 
 /* Handle one record of a scan for `database`, and move the cursor past it. Return true if the
