@@ -7,6 +7,7 @@ records, fsyncs, commits and copies (work.c), and strace counts the system calls
 (system_calls.py). Instructions, copies and system calls depend on the architecture, the compiler and
 its libraries, so recorded.json has one entry per toolchain for them, and the entry "any" for the rest.
 The reads and writes of a real node's files have fixed limits (disk_reads.py, disk_writes.py, large_values.py).
+So has the growth of a bulk command's instructions with its keys (bulk_commands.py).
 """
 
 import argparse
@@ -17,6 +18,7 @@ import re
 import subprocess
 import sys
 
+import bulk_commands
 import disk_reads
 import disk_writes
 import large_values
@@ -38,23 +40,36 @@ ENVIRONMENT = {"GLIBC_TUNABLES": "glibc.cpu.hwcaps=" + ",".join(f"-{name}" for n
                "OPENSSL_ia32cap": "0:0", "LD_BIND_NOW": "1", "PATH": "/usr/bin:/bin"}
 
 
-def count_instructions(program, requests, value_size):
-    """Return {workload: instructions per request}, and leave the profiles beside `program`."""
-    base = program.with_name(f"callgrind-{value_size}")
+def run_callgrind(program, arguments, name, workloads):
+    """Return {workload: instructions}, and leave the profiles beside `program`."""
+    base = program.with_name(f"callgrind-{name}")
     subprocess.run(["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", "--collect-atstart=no",
-                    "--vgdb=no", f"--callgrind-out-file={base}", program, str(requests), str(value_size)],
+                    "--vgdb=no", f"--callgrind-out-file={base}", program, *map(str, arguments)],
                    env=ENVIRONMENT, check=True)
     counts = {}
-    for number, workload in enumerate(WORKLOADS, 1):
+    for number, workload in enumerate(workloads, 1):
         profile = pathlib.Path(f"{base}.{number}").rename(f"{base}.{workload}")
         text = profile.read_text()
         # callgrind_annotate would charge the calls that were in progress to their callers.
         profile.write_text(re.sub(r"^calls=0 .*\n.*\n", "", text, flags=re.MULTILINE))
-        counts[workload] = round(int(re.search(r"^totals: (\d+)", text, re.MULTILINE)[1]) / requests)
+        counts[workload] = int(re.search(r"^totals: (\d+)", text, re.MULTILINE)[1])
         if counts[workload] == 0:
             sys.exit(f"{profile} contains no instructions")
-    print(f"Profiles: callgrind_annotate {base}.SET (or that of another workload)")
+    print(f"Profiles: callgrind_annotate {base}.{workloads[0]} (or that of another workload)")
     return counts
+
+
+def count_instructions(program, requests, value_size):
+    """Return {workload: instructions per request}."""
+    totals = run_callgrind(program, [requests, value_size], value_size, WORKLOADS)
+    return {workload: round(total / requests) for workload, total in totals.items()}
+
+
+def check_bulk_commands(program):
+    totals = run_callgrind(program, ["--bulk", *bulk_commands.SIZES], "bulk", bulk_commands.NAMES)
+    excesses = bulk_commands.find_excesses(totals)
+    if excesses:
+        sys.exit("FAILED: " + "; ".join(excesses))
 
 
 def count_work(program, value_size):
@@ -105,11 +120,12 @@ def main():
         if toolchain in recorded:
             expected += [("instructions", workload) for workload in WORKLOADS if workload != "GET-absent"]
             expected += [("bytes_copied", "SET"), ("system_calls", "SET")]
-        return 0 if set(expected) <= set(grown) else 1
+        return 0 if set(expected) <= set(grown) and bulk_commands.rejects_excesses() else 1
     if grown:
         names = ", ".join(f"{figure} of {workload}" for figure, workload in grown)
         print(f"FAILED: {names} grew by more than {TOLERANCE:.0%}. If that is intended, run "
               "./dev bench --instructions --record and commit recorded.json with the change.")
+    check_bulk_commands(given.program)
     disk_reads.check_limits(given.ringfort)
     disk_writes.check_limits(given.ringfort)
     large_values.check_limits(given.ringfort)

@@ -1,6 +1,7 @@
 /* tests/bench/instructions/main.c - the workload whose instructions gate.py counts.
  *
  *     instructions REQUESTS VALUE_SIZE
+ *     instructions --bulk FEW_KEYS MANY_KEYS
  *
  * The program first creates the keys, which also caches them, apart from those that it creates
  * before a restart. Callgrind then counts one pass of each workload over its keys, and writes one
@@ -87,20 +88,21 @@ static void start_nodes(struct cluster *cluster)
     }
 }
 
-/* Send requests[i] from client i, for all clients at once, and run until all have a reply. Exit
+/* Send requests[i] from client i, for `count` clients at once, and run until all have a reply. Exit
  * unless every reply equals `expected`. */
-static void call_all(struct cluster *cluster, const struct buf *requests, struct bytes expected)
+static void call_all(struct cluster *cluster, const struct buf *requests, unsigned count,
+                     struct bytes expected)
 {
     uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * NS_PER_MS;
 
-    for (unsigned client = 0; client < CLIENTS; client++) {
+    for (unsigned client = 0; client < count; client++) {
         struct event event = {
             .type = EVENT_CLIENT_BYTES,
             .client_bytes = {first_client + client, buf_bytes(&requests[client])}};
         buf_clear(&replies[client]);
         cluster_post(cluster, 0, TICK_NS, event);
     }
-    for (const struct buf *reply = replies; reply < replies + CLIENTS; reply++) {
+    for (const struct buf *reply = replies; reply < replies + count; reply++) {
         while (reply->size < expected.size && cluster->now_ns < deadline_ns) {
             cluster_run(cluster, TICK_NS);
         }
@@ -131,7 +133,7 @@ static void run_pass(struct cluster *cluster, int64_t count, struct pass pass,
                 }
             }
         }
-        call_all(cluster, requests, expected);
+        call_all(cluster, requests, CLIENTS, expected);
         for (int client = 0; client < CLIENTS; client++) {
             buf_release(&requests[client]);
         }
@@ -147,10 +149,119 @@ static void count_pass(struct cluster *cluster, int64_t count, struct pass pass,
     CALLGRIND_DUMP_STATS;
 }
 
+static void tear_down(struct cluster *cluster)
+{
+    for (unsigned client = 0; client < CLIENTS; client++) {
+        buf_release(&replies[client]);
+    }
+    cluster_release(cluster);
+}
+
+/* -- Commands with many keys. */
+
+enum bulk_command { BULK_MGET_ABSENT, BULK_MGET, BULK_MSET, BULK_MULTI, BULK_DEL };
+
+struct bulk_pass {
+    enum bulk_command command;
+    char prefix; /* Of the keys. */
+};
+
+static void repeat(struct buf *out, const char *text, int count)
+{
+    for (int i = 0; i < count; i++) {
+        buf_put_bytes(out, bytes_of(text));
+    }
+}
+
+static void encode_bulk(struct bulk_pass pass, int count, struct buf *request, struct buf *reply)
+{
+    const char *before_key = "", *after_key = "", *end = "";
+
+    if (pass.command == BULK_MSET) {
+        buf_printf(request, "*%d\r\n$4\r\nMSET\r\n", 2 * count + 1);
+        after_key = "$5\r\nvalue\r\n";
+        buf_printf(reply, "+OK\r\n");
+    } else if (pass.command == BULK_MULTI) {
+        buf_printf(request, "MULTI\r\n");
+        before_key = "*4\r\n$5\r\nSETEX\r\n";
+        after_key = "$4\r\n3600\r\n$5\r\nvalue\r\n";
+        end = "EXEC\r\n";
+        buf_printf(reply, "+OK\r\n");
+        repeat(reply, "+QUEUED\r\n", count);
+        buf_printf(reply, "*%d\r\n", count);
+        repeat(reply, "+OK\r\n", count);
+    } else if (pass.command == BULK_DEL) {
+        buf_printf(request, "*%d\r\n$3\r\nDEL\r\n", count + 1);
+        buf_printf(reply, ":%d\r\n", count);
+    } else {
+        buf_printf(request, "*%d\r\n$4\r\nMGET\r\n", count + 1);
+        buf_printf(reply, "*%d\r\n", count);
+        repeat(reply, pass.command == BULK_MGET ? "$5\r\nvalue\r\n" : "$-1\r\n", count);
+    }
+    for (int i = 0; i < count; i++) {
+        buf_printf(request, "%s$16\r\n%c%07d:%07d\r\n%s", before_key, pass.prefix, count, i,
+                   after_key);
+    }
+    buf_put_bytes(request, bytes_of(end));
+}
+
+static void run_bulk(struct cluster *cluster, struct bulk_pass pass, int count)
+{
+    struct buf request, reply;
+
+    buf_init(&request, SIZE_MAX);
+    buf_init(&reply, SIZE_MAX);
+    encode_bulk(pass, count, &request, &reply);
+    call_all(cluster, &request, 1 /* count */, buf_bytes(&reply));
+    cluster_run(cluster, SETTLE_MS * NS_PER_MS);
+    buf_release(&request);
+    buf_release(&reply);
+}
+
+/* Write a profile for each of NAMES in bulk_commands.py. The first use of a prefix finds its keys
+ * uncached. */
+static void count_bulk_commands(const int sizes[2])
+{
+    static const struct bulk_pass PASSES[] = {
+        {BULK_MGET_ABSENT, 'a'}, {BULK_MGET, 'b'}, {BULK_MGET, 'b'},
+        {BULK_MSET, 'c'},        {BULK_MSET, 'c'}, {BULK_MULTI, 'd'},
+        {BULK_MULTI, 'd'},       {BULK_DEL, 'e'},  {BULK_DEL, 'b'}};
+    struct cluster cluster;
+
+    set_up(&cluster);
+    /* The partitions of a command then grow with its keys, so work for each pair of them shows. */
+    cluster.options->partitions = 1024;
+    cluster.options->anti_entropy_interval_ms = 60000; /* No round falls into a pass. */
+    start_nodes(&cluster);
+    for (unsigned i = 0; i < 2; i++) {
+        run_bulk(&cluster, (struct bulk_pass){BULK_MSET, 'b'}, sizes[i]);
+        run_bulk(&cluster, (struct bulk_pass){BULK_MSET, 'e'}, sizes[i]);
+    }
+    cluster_run(&cluster, BOOTSTRAP_MS * NS_PER_MS); /* A restart then has nothing to replay. */
+    start_nodes(&cluster);
+    cluster_run(&cluster, IDLE_MS * NS_PER_MS);
+    CALLGRIND_START_INSTRUMENTATION;
+    for (unsigned i = 0; i < 2; i++) {
+        for (size_t pass = 0; pass < ARRAY_COUNT(PASSES); pass++) {
+            CALLGRIND_ZERO_STATS;
+            run_bulk(&cluster, PASSES[pass], sizes[i]);
+            CALLGRIND_DUMP_STATS;
+        }
+    }
+    CALLGRIND_STOP_INSTRUMENTATION;
+    tear_down(&cluster);
+}
+
 int main(int arguments_count, char **arguments)
 {
     int64_t count, size;
 
+    if (arguments_count == 4 && strcmp(arguments[1], "--bulk") == 0 &&
+        bytes_to_i64(bytes_of(arguments[2]), &count) &&
+        bytes_to_i64(bytes_of(arguments[3]), &size)) {
+        count_bulk_commands((const int[]){(int)count, (int)size});
+        return 0;
+    }
     if (arguments_count != 3 || !bytes_to_i64(bytes_of(arguments[1]), &count) ||
         !bytes_to_i64(bytes_of(arguments[2]), &size) || count % CLIENTS != 0 || size < 1) {
         fprintf(stderr, "usage: instructions REQUESTS VALUE_SIZE; REQUESTS is a multiple of %d\n",
@@ -183,10 +294,7 @@ int main(int arguments_count, char **arguments)
     CALLGRIND_STOP_INSTRUMENTATION;
 
     buf_release(&reply);
-    for (unsigned client = 0; client < CLIENTS; client++) {
-        buf_release(&replies[client]);
-    }
-    cluster_release(&cluster);
+    tear_down(&cluster);
     mem_free(value);
     return 0;
 }

@@ -1,0 +1,125 @@
+/* tests/unit/node/test_slices.c - large work is spread over many iterations of the event loop. */
+#include "base/time_units.h"
+#include "quorum/modules.h"
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum { NODES = 3, KEYS = 3000, TICK_NS = 100000 };
+
+static struct cluster cluster;
+
+/* The records that each node has read or changed in its current iteration, and the most in any. */
+static unsigned records_counts[NODES], records_max;
+static uint64_t iteration_ns[NODES];
+
+static bool count_records(struct cluster *unused, unsigned index, struct effect *effect)
+{
+    (void)unused;
+    if (iteration_ns[index] != cluster.now_ns) {
+        iteration_ns[index] = cluster.now_ns;
+        records_counts[index] = 0;
+    }
+    records_counts[index] +=
+        effect->type == EFFECT_DISK_READ ||
+        (effect->type == EFFECT_DISK_PUT && effect->disk_put.family == STORAGE_DATA) ||
+        (effect->type == EFFECT_DISK_DELETE && effect->disk_delete.family == STORAGE_DATA);
+    records_max = MAX(records_max, records_counts[index]);
+    return true;
+}
+
+static void start(uint32_t partitions_count)
+{
+    cluster_init(&cluster, NODES);
+    cluster_set_members(&cluster, NODES);
+    cluster.hooks.effect = count_records;
+    cluster.options->partitions = partitions_count;
+    cluster.options->cache_bytes = 1 << 28;
+    for (unsigned i = 0; i < NODES; i++) {
+        struct host *host = &cluster.hosts[i];
+        host->turn_ns = host->sync_ns = host->read_ns = host->scan_ns = TICK_NS;
+        cluster_start(&cluster, i);
+    }
+    cluster_run(&cluster, 3000 * NS_PER_MS);
+    records_max = 0;
+}
+
+static const struct quorum_stats *stats_of(unsigned index)
+{
+    return &node_quorum(cluster.hosts[index].core)->env.stats;
+}
+
+/* Run a Lua statement for each `key`, in one transaction. */
+static void for_all_keys(const char *statement)
+{
+    struct resp_value reply = cluster_call(
+        &cluster, 0, 0, "EVAL \"for key = 1, %d do %s end return 1\" 0", KEYS, statement);
+
+    ck_assert_int_eq(reply.integer, 1);
+    cluster_run(&cluster, 100 * NS_PER_MS);
+}
+
+static void set_all_keys(void)
+{
+    struct buf request;
+
+    buf_init(&request, SIZE_MAX);
+    buf_printf(&request, "MSET");
+    for (int key = 1; key <= KEYS; key++) {
+        buf_printf(&request, " %d v", key);
+    }
+    buf_printf(&request, "\r\n");
+    cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                 buf_bytes(&request));
+    buf_release(&request);
+    cluster_run(&cluster, 100 * NS_PER_MS);
+    for (unsigned i = 0; i < NODES; i++) {
+        ck_assert_int_eq(cluster_call(&cluster, i, 0, "DBSIZE").integer, KEYS);
+    }
+}
+
+TEST(a_large_transaction_is_checked_and_applied_in_slices)
+{
+    start(16);
+    set_all_keys();
+    ck_assert_uint_le(records_max, 512);
+    cluster_release(&cluster);
+}
+
+TEST(the_tombstones_of_one_partition_are_collected_in_slices)
+{
+    start(1);
+    set_all_keys();
+    for_all_keys("redis.call('DEL', key)");
+    records_max = 0;
+    cluster_run(&cluster, 20000 * NS_PER_MS);
+    for (unsigned i = 0; i < NODES; i++) {
+        ck_assert_uint_eq(stats_of(i)->tombstones_collected, KEYS);
+    }
+    ck_assert_uint_le(records_max, 512);
+    cluster_release(&cluster);
+}
+
+TEST(tiny_keys_make_room_in_few_transactions_and_with_small_samples)
+{
+    uint64_t evicted_count = 0, read_count = 0, commits_count = 0;
+
+    start(16);
+    set_all_keys();
+    (void)cluster_call(&cluster, 0, 0, "CONFIG SET maxmemory 20000 maxmemory-policy allkeys-lru");
+    cluster_run(&cluster, 1000 * NS_PER_MS);
+    for (unsigned i = 0; i < NODES; i++) {
+        evicted_count += stats_of(i)->keys_evicted;
+        read_count += stats_of(i)->eviction_records_read;
+        commits_count += stats_of(i)->txn_batches;
+    }
+    ck_assert_uint_gt(evicted_count, KEYS * 3 / 4);
+    ck_assert_int_eq(cluster_call(&cluster, 0, 0, "DBSIZE").integer, KEYS - (int64_t)evicted_count);
+    ck_assert_uint_lt(commits_count, evicted_count / 4);
+    ck_assert_uint_lt(read_count, evicted_count * 8);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(a_large_transaction_is_checked_and_applied_in_slices,
+          the_tombstones_of_one_partition_are_collected_in_slices,
+          tiny_keys_make_room_in_few_transactions_and_with_small_samples)
