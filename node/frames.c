@@ -106,6 +106,27 @@ static void on_pong(struct node *node, struct connection *connection, const stru
     }
 }
 
+/* The fragments together must be exactly one frame with a data message. */
+static void on_fragment(struct node *node, struct connection *connection,
+                        const struct control *control)
+{
+    struct buf *fragments = &connection->fragments;
+    struct frame frame;
+    size_t size = 0;
+
+    buf_put_bytes(fragments, control->fragment.data);
+    enum err err = wire_next(buf_bytes(fragments), connection->in.size_max, &frame, &size);
+    if (err == ERR_INCOMPLETE) {
+        return;
+    }
+    if (err != OK || size != fragments->size || !inbox_add(node, connection->member, &frame)) {
+        link_close_malformed(&node->links, connection, control->type);
+        return;
+    }
+    inbox_flush(node, connection->member);
+    buf_release(fragments);
+}
+
 /* The frame is one of a newer version, or belongs to the handshake. */
 static void on_unsupported(struct node *node, struct connection *connection,
                            const struct control *control)

@@ -7,6 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/snitch.h"
 #include "quorum/env/throttle.h"
+#include "quorum/env/upload.h"
 #include "quorum/modules.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/missed_writes.h"
@@ -37,6 +38,19 @@ static void on_refuse(struct quorum *quorum, uint16_t from, const struct message
         rounds_observe(&quorum->rounds, from, message);
     }
     (void)pending_on_response(&quorum->env, from, message);
+}
+
+static void on_in_transit(struct quorum *quorum, uint16_t from, const struct message *message)
+{
+    const struct message_in_transit *body = &message->in_transit;
+
+    (void)from;
+    for (uint32_t i = 0; i < body->ids_count; i++) {
+        pending_on_transit(&quorum->env, body->ids[i]);
+    }
+    for (uint32_t i = 0; i < body->pulls_count; i++) {
+        pull_on_transit(&quorum->anti_entropy, body->pulls[i]);
+    }
 }
 
 void message_dispatch(void *context, uint16_t from, const struct message *message)
@@ -84,7 +98,8 @@ void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
     bool is_traced = quorum->env.members[from].announced.trace != 0;
     uint64_t outer =
         tracer_enter(tracer, is_traced ? tracer_on_arrival(tracer, from, message->type) : 0);
-    if (store_epoch_is_current(&quorum->store_epochs, from, message)) {
+    message = upload_restore(&quorum->env, from, message);
+    if (message != NULL && store_epoch_is_current(&quorum->store_epochs, from, message)) {
         message_dispatch(quorum, from, message);
     }
     tracer_leave(tracer, outer);

@@ -29,6 +29,8 @@ struct connection *connection_new(struct node_env *env, const struct event_peer_
     buf_init(&connection->hello, SIZE_MAX);
     buf_init(&connection->in, CONNECTION_HANDSHAKE_FRAME_MAX);
     buf_init(&connection->out, SIZE_MAX);
+    buf_init(&connection->fragments, SIZE_MAX);
+    window_init(&connection->window, &env->options);
     buf_init(&connection->backlog, SIZE_MAX);
     (void)snprintf(connection->address, sizeof(connection->address), "%s",
                    event->address != NULL ? event->address : "?");
@@ -39,6 +41,8 @@ void connection_free(struct connection *connection)
 {
     buf_release(&connection->in);
     buf_release(&connection->out);
+    buf_release(&connection->fragments);
+    window_release(&connection->window);
     buf_release(&connection->backlog);
     buf_release(&connection->hello);
     mem_free(connection);

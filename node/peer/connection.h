@@ -7,6 +7,7 @@
  * link.h owns the connections of a node. */
 #pragma once
 
+#include "node/peer/window.h"
 #include "node/peer/wire.h"
 
 /* The largest frame of a handshake, in bytes. A HELLO has up to 4 KB of options, and the rest
@@ -37,6 +38,9 @@ struct connection {
     struct buf out;         /* The frames of the current step. */
     struct buf backlog;     /* The awaited messages that were sent while `blocked`. */
     bool has_overflowed;    /* The backlog had no room for one, so the connection must be closed. */
+    struct window window;   /* Of the large frames that this node sends. */
+    uint64_t transit_ns;    /* When the requests that wait for it were last told so. */
+    struct buf fragments;   /* The received part of a frame that travels as FRAGMENTs. */
     uint64_t opened_ns, sent_ns;
     uint64_t received_ns; /* When data last arrived, plus the time in which none was expected. */
     uint64_t used_ns;     /* Like `sent_ns`, but without heartbeats and reports to all members. */

@@ -293,6 +293,17 @@ CONTROL(139, SNAPSHOT_RESPONSE, snapshot_response, peer_query_on_response, &node
     FIELD_BYTES(1, body)
     FIELD_BYTES(2, error, .max = 255) /* Empty unless the request has failed. */)
 
+/* The next bytes of the frame of a large data message. From feature level 2. */
+CONTROL(140, FRAGMENT, fragment, on_fragment, node, true,
+    FIELD_BYTES(1, data, .min = 1))
+
+/* Follows large frames, and is echoed at once (`node/peer/window.h`). From feature level 2. */
+CONTROL(141, WINDOW_PROBE, window_probe, link_on_window_probe, &node->links, true,
+    FIELD_NUMBER(1, bool, is_echo)
+    FIELD_NUMBER(2, uint64_t, sent)      /* The total size of the large frames so far. */
+    FIELD_NUMBER(3, uint32_t, in_flight) /* The part of it that no echo had covered. */
+    FIELD_NUMBER(4, uint64_t, sent_ns)   /* The monotonic clock of the probe's sender. */)
+
 #undef CONTROL
 #undef CONTROL_OF
 #undef STRUCT

@@ -246,6 +246,14 @@ static bool is_open(struct anti_entropy *anti_entropy, struct pull_state *pull)
     return pull->requested_ns != 0;
 }
 
+void pull_on_transit(struct anti_entropy *anti_entropy, uint16_t index)
+{
+    if (index < anti_entropy->env->options.partitions_count &&
+        anti_entropy->pulls[index].requested_ns != 0) {
+        anti_entropy->pulls[index].requested_ns = anti_entropy->env->now.ns;
+    }
+}
+
 /* Ask `source` for more. A pull that has to wait stays open, so that few partitions are in progress
  * at a time: each has gaps in its dot set, and log entries in the memory of its source. */
 static void pull_continue(struct anti_entropy *anti_entropy, uint16_t index, uint16_t source)

@@ -11,6 +11,9 @@ struct message;
  * no longer has the missed writes and no other replica can help, begin a partition transfer. */
 void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
                       const struct message *response);
+/* Restart the timeout of the pull of partition `index`, whose response waits for bandwidth. Nothing
+ * happens if there is no such partition or pull. */
+void pull_on_transit(struct anti_entropy *anti_entropy, uint16_t index);
 /* Record, for each replica of a partition, since when it has had dots that this node lacks. Return
  * the most writes that it lacks of any one replica. */
 uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index);

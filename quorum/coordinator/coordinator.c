@@ -13,6 +13,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/env/upload.h"
 #include "quorum/replica/bulk_write.h"
 #include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
@@ -229,6 +230,58 @@ static void bulk_begin(struct coordinator *coordinator, struct request *request)
     }
 }
 
+/* -- Uploads (env/upload.h). The timeout of the request begins when its upload has ended. */
+
+/* A coordinator needs only a quorum of fast links. Any other node may forward to any replica. */
+static bool needs_upload(const struct coordinator *coordinator, const struct request *request)
+{
+    const struct round *round = &request->round;
+    uint32_t slow =
+        upload_slow_replicas(coordinator->env, request->partition, request->op.value.size);
+
+    if ((slow & tally_members(round->w)) == 0 || key_is_range_tombstone(request->op.key)) {
+        return false;
+    }
+    return !rounds_can_run(coordinator->rounds, request->partition) ||
+           (request_stores_value(request) && !tally_is_met(round->w, round_ready(round) & ~slow));
+}
+
+static void on_uploaded(void *context, uint64_t token, const void *answer)
+{
+    struct request *request = context;
+    struct coordinator *coordinator = request->round.options.context;
+    const struct env *env = coordinator->env;
+
+    (void)token;
+    (void)answer;
+    list_remove(&request->link);
+    request_move(coordinator, request, REQUEST_LOADING);
+    round_return(&request->round, env->now.ns + request->op.timeout_ms * NS_PER_MS);
+    if (env->now.ns >= env->drain_ns) {
+        request_finish(coordinator, request, OUTCOME_BUSY);
+    } else {
+        begin(coordinator, request);
+    }
+}
+
+static void start_upload(struct coordinator *coordinator, struct request *request)
+{
+    const struct upload_options options = {.partition = request->partition,
+                                           .value = request->op.value,
+                                           .need = request->round.w,
+                                           .timeout_ms = request->op.timeout_ms,
+                                           .parent = request->op.parent,
+                                           .waiter = {on_uploaded, request, 0}};
+
+    request_move(coordinator, request, REQUEST_UPLOADING);
+    list_push_back(&coordinator->uploading, &request->link);
+    request->upload = ARENA_ARRAY(&request->arena, struct upload, 1);
+    upload_start(coordinator->env, request->upload, &options);
+    request->upload_name =
+        (struct message_upload_name){coordinator->env->options.self, request->upload->pending.id};
+    round_leave(&request->round);
+}
+
 /* -- The main path. */
 
 void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
@@ -244,7 +297,11 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op, str
     }
     struct request *request = request_new(coordinator, op, env->options.self);
     request->waiter = waiter;
-    begin(coordinator, request);
+    if (needs_upload(coordinator, request)) {
+        start_upload(coordinator, request);
+    } else {
+        begin(coordinator, request);
+    }
 }
 
 /* Load the local record, unless the request is rejected or forwarded to a replica. */
@@ -415,6 +472,11 @@ static void send_forward(struct forward *forward, uint16_t member)
             message.forward.op.rank = rank_for_forwarding(env->options.actor, hlc_next(env, 0));
         }
     }
+    if (request->op.step != OP_STEP_QUERY && request->upload != NULL &&
+        upload_is_held(request->upload, member)) {
+        message.forward.op.value = (struct bytes){NULL, 0};
+        message.forward.upload = request->upload_name.id;
+    }
     message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / NS_PER_MS, 1U);
     env->stats.ops_forwarded++;
     latency_sent(&env->members[member].latencies[LATENCY_RESULT], message.request, env->now.ns);
@@ -508,6 +570,20 @@ static void on_forward_end(struct forward *forward, enum forward_end end)
 static const struct forward_kind OPERATION = {MESSAGE_RESULT, send_forward, on_forward_result,
                                               on_forward_end};
 
+/* Return the best replica that has the uploaded value, or QUORUM_MEMBER_NONE. */
+static uint16_t choose_holder(struct coordinator *coordinator, const struct request *request)
+{
+    const struct replica_list *replicas = &coordinator->env->replicas[request->partition];
+    struct forward_plan plan = request->forward.plan;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        if (!upload_is_held(request->upload, replicas->members[i])) {
+            plan.excluded |= 1U << i;
+        }
+    }
+    return forward_choose(coordinator->vnodes, &plan);
+}
+
 static void start_forward(struct coordinator *coordinator, struct request *request, uint16_t member,
                           uint64_t deadline_ns)
 {
@@ -526,7 +602,11 @@ static void start_forward(struct coordinator *coordinator, struct request *reque
                  .repeatable = only_reads || op->step == OP_STEP_WRITE,
                  .hedges = only_reads,
                  .patience_ns = left_ns / FORWARD_PATIENCE_SHARES},
+        .parent = {QUORUM_MEMBER_NONE, op->parent},
     };
+    if (member == QUORUM_MEMBER_NONE && request->upload != NULL) {
+        member = choose_holder(coordinator, request);
+    }
     forward_start(&request->forward, member, deadline_ns);
 }
 
@@ -583,6 +663,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
     struct request *request = request_new(
         coordinator, &op, MUTANT(region_of_coordinator) ? coordinator->env->options.self : from);
     request->origin = origin;
+    request->upload_name = (struct message_upload_name){from, message->forward.upload};
     if (op_is_write(op.kind)) {
         request->start_by_ns = forward_start_by_ns(coordinator->env, from, message,
                                                    message->forward.sent_ms, op.timeout_ms);
@@ -704,6 +785,12 @@ static void on_member(struct round *round, struct member_change change)
     }
 }
 
+static void on_transit(struct round *round)
+{
+    forward_note_transit(round->rounds->env, request_of(round)->origin);
+    pending_on_transit(round->rounds->env, request_of(round)->op.parent);
+}
+
 static const struct round_owner OWNER = {
     .on_complete = on_complete,
     .on_reopen = on_reopen,
@@ -711,6 +798,7 @@ static const struct round_owner OWNER = {
     .on_restart = on_restart,
     .on_discard = on_discard,
     .on_wake = on_wake,
+    .on_transit = on_transit,
     .on_member = on_member,
 };
 
@@ -735,6 +823,7 @@ void coordinator_init(struct coordinator *coordinator, struct rounds *rounds,
         .owner = &OWNER,
     };
     list_init(&coordinator->requests_free);
+    list_init(&coordinator->uploading);
 }
 
 void coordinator_release(struct coordinator *coordinator)

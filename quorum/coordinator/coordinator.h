@@ -44,6 +44,7 @@ struct coordinator {
     struct rounds *rounds;
     const struct round_owner *owner; /* Tells the requests from the other users of rounds. */
 
+    struct list uploading;     /* The requests in state REQUEST_UPLOADING, which are in no table. */
     struct list requests_free; /* Finished requests, kept for reuse. */
     size_t requests_free_count;
     uint64_t held_bytes;                    /* The sum of request->held_bytes. */

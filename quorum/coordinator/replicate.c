@@ -8,11 +8,26 @@
 #include "quorum/env/env.h"
 #include "quorum/vnode/group_commit.h"
 
+/* Return the form of the write that is sent first, or NULL if that is the write itself. */
+static struct message *short_form_of(struct request *request)
+{
+    const struct message *write = request->write.message;
+
+    if (request->upload_name.id == 0 || !request_stores_value(request) ||
+        write->type != MESSAGE_WRITE || write->write.versions_count != 1 ||
+        write->write.versions->kind != VERSION_VALUE) {
+        return request->write.short_form;
+    }
+    struct message *short_form = round_short_form(&request->round, write);
+    short_form->write.upload = &request->upload_name;
+    return short_form;
+}
+
 void replicate_start(struct coordinator *coordinator, struct request *request, uint64_t sequence)
 {
     const struct round_write write = {
         .message = request->write.message,
-        .short_form = request->write.short_form,
+        .short_form = short_form_of(request),
         .sequence = sequence,
         .small = request_is_small(request),
         .sloppy = request_is_sloppy(request),

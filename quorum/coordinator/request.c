@@ -7,6 +7,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/upload.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/store.h"
 
@@ -27,6 +28,7 @@ enum { HELD_MEMORY_DIVISOR = 16 }; /* The part of memory-bytes for request_hold_
  *                  v                                   |        write               v
  *              FORWARDED                               +----------------------> WRITING
  *
+ * A large write on a slow link first goes from LOADING to UPLOADING, and back.
  * A read that meets locks goes from LOADING to AWAITING_LOCKS, and back.
  * Every state can move to DONE. Every state but WRITING can also restart in LOADING, or wait in
  * AWAITING_SUSPECTS. Only a read repair can restart from WRITING, because a write would then be
@@ -41,8 +43,8 @@ enum {
 };
 
 static const unsigned TRANSITIONS[] = {
-    [REQUEST_LOADING] =
-        TO(AWAITING_LOCKS) | TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
+    [REQUEST_LOADING] = TO(UPLOADING) | TO(AWAITING_LOCKS) | TO(QUERYING) | TO(DECIDING) |
+                        TO(FORWARDED) | RETRY | TO(DONE),
     [REQUEST_QUERYING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
     [REQUEST_DECIDING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | TO(REPLYING) |
                          TO(REPAIRING) | TO(WRITING) | RETRY | TO(DONE),
@@ -52,6 +54,7 @@ static const unsigned TRANSITIONS[] = {
     [REQUEST_FORWARDED] = RETRY | TO(DONE),
     [REQUEST_AWAITING_SUSPECTS] = RETRY | TO(DONE),
     [REQUEST_AWAITING_LOCKS] = RETRY | TO(DONE),
+    [REQUEST_UPLOADING] = TO(LOADING),
     [REQUEST_DONE] = 0,
 };
 
@@ -112,12 +115,11 @@ static struct request *allocate(struct coordinator *coordinator)
         arena_init(&request->arena, REQUEST_ARENA_SIZE);
         return request;
     }
-    struct request *request =
-        CONTAINER_OF(coordinator->requests_free.next, struct request, free_link);
+    struct request *request = CONTAINER_OF(coordinator->requests_free.next, struct request, link);
     struct arena arena = request->arena;
 
     ASSERT(request->state == REQUEST_DONE);
-    list_remove(&request->free_link);
+    list_remove(&request->link);
     coordinator->requests_free_count--;
     memset(request, 0, offsetof(struct request, forward));
     request->arena = arena;
@@ -188,6 +190,9 @@ static void unregister(struct coordinator *coordinator, struct request *request)
 {
     request_move(coordinator, request, REQUEST_DONE);
     round_leave(&request->round);
+    if (request->upload != NULL) {
+        upload_end(coordinator->env, request->upload);
+    }
     coordinator->held_bytes -= request->held_bytes;
     env_set_requests_in_flight(coordinator->env, coordinator->env->requests_in_flight - 1);
     ASSERT(coordinator->suspect_waits_count <= coordinator->env->requests_in_flight);
@@ -195,6 +200,9 @@ static void unregister(struct coordinator *coordinator, struct request *request)
 
 void request_destroy(struct request *request)
 {
+    if (request->upload != NULL && request->state != REQUEST_DONE) {
+        pending_remove(request->round.rounds->env, &request->upload->pending);
+    }
     arena_release(&request->arena);
     mem_free(request);
 }
@@ -207,7 +215,7 @@ static void recycle(struct coordinator *coordinator, struct request *request)
         return;
     }
     arena_reset(&request->arena);
-    list_push_front(&coordinator->requests_free, &request->free_link);
+    list_push_front(&coordinator->requests_free, &request->link);
     coordinator->requests_free_count++;
 }
 
@@ -294,10 +302,13 @@ void request_release_all(struct coordinator *coordinator)
         round_leave(round);
         request_destroy(CONTAINER_OF(round, struct request, round));
     }
+    LIST_FOR_SAFE (link, after, &coordinator->uploading) {
+        request_destroy(CONTAINER_OF(link, struct request, link));
+    }
     while (!list_empty(&coordinator->requests_free)) {
         struct list *link = coordinator->requests_free.next;
         list_remove(link);
-        request_destroy(CONTAINER_OF(link, struct request, free_link));
+        request_destroy(CONTAINER_OF(link, struct request, link));
         coordinator->requests_free_count--;
     }
     ASSERT(coordinator->requests_free_count == 0);
@@ -438,6 +449,7 @@ void request_give_up(struct coordinator *coordinator, struct request *request, e
         break;
     case REQUEST_FORWARDED:
     case REQUEST_AWAITING_LOCKS:
+    case REQUEST_UPLOADING:
     case REQUEST_DONE:
         break;
     }
@@ -463,6 +475,12 @@ struct request *request_find(const struct coordinator *coordinator, uint64_t id)
 bool request_writes(const struct request *request)
 {
     return op_is_write(request->op.kind) && !request->read_only;
+}
+
+bool request_stores_value(const struct request *request)
+{
+    return (request->op.kind == OP_SET || request->op.kind == OP_CAUSAL_SET) &&
+           !key_is_range_tombstone(request->op.key);
 }
 
 bool request_is_causal(const struct request *request)

@@ -19,6 +19,7 @@
 
 struct coordinator;
 struct prepared_edit;
+struct upload;
 
 /* What a request is waiting for. */
 enum request_state {
@@ -31,6 +32,7 @@ enum request_state {
     REQUEST_FORWARDED,         /* The result from the replica that coordinates. */
     REQUEST_AWAITING_SUSPECTS, /* A message from suspect replicas that the quorum needs. */
     REQUEST_AWAITING_LOCKS,    /* The release of the local locks of the key, before the query. */
+    REQUEST_UPLOADING,         /* The arrival of the value at the replicas: env/upload.h. */
     REQUEST_DONE,              /* Nothing: the request is about to be freed. */
 };
 
@@ -54,8 +56,8 @@ struct request_counter {
 };
 
 struct request {
-    struct round round; /* Also holds the id, the deadline, the replicas, R and W. */
-    struct list free_link;
+    struct round round;       /* Also holds the id, the deadline, the replicas, R and W. */
+    struct list link;         /* In coordinator.requests_free or coordinator.uploading. */
     enum request_state state; /* Only request_move changes it. */
     struct op op;             /* Its pointers are into `arena`. */
     struct callback waiter;
@@ -92,6 +94,8 @@ struct request {
     uint64_t held_bytes;    /* See request_hold_values. */
     bool needs_payload;     /* A read repair has to send the separate payload. */
     bool has_awaited_locks; /* Newer locks are ignored, and `wall_ms` stays. */
+    struct upload *upload;  /* At the client's node, if the value was sent ahead; or NULL. */
+    struct message_upload_name upload_name; /* Of the value; its id is 0 if there is none. */
     struct request_write write;
     struct forward forward; /* Valid in state REQUEST_FORWARDED. Last, because it is not cleared. */
 };
@@ -143,6 +147,8 @@ struct request *request_find(const struct coordinator *coordinator, uint64_t id)
 
 /* Return true if the request changes the key, as far as is known yet. */
 bool request_writes(const struct request *request);
+/* Return true if the payload of the request's new version is `op.value` itself. */
+bool request_stores_value(const struct request *request);
 /* Return true for RF.SET and RF.DEL, which replace exactly the versions in their context. */
 bool request_is_causal(const struct request *request);
 /* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL,

@@ -58,6 +58,7 @@ void env_init(struct env *env, const struct options *config, const struct quorum
         timers_join(env->timers, options->timers);
     }
     pending_init(env);
+    map_init(&env->uploads);
     hedge_init(&env->hedges);
     throttle_init(env);
     range_scans_init(env);

@@ -75,6 +75,8 @@ struct env {
     struct timers *background; /* Each has a rank. None fires before recovery has ended. */
     struct map scans;          /* Disk scans in flight, by id: range_scan.h. */
     uint64_t scan_last;
+    struct map uploads; /* Those of other members, by id: upload.h. */
+    uint64_t uploads_size;
     struct dispatcher dispatcher;
     struct tracer tracer;
 };

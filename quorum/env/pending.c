@@ -1,6 +1,7 @@
 /* quorum/env/pending.c - the table of this node's requests in flight. */
 #include "quorum/env/pending.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/record/message.h"
 
@@ -264,6 +265,22 @@ void pending_on_resume(struct env *env, uint64_t paused_ns)
         if (request->kind->on_resume != NULL) {
             request->kind->on_resume(request, paused_ns);
         }
+    }
+}
+
+uint64_t pending_transit_deadline_ns(const struct env *env)
+{
+    return env->now.ns + env->config->request_timeout_ms * NS_PER_MS;
+}
+
+void pending_on_transit(struct env *env, uint64_t id)
+{
+    struct pending_request *request = id != 0 ? map_get(&env->pending.by_id, id) : NULL;
+
+    if (request != NULL && request->kind->on_transit != NULL) {
+        pending_set_deadline(env, request,
+                             MAX(request->deadline_ns, pending_transit_deadline_ns(env)));
+        request->kind->on_transit(request);
     }
 }
 

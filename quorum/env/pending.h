@@ -51,6 +51,9 @@ struct pending_kind {
                      const struct replica_list *before);
     /* The process was paused, and the table has extended the deadline by `paused_ns`. */
     void (*on_resume)(struct pending_request *request, uint64_t paused_ns);
+    /* The request waits for bandwidth, and the table has extended the deadline. The callback tells
+     * whoever waits for this request, and must not remove any request. */
+    void (*on_transit)(struct pending_request *request);
     /* A graceful shutdown has begun, and the table has shortened the deadline. */
     void (*on_drain)(struct pending_request *request);
 };
@@ -126,3 +129,9 @@ void pending_on_epoch(struct env *env, uint16_t partition, const struct replica_
 void pending_on_resume(struct env *env, uint64_t paused_ns);
 /* Shorten all deadlines to env->drain_ns. */
 void pending_drain(struct env *env);
+/* Record that request `id` waits for a large message on a link that is making progress. If its kind
+ * has on_transit, its deadline is then no earlier than pending_transit_deadline_ns. The queue of a
+ * link is served in order, so the extensions end. An unknown id, such as 0, is ignored. */
+void pending_on_transit(struct env *env, uint64_t id);
+/* Return the time until which a request waits whose message is in transit now. */
+uint64_t pending_transit_deadline_ns(const struct env *env);

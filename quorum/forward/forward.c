@@ -346,6 +346,16 @@ static void on_timeout(struct pending_request *request)
     forward_expire(forward_of(request));
 }
 
+/* The member is at work, so the request does not lose its patience. */
+static void on_transit(struct pending_request *request)
+{
+    struct forward *forward = forward_of(request);
+    struct env *env = forward->vnodes->env;
+
+    forward->sent_ns = MIN(env->now.ns, request->deadline_ns);
+    forward_note_transit(env, forward->parent);
+}
+
 /* -- Life cycle. */
 
 static const struct pending_kind FORWARD = {
@@ -357,6 +367,7 @@ static const struct pending_kind FORWARD = {
     .on_wake = on_wake,
     .on_member = on_member,
     .on_epoch = on_epoch,
+    .on_transit = on_transit,
 };
 
 static void add(struct forward *forward, uint64_t deadline_ns)
@@ -448,4 +459,15 @@ void forward_reply(struct env *env, struct forward_origin origin, struct message
     ASSERT(origin.member != env->options.self);
     answer->request = origin.id;
     send_message(env, origin.member, answer);
+}
+
+void forward_note_transit(struct env *env, struct forward_origin origin)
+{
+    if (origin.member == QUORUM_MEMBER_NONE || origin.member == env->options.self) {
+        pending_on_transit(env, origin.id);
+    } else if (origin.id != 0) {
+        send_message(env, origin.member,
+                     &(struct message){.type = MESSAGE_IN_TRANSIT,
+                                       .in_transit = {.ids = &origin.id, .ids_count = 1}});
+    }
 }

@@ -77,7 +77,13 @@ struct forward_kind {
     void (*on_end)(struct forward *forward, enum forward_end end);
 };
 
-/* The owner embeds this struct, and sets the first five fields before forward_start. It may read
+/* The sender of a request that this node serves. */
+struct forward_origin {
+    uint16_t member; /* QUORUM_MEMBER_NONE: the request has not been forwarded. */
+    uint64_t id;
+};
+
+/* The owner embeds this struct, and sets the first six fields before forward_start. It may read
  * `pending`, whose id is 0 before the start and after the end. */
 struct forward {
     const struct forward_kind *kind;
@@ -85,6 +91,8 @@ struct forward {
     struct vnodes *vnodes;
     struct forward_plan plan;
     const char *name; /* Of its span in a trace; NULL: "forward". */
+    /* The request that waits for this one, for forward_note_transit; its id may be 0. */
+    struct forward_origin parent;
 
     struct pending_request pending;
     uint16_t targets[FORWARD_TARGETS_MAX]; /* The members whose answers are awaited. */
@@ -94,12 +102,6 @@ struct forward {
     bool has_lost_target; /* The answer of a member that has the request is no longer awaited. */
     uint64_t epoch;       /* No target was sent the request in an earlier epoch. */
     uint64_t sent_ns;     /* Of the latest target. */
-};
-
-/* The sender of a request that this node serves. */
-struct forward_origin {
-    uint16_t member; /* QUORUM_MEMBER_NONE: the request has not been forwarded. */
-    uint64_t id;
 };
 
 /* -- The sender. */
@@ -136,3 +138,6 @@ uint64_t forward_start_by_ns(const struct env *env, uint16_t from, const struct 
                              uint64_t sent_ms, uint32_t timeout_ms);
 /* Send `answer`, a result or a refusal, to the member that has forwarded a request. */
 void forward_reply(struct env *env, struct forward_origin origin, struct message *answer);
+/* Call pending_on_transit for the request `origin`, at its member or at this node. Nothing happens
+ * if its id is 0. */
+void forward_note_transit(struct env *env, struct forward_origin origin);

@@ -140,10 +140,19 @@ static void on_response(struct pending_request *request, uint16_t from,
     deliver(hints);
 }
 
+static void on_transit(struct pending_request *request)
+{
+    struct hints *hints = request->context;
+    const struct hint_sent *sent = CONTAINER_OF(request, struct hint_sent, request);
+
+    hints->targets[sent->target].window_end_ns = hints->env->now.ns + WINDOW_TIMEOUT_MS * NS_PER_MS;
+}
+
 static const struct pending_kind DELIVERY = {
     .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_REFUSE),
     .is_background = true,
     .on_response = on_response,
+    .on_transit = on_transit,
 };
 
 /* Add a hint to its target's window. A hint that is among the `stale` ones is taken from there and

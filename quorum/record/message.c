@@ -91,12 +91,15 @@ static bool have_payloads(const struct version *versions, uint32_t count)
 }
 
 /* The new version may omit its payload if it is a TTL update, because the receiver may hold the
- * value. The other versions always have theirs. */
+ * value, or if it was uploaded. The other versions always have theirs. */
 static bool write_has_payloads(const struct message_write *write)
 {
     bool is_ttl_update = write->versions[0].revision > 0;
 
-    return (is_ttl_update || have_payloads(write->versions, 1)) &&
+    if (write->upload != NULL && write->versions[0].kind != VERSION_VALUE) {
+        return false;
+    }
+    return (is_ttl_update || write->upload != NULL || have_payloads(write->versions, 1)) &&
            have_payloads(write->versions + 1, write->versions_count - 1);
 }
 
@@ -283,12 +286,48 @@ bool message_is_awaited(const struct message *message)
     case MESSAGE_TXN_RESERVE:
     case MESSAGE_TXN_PROMISE:
     case MESSAGE_PROBE:
+    case MESSAGE_UPLOAD_END: /* The receiver would keep the value for ever. */
     case MESSAGE_POLL_RESPONSE:
     case MESSAGE_CHANGES_PAGE:
         return true;
     default:
         return false;
     }
+}
+
+/* The receiver of these messages already handles them in any order, because it or their sender may
+ * first wait for a disk. A voter, in contrast, refuses a TXN_PREPARE that a later attempt has
+ * overtaken, and the age of a forwarded request is judged by the heartbeats before it. */
+enum message_order message_order_of(enum message_type type)
+{
+    switch (type) {
+    case MESSAGE_WRITE:
+    case MESSAGE_REPAIR:
+    case MESSAGE_HINT:
+    case MESSAGE_BULK_WRITE:
+    case MESSAGE_UPLOAD:
+        return MESSAGE_YIELDING_REQUEST;
+    case MESSAGE_READ_RESPONSE:
+    case MESSAGE_RESULT:
+    case MESSAGE_TXN_RECORD:
+    case MESSAGE_TXN_RESULT:
+    case MESSAGE_PULL_RESPONSE:
+    case MESSAGE_CHUNK:
+        return MESSAGE_YIELDING_RESPONSE;
+    default:
+        return MESSAGE_IN_ORDER;
+    }
+}
+
+uint64_t message_upload_id(const struct message *message)
+{
+    if (message->type == MESSAGE_UPLOAD || message->type == MESSAGE_UPLOAD_END) {
+        return message->request;
+    }
+    if (message->type == MESSAGE_WRITE && message->write.upload != NULL) {
+        return message->write.upload->id;
+    }
+    return 0;
 }
 
 bool message_make_refusal(const struct message *response, struct message *refusal)

@@ -151,3 +151,23 @@ const struct version *message_versions(const struct message *message, uint32_t *
 const struct message_key *message_keys(const struct message *message, uint32_t *count);
 /* Estimate the size in bytes of what message_keys returns, or of a chunk's digests. */
 uint64_t message_keys_bytes(const struct message *message);
+
+/* Whether later messages of the same connection may overtake a large message. */
+enum message_order {
+    MESSAGE_IN_ORDER,
+    MESSAGE_YIELDING_REQUEST,  /* They may, and its `request` is an id of the sender. */
+    MESSAGE_YIELDING_RESPONSE, /* They may, and its `request` is an id of the receiver. */
+};
+
+/* Return the rule for a type of message. */
+enum message_order message_order_of(enum message_type type);
+/* Return the id of the upload that `message` carries, ends or needs in order to write, or 0. The
+ * messages of one upload must stay in order. */
+uint64_t message_upload_id(const struct message *message);
+
+/* Return true if a message or a value of `size` bytes counts toward the window of its link. With
+ * the default of large-value-bytes, that is from 16 KB on. */
+static inline bool message_size_is_large(uint64_t size, uint64_t large_value_bytes)
+{
+    return size >= large_value_bytes / 16;
+}

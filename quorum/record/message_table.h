@@ -335,6 +335,16 @@ STRUCT(message_previous, it->version.payload_absent && it->digest.slot != 0,
     FIELD_STRUCT(1, version, version, .min = 1)
     FIELD_STRUCT(2, record_digest, digest, .min = 1))
 
+/* A value that a member has sent ahead of its write (env/upload.h). */
+STRUCT(message_upload_name, true,
+    FIELD_NUMBER(1, uint16_t, member)
+    FIELD_NUMBER(2, uint64_t, id) /* The `request` of its UPLOAD. */)
+
+/* A value that the items of a TXN_PREPARE omit. */
+STRUCT(message_omitted, true,
+    FIELD_NUMBER(1, uint64_t, upload)  /* The id of the sender's upload. */
+    FIELD_NUMBER(2, uint64_t, offset) /* Where it belongs in the items as they are sent. */)
+
 /* -- Messages. */
 
 /* The query phase: asks a replica what it holds of the key. */
@@ -383,7 +393,9 @@ MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
     FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */
     FIELD_NUMBER(6, bool, has_unapplied)  /* A missed write may have replaced one of them. */
     /* A replica with the same digest may apply the write without reading its record. */
-    FIELD_POINTER(7, message_previous, previous))
+    FIELD_POINTER(7, message_previous, previous)
+    /* The payload of the new version, which is absent. From feature level 2. */
+    FIELD_POINTER(8, message_upload_name, upload))
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
@@ -443,7 +455,9 @@ MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
         coordinator_on_forward, &quorum->coordinator, true,
     FIELD_STRUCT(1, op, op, .min = 1) /* Without its key. */
     /* The sender's monotonic clock; 0: unknown. A write older than its timeout is not started. */
-    FIELD_NUMBER(2, uint64_t, sent_ms))
+    FIELD_NUMBER(2, uint64_t, sent_ms)
+    /* If not 0: the sender's upload that has the value. From feature level 2. */
+    FIELD_NUMBER(3, uint64_t, upload))
 
 /* The result of a forwarded operation. */
 MESSAGE_OF(26, RESULT, result, op_result, KEY, EPOCH_ANY,
@@ -582,7 +596,9 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(6, uint32_t, left_ms) /* For how long the keys must be watched. */
     FIELD_NUMBER(7, bool, is_last)     /* No further part follows. */
     FIELD_NUMBER(8, bool, rechecks)    /* No items: the watched keys must be unchanged. */
-    FIELD_NUMBER(9, bool, ignores_fields) /* Hash fields may have expired meanwhile. */)
+    FIELD_NUMBER(9, bool, ignores_fields) /* Hash fields may have expired meanwhile. */
+    /* For an attempt that writes, by ascending offset. From feature level 2. */
+    FIELD_LIST(10, message_omitted, omitted, .max = TXN_PART_ITEMS_MAX))
 
 /* A no to TXN_PREPARE, or with the reason 0 a yes that names publications. */
 MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
@@ -840,6 +856,22 @@ MESSAGE(64, CHANGES, changes, NO_KEY, EPOCH_ANY,
     FIELD_BYTES(1, cursor, .min = 1) /* record/cursor.h has the encoding. */
     FIELD_NUMBER(2, uint32_t, keys_max)
     FIELD_BYTES(3, extra_key, .is_valid = is_key) /* An internal key that is reported too. */)
+
+/* A value that a later WRITE, FORWARD or TXN_PREPARE names. The receiver keeps it in memory. The
+ * response is ACKS or REFUSE_BUSY. From feature level 2, like the next two messages. */
+MESSAGE(65, UPLOAD, upload, NO_KEY, EPOCH_NONE,
+        upload_on_value, &quorum->env, true,
+    FIELD_BYTES(1, value, .min = 1))
+
+/* The receiver may forget the UPLOAD with this `request`. */
+MESSAGE(66, UPLOAD_END, upload_end, NO_KEY, EPOCH_NONE,
+        upload_on_end, &quorum->env, true, )
+
+/* Requests of the receiver wait for large messages on a link that is making progress. */
+MESSAGE(67, IN_TRANSIT, in_transit, NO_KEY, EPOCH_NONE,
+        on_in_transit, quorum, true,
+    FIELD_NUMBERS(1, uint64_t, ids)
+    FIELD_NUMBERS(2, uint16_t, pulls) /* The partitions of PULLs, which have no ids. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

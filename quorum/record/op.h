@@ -85,6 +85,8 @@ struct op {
     bool may_postpone;
     enum op_step step;
     struct rank rank;
+    /* The id of a local request that waits for this one, for pending_on_transit; 0: none. */
+    uint64_t parent;
 };
 
 /* The numbers are on the wire (redis/types/key_uses.h). */

@@ -1246,6 +1246,22 @@ static void on_timeout(struct pending_request *pending)
     round_of(pending)->options.owner->on_failed(round_of(pending), OUTCOME_SLOW_QUORUM);
 }
 
+static void on_transit(struct pending_request *pending)
+{
+    struct round *round = round_of(pending);
+
+    if (round->options.owner->on_transit != NULL) {
+        round->options.owner->on_transit(round);
+    }
+}
+
+static void on_hint_transit(struct pending_request *pending)
+{
+    const struct round *round = pending->context;
+
+    pending_on_transit(round->rounds->env, round->pending.id);
+}
+
 /* -- Changes of members and of the placement. */
 
 /* A write normally waits until its deadline for unreachable replicas to return. That wait would
@@ -1390,12 +1406,14 @@ static const struct pending_kind ROUND = {
     .on_wake = on_wake,
     .on_member = on_member,
     .on_epoch = on_epoch,
+    .on_transit = on_transit,
     .on_drain = on_drain,
 };
 
 static const struct pending_kind HINTS = {
     .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_REFUSE),
     .on_response = on_hint_response,
+    .on_transit = on_hint_transit,
 };
 
 void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct fence *fence)

@@ -73,6 +73,8 @@ struct round_owner {
     void (*on_reopen)(struct round *round);
     /* The time given to round_wake_at has come. */
     void (*on_wake)(struct round *round);
+    /* Optional: as on_transit of struct pending_kind. */
+    void (*on_transit)(struct round *round);
     /* Optional: this event has occurred while no round was running. */
     void (*on_member)(struct round *round, struct member_change change);
 };

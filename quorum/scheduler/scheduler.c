@@ -514,7 +514,8 @@ static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, ui
     job->forward = (struct forward){.kind = &FORWARDED_JOB,
                                     .owner = scheduler,
                                     .vnodes = scheduler->routes.vnodes,
-                                    .plan = txn_route_plan(env, job)};
+                                    .plan = txn_route_plan(env, job),
+                                    .parent = job->origin};
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
     forward_start(&job->forward, target, answer_ns);
     tracer_leave(&scheduler->env->tracer, outer);

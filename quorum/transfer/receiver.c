@@ -1089,10 +1089,18 @@ static void on_response(struct pending_request *pending, uint16_t from,
     }
 }
 
+static void on_transit(struct pending_request *pending)
+{
+    struct receiver *receiver = CONTAINER_OF(pending, struct receiver, request.pending);
+
+    receiver->requested_ns = receiver->env->now.ns;
+}
+
 static const struct pending_kind CHUNK_REQUEST = {
     .responses = PENDING_RESPONSE(MESSAGE_CHUNK) | PENDING_RESPONSE(MESSAGE_REFUSE),
     .is_background = true,
     .on_response = on_response,
+    .on_transit = on_transit,
 };
 
 /* -- The owner's view. */

@@ -6,6 +6,9 @@
  *                        ^      |                                                  ^
  *     AWAITING_TIME <----+      +--> DECIDING (the second round) ------------------+
  *
+ * An attempt begins in UPLOADING, where it has no id and no locks yet. If links are slow, it sends
+ * its large values ahead there (env/upload.h).
+ *
  * SENDING chooses the next step, and never waits. An attempt can be aborted, or learn the outcome
  * from a recovery, in any phase. An abort that needs the second round leads from VOTING to
  * DECIDING.
@@ -23,6 +26,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
+#include "quorum/env/upload.h"
 #include "quorum/record/key.h"
 #include "quorum/txn/plan.h"
 #include "quorum/txn/protocol.h"
@@ -38,12 +42,13 @@ enum {
  * is spare has refused only this attempt, as for its epoch or because a recovery has closed it. */
 enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8, IS_SPARE = 16 };
 
-enum phase { SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, ENDED };
+enum phase { UPLOADING, SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, ENDED };
 
 #define TO(phase) (1U << (phase))
 
 /* An attempt with direct writes or a time is two-round, so it is aborted without DECIDING. */
 static const unsigned TRANSITIONS[] = {
+    [UPLOADING] = TO(SENDING) | TO(ENDED),
     [SENDING] = TO(VOTING) | TO(WRITING) | TO(AWAITING_TIME) | TO(DECIDING) | TO(ENDED),
     [VOTING] = TO(SENDING) | TO(DECIDING) | TO(ENDED),
     [WRITING] = TO(SENDING) | TO(ENDED),
@@ -64,6 +69,11 @@ struct transaction {
     struct txn_order order;
     bool is_bulk;
     bool is_split; /* The items do not fit one part. */
+
+    uint64_t large_size;     /* Of the values that may be uploaded. */
+    struct upload **uploads; /* NULL, or by access: NULL if its value travels in its part. */
+    uint32_t next_upload;    /* The first access that has not been considered for an upload. */
+    uint64_t uploading_size; /* Of the uploads that are awaited. */
 
     struct attempt_header header; /* Has no voters if there are only direct writes. */
     struct bytes encoded;
@@ -97,6 +107,7 @@ struct transaction {
 static const struct pending_kind TRANSACTION;
 
 static void advance(struct transaction *txn);
+static enum outcome plan(struct transaction *txn);
 static bool has_quorum_of_no(const struct transaction *txn);
 
 static void enter(struct transaction *txn, enum phase phase)
@@ -129,6 +140,11 @@ static void transaction_free(struct transaction *txn)
 {
     struct arena arena = txn->arena;
 
+    for (uint32_t i = 0; txn->uploads != NULL && i < txn->count; i++) {
+        if (txn->uploads[i] != NULL) {
+            pending_remove(txn->protocol->env, &txn->uploads[i]->pending);
+        }
+    }
     list_remove(&txn->link);
     txn->protocol->bulk_count -= txn->is_bulk;
     pending_remove(txn->protocol->env, &txn->pending);
@@ -139,6 +155,11 @@ static void end(struct transaction *txn, enum outcome outcome)
 {
     ASSERT(outcome != OUTCOME_UNCERTAIN || txn->phase == DECIDING);
     enter(txn, ENDED);
+    for (uint32_t i = 0; txn->uploads != NULL && i < txn->count; i++) {
+        if (txn->uploads[i] != NULL) {
+            upload_end(txn->protocol->env, txn->uploads[i]);
+        }
+    }
     txn->decision = NULL;
     txn->result.outcome = outcome;
     txn->result.refusals =
@@ -237,6 +258,72 @@ static bool may_go_on(const struct transaction *txn)
             (txn->waiter.may_propose == NULL || txn->waiter.may_propose(txn->waiter.context)));
 }
 
+/* -- Uploads. */
+
+/* A direct write makes its own upload. The item of any other key but a job ends with its value. */
+static bool may_upload(const struct env *env, const struct txn_access *access)
+{
+    return message_size_is_large(access->write.value.size, env->config->large_value_bytes) &&
+           access->writes && access->write.live && !access->write.keeps_value &&
+           access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
+}
+
+static void on_uploaded(void *context, uint64_t index, const void *answer)
+{
+    struct transaction *txn = context;
+
+    (void)answer;
+    txn->uploading_size -= txn->accesses[index].write.value.size;
+    pending_on_transit(txn->protocol->env, txn->pending.id);
+    advance(txn);
+}
+
+/* Upload a value if a part of `part_size` bytes would delay the link to one of its replicas. */
+static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t part_size)
+{
+    struct env *env = txn->protocol->env;
+    const struct bytes value = txn->accesses[index].write.value;
+    uint16_t partition = partition_of_key(env, txn->accesses[index].read.key);
+    const struct replica_list *list = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    struct upload_options options = {
+        .partition = partition,
+        .value = value,
+        .need = {.sets = {list->new, list->old}, .needed = {MAX(sets->new.r, sets->new.w)}},
+        .timeout_ms = env->config->request_timeout_ms,
+        .parent = txn->pending.id,
+        .waiter = {on_uploaded, txn, index}};
+
+    if (upload_slow_replicas(env, partition, MAX(part_size, value.size)) == 0) {
+        return;
+    }
+    if (list->old != 0) {
+        options.need.needed[1] = MAX(sets->old.r, sets->old.w);
+    }
+    if (txn->uploads == NULL) {
+        txn->uploads = arena_alloc_zero(&txn->arena, txn->count * sizeof(txn->uploads[0]));
+    }
+    txn->uploads[index] = ARENA_ARRAY(&txn->arena, struct upload, 1);
+    txn->uploading_size += value.size;
+    upload_start(env, txn->uploads[index], &options);
+}
+
+/* Start further uploads, about one part at a time. Return false if the attempt has to wait. */
+static bool upload_values(struct transaction *txn)
+{
+    uint64_t part_size = txn->large_size;
+
+    if (txn->is_split) {
+        part_size = MIN(part_size, txn_plan_window(txn->protocol));
+    }
+    for (; txn->next_upload < txn->count && txn->uploading_size < part_size; txn->next_upload++) {
+        if (may_upload(txn->protocol->env, &txn->accesses[txn->next_upload])) {
+            upload_if_slow(txn, txn->next_upload, part_size);
+        }
+    }
+    return txn->uploading_size == 0;
+}
+
 /* -- Sending a part (rule 15). */
 
 /* Return the position in `order` at which the next part ends. */
@@ -286,6 +373,45 @@ static struct bytes items_for(const struct transaction *txn, const struct part *
     return buf_bytes(out);
 }
 
+/* Like items_for, but omit the values that the voter holds as uploads, and set both in `prepare`.
+ * Return false if a value is still on its way to the voter. */
+static bool items_without_uploads(const struct transaction *txn, const struct part *part,
+                                  unsigned voter, struct buf *out,
+                                  struct message_txn_prepare *prepare)
+{
+    const uint32_t *indexes = txn->order.indexes + part->first;
+    uint16_t member = txn->header.voters[voter].member;
+    struct message_omitted *omitted =
+        ARENA_ARRAY(&txn->protocol->env->step, struct message_omitted, part->count);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < part->count; i++) {
+        count += attempt_group_has(&txn->header.groups[txn->groups[indexes[i]]], voter);
+    }
+    buf_clear(out);
+    buf_put_varint(out, count);
+    prepare->omitted = omitted;
+    prepare->omitted_count = 0;
+    for (uint32_t i = 0; i < part->count; i++) {
+        const struct upload *upload = txn->uploads[indexes[i]];
+        size_t start = i > 0 ? part->ends[i - 1] : 0, size = part->ends[i] - start;
+        if (!attempt_group_has(&txn->header.groups[txn->groups[indexes[i]]], voter)) {
+            continue;
+        }
+        if (upload != NULL && upload_is_awaited(upload, member)) {
+            return false;
+        }
+        if (upload != NULL && upload_is_held(upload, member)) {
+            size -= txn->accesses[indexes[i]].write.value.size;
+            omitted[prepare->omitted_count++] =
+                (struct message_omitted){upload->pending.id, out->size + size};
+        }
+        buf_put(out, part->items.data + start, size);
+    }
+    prepare->items = buf_bytes(out);
+    return true;
+}
+
 static struct part encode_part(struct transaction *txn, uint32_t last)
 {
     struct env *env = txn->protocol->env;
@@ -322,7 +448,13 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
         if (!header->voters[voter].is_asked) {
             continue;
         }
-        message->txn_prepare.items = items_for(txn, part, voter, &items);
+        if (txn->uploads == NULL || member == env->options.self) {
+            message->txn_prepare.items = items_for(txn, part, voter, &items);
+        } else if (!items_without_uploads(txn, part, voter, &items, &message->txn_prepare)) {
+            txn->votes[voter] = IS_OUT; /* To the protocol, this is a lost message. */
+            txn->has_left_voter = true;
+            continue;
+        }
         if (!header->only_reads && !txn->is_bulk) {
             latency_sent(&env->members[member].latencies[LATENCY_ACK], message->request,
                          env->now.ns);
@@ -441,7 +573,8 @@ static bool write_directly(struct transaction *txn)
                               .timeout_ms =
                                   MAX(env->config->request_timeout_ms, (uint32_t)PROGRESS_MS),
                               .key = access->read.key,
-                              .value = access->write.value};
+                              .value = access->write.value,
+                              .parent = txn->pending.id};
         txn->writing_cost += txn_plan_cost(access);
         started_cost += txn_plan_cost(access);
         coordinator_start(txn->protocol->coordinator, &op,
@@ -779,6 +912,12 @@ static bool step(struct transaction *txn)
         } else {
             abort_attempt(txn);
         }
+    } else if (txn->phase == UPLOADING) {
+        if (!upload_values(txn)) {
+            return false;
+        }
+        enter(txn, SENDING);
+        txn->failure = plan(txn);
     } else if (txn->phase == VOTING) {
         return count_votes(txn);
     } else if (txn->phase == WRITING) {
@@ -920,6 +1059,11 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
     txn->is_overdue |= env_pause_is_long(paused_ns);
 }
 
+static void on_transit(struct pending_request *pending)
+{
+    note_progress(pending->context);
+}
+
 static const struct pending_kind TRANSACTION = {
     .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_TXN_VOTE),
     .on_response = on_response,
@@ -927,6 +1071,7 @@ static const struct pending_kind TRANSACTION = {
     .on_wake = on_wake,
     .on_member = on_member,
     .on_resume = on_resume,
+    .on_transit = on_transit,
 };
 
 /* -- The beginning. */
@@ -945,6 +1090,9 @@ static void describe(struct transaction *txn)
          access++) {
         ASSERT(access->writes || !access->blind);
         ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
+        if (may_upload(protocol->env, access)) {
+            txn->large_size += access->write.value.size;
+        }
         cost += txn_plan_cost(access);
         keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
         header->only_reads &= !access->writes || access->role == TXN_ROLE_DIRECT;
@@ -1015,7 +1163,6 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     pending_add(protocol->env, &txn->pending, &TRANSACTION, txn, deadline_ns);
     txn->order = txn_plan_order(accesses, count, &txn->arena);
     describe(txn);
-    txn->failure = plan(txn);
     advance(txn);
 }
 

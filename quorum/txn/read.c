@@ -268,7 +268,14 @@ static void on_timeout(struct pending_request *pending)
     service_end(pending->context, (struct message_txn_record){.outcome = OUTCOME_NO_QUORUM});
 }
 
-static const struct pending_kind SERVICE = {.on_timeout = on_timeout};
+static void on_transit(struct pending_request *pending)
+{
+    const struct service *service = pending->context;
+
+    forward_note_transit(service->protocol->env, service->caller);
+}
+
+static const struct pending_kind SERVICE = {.on_timeout = on_timeout, .on_transit = on_transit};
 
 void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
                          const struct message *message)
@@ -304,7 +311,8 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
                           .no_digest = true,
                           .omitted_size_min = 1,
                           .timeout_ms = MAX(message->txn_read.left_ms, 1U),
-                          .key = service->key};
+                          .key = service->key,
+                          .parent = service->pending.id};
     coordinator_start(protocol->coordinator, &op,
                       (struct callback){on_got, protocol, service->pending.id});
 }

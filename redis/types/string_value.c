@@ -16,6 +16,8 @@ enum {
     /* Up to this size, rewriting one record is cheaper than writing a head and a page. */
     REWRITTEN_SIZE_MAX = 16 * 1024,
     RECORD_MEMORY_FACTOR = 16, /* A transaction needs about so many times the size of a record. */
+    /* Before feature level 2, a record travels in one piece, and delays all that follows it. */
+    UNFRAGMENTED_SIZE_MAX = 1024 * 1024,
     ZEROS_STEP = 1024 * 1024,
 };
 
@@ -436,7 +438,8 @@ bool string_value_needs_pages(const struct options *options, uint8_t feature_lev
 {
     bool is_separate = feature_level >= FEATURE_LEVEL_2_1 &&
                        size >= options->separate_value_min_bytes &&
-                       size <= options->separate_value_max_bytes;
+                       size <= options->separate_value_max_bytes &&
+                       (feature_level >= FEATURE_LEVEL_2_2 || size <= UNFRAGMENTED_SIZE_MAX);
 
     return size >= options->large_value_bytes && !is_separate;
 }

@@ -87,6 +87,8 @@
     X(hung_voter_awaited, 18, "an attempt with a spare voter does not wait for a hung one")        \
     X(minority_reason_reported, 18, "the refusal of a voter that is not needed is no error")       \
     X(hung_voter_always_asked, 18, "a voter that confirms no outcomes is no longer asked")         \
+    X(window_ignored, 0, "a large frame waits for the window of its link")                         \
+    X(transit_ignored, 0, "a request waits for as long as its message is in transit")              \
     X(full_queue_drops_responses, 18, "a response waits for room in a full peer queue")            \
     X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \
     X(message_follows_nothing, 19, "a vote names the last publications of the written keys")       \

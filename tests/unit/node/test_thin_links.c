@@ -1,0 +1,444 @@
+/* tests/unit/node/test_thin_links.c - large values take as long as their links need, and small
+ * requests pass them.
+ *
+ * Four nodes with default options have links of 8 Mbit/s, so a megabyte takes a whole timeout.
+ * While large commands run, each node gets small writes and transactions. No client may get an
+ * error, and no small request may be late. */
+#include "base/time_units.h"
+#include "node/wiring.h"
+#include "quorum/stats.h"
+#include "ring/feature_level.h"
+
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum {
+    NODES_COUNT = 4, /* One of them is no replica of a given key. */
+    CONNECTIONS_MAX = 20000,
+    WORDS_MAX = 64,
+    PACKET_SIZE = 16 * 1024,
+    THIN_BYTES_PER_S = 1000 * 1000,
+    FAST_BYTES_PER_S = 1000 * 1000 * 1000,
+    SMALL_INTERVAL_MS = 100,
+    SMALL_MAX_MS = 1500, /* A forwarded request crosses four links twice. */
+    LARGE_MAX_MS = 60000,
+};
+
+struct sent_command {
+    const char *pattern; /* NULL once it has its reply. */
+    uint64_t due_ns;
+    size_t value_size; /* If not 0: the reply must contain the value of this size. */
+    struct resp_client parser;
+};
+
+struct world {
+    struct cluster cluster;
+    uint64_t bytes_per_s, one_way_ns;
+    unsigned thin_host; /* Only its links are thin, unless it is HOST_NONE. */
+    uint64_t busy_until_ns[NODES_COUNT][NODES_COUNT];
+    uint64_t packet_delay_ns; /* Of the packet that is being sent. */
+    uint64_t sent_size;       /* On all links. */
+    unsigned waiting_count, small_count;
+    struct sent_command commands[CONNECTIONS_MAX]; /* By connection. */
+};
+
+static struct bytes make_value(struct arena *arena, size_t size)
+{
+    enum { PERIOD = 251 };
+    uint8_t *value = arena_alloc(arena, size);
+
+    for (size_t at = 0; at < size; at += PERIOD) {
+        memset(value + at, 'a' + (int)(at % 23), MIN((size_t)PERIOD, size - at));
+    }
+    return (struct bytes){value, size};
+}
+
+static bool contains(const struct resp_value *reply, struct bytes value)
+{
+    for (uint32_t i = 0; i < reply->items_count; i++) {
+        if (contains(&reply->items[i], value)) {
+            return true;
+        }
+    }
+    return reply->type == RESP_BULK && bytes_equal(reply->text, value);
+}
+
+static void on_output(struct world *world, unsigned host, struct effect_client_send output)
+{
+    struct sent_command *command = &world->commands[output.id];
+    struct resp_value reply;
+    struct arena arena;
+
+    arena_init(&arena, 1024);
+    ck_assert_int_eq(resp_client_feed(&command->parser, output.bytes), OK);
+    if (resp_client_next(&command->parser, &arena, &reply) == OK) {
+        ck_assert_msg(reply.type != RESP_ERROR, "%s on n%u: %.*s", command->pattern, host + 1,
+                      (int)reply.text.size, reply.text.data);
+        ck_assert_msg(world->cluster.now_ns <= command->due_ns, "%s is late", command->pattern);
+        ck_assert(command->value_size == 0 ||
+                  contains(&reply, make_value(&arena, command->value_size)));
+        command->pattern = NULL;
+        resp_client_release(&command->parser);
+        world->waiting_count--;
+    }
+    arena_release(&arena);
+}
+
+static struct route route(struct cluster *cluster, unsigned from, unsigned to)
+{
+    const struct world *world = CONTAINER_OF(cluster, struct world, cluster);
+
+    (void)from;
+    (void)to;
+    return (struct route){.delay_ns = world->one_way_ns + world->packet_delay_ns};
+}
+
+static void transmit(struct world *world, unsigned from, struct connection_bytes sent)
+{
+    struct cluster *cluster = &world->cluster;
+    unsigned to = cluster_far_host(cluster, sent.id), thin = world->thin_host;
+    bool is_thin = thin == HOST_NONE || thin == from || thin == to;
+    uint64_t bytes_per_s = is_thin ? world->bytes_per_s : FAST_BYTES_PER_S;
+
+    for (size_t at = 0; at < sent.bytes.size && to != HOST_NONE; at += PACKET_SIZE) {
+        size_t size = MIN((size_t)PACKET_SIZE, sent.bytes.size - at);
+        uint64_t *busy_ns = &world->busy_until_ns[from][to];
+        *busy_ns = MAX(*busy_ns, cluster->now_ns) + size * NS_PER_SECOND / bytes_per_s;
+        world->packet_delay_ns = *busy_ns - cluster->now_ns;
+        world->sent_size += size;
+        cluster_transmit(cluster, sent.id, (struct bytes){sent.bytes.data + at, size});
+    }
+    world->packet_delay_ns = 0;
+}
+
+static bool observe(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    struct world *world = CONTAINER_OF(cluster, struct world, cluster);
+
+    if (effect->type == EFFECT_PEER_SEND) {
+        transmit(world, index, effect->peer_send);
+        return false;
+    }
+    if (effect->type == EFFECT_CLIENT_SEND &&
+        world->commands[effect->client_send.id].pattern != NULL) {
+        on_output(world, index, effect->client_send);
+    }
+    return true;
+}
+
+/* Send a command on a new connection. In `pattern`, a final # stands for the number of the
+ * connection, and ~N for a value of N bytes. The word =N expects that value in the reply. */
+static struct sent_command *send_command(struct world *world, unsigned host, const char *pattern)
+{
+    struct cluster *cluster = &world->cluster;
+    uint64_t id = cluster_connect(cluster, host, LISTENER_STANDALONE);
+    struct bytes words[WORDS_MAX];
+    size_t count = 0;
+    struct arena arena;
+    struct buf out;
+
+    ck_assert_uint_lt(id, CONNECTIONS_MAX);
+    struct sent_command *command = &world->commands[id];
+    command->pattern = pattern;
+    command->due_ns = cluster->now_ns + LARGE_MAX_MS * NS_PER_MS;
+    resp_client_init(&command->parser, SIZE_MAX);
+    arena_init(&arena, 1024);
+    char *rest = arena_copy(&arena, pattern, strlen(pattern) + 1);
+    for (char *word; (word = strsep(&rest, " ")) != NULL;) {
+        if (word[0] == '~') {
+            words[count++] = make_value(&arena, (size_t)atoi(word + 1));
+        } else if (word[0] == '=') {
+            command->value_size = (size_t)atoi(word + 1);
+        } else if (word[strlen(word) - 1] == '#') {
+            words[count++] = bytes_of(arena_printf(&arena, "%s%u", word, (unsigned)id));
+        } else {
+            words[count++] = bytes_of(word);
+        }
+    }
+    buf_init(&out, SIZE_MAX);
+    resp_client_command(&out, words, count);
+    world->waiting_count++;
+    for (size_t at = 0; at < out.size; at += PACKET_SIZE) {
+        cluster_send(cluster, host, id,
+                     (struct bytes){out.data + at, MIN((size_t)PACKET_SIZE, out.size - at)});
+    }
+    buf_release(&out);
+    arena_release(&arena);
+    return command;
+}
+
+/* Send a small request through the next node, and wait for its reply. */
+static void run_small(struct world *world)
+{
+    struct cluster *cluster = &world->cluster;
+    unsigned number = world->small_count++, host = number % NODES_COUNT;
+
+    if (!cluster_serves(cluster, host)) {
+        cluster_run(cluster, NS_PER_MS);
+        return;
+    }
+    struct sent_command *command =
+        send_command(world, host, number % 3 == 0 ? "INCR small#" : "SET small# 1");
+    command->due_ns = cluster->now_ns + SMALL_MAX_MS * NS_PER_MS;
+    do {
+        ck_assert_msg(cluster->now_ns <= command->due_ns, "%s is late", command->pattern);
+        cluster_run(cluster, SMALL_INTERVAL_MS * NS_PER_MS);
+    } while (command->pattern != NULL);
+}
+
+static void await_replies(struct world *world)
+{
+    uint64_t due_ns = world->cluster.now_ns + LARGE_MAX_MS * NS_PER_MS;
+
+    while (world->waiting_count > 0) {
+        ck_assert_msg(world->cluster.now_ns <= due_ns, "a reply is missing");
+        run_small(world);
+    }
+}
+
+static void run_seconds(struct world *world, unsigned seconds)
+{
+    uint64_t until_ns = world->cluster.now_ns + seconds * NS_PER_SECOND;
+
+    while (world->cluster.now_ns < until_ns) {
+        run_small(world);
+    }
+}
+
+static void run_command(struct world *world, unsigned host, const char *pattern)
+{
+    (void)send_command(world, host, pattern);
+    await_replies(world);
+}
+
+static void run_on_each(struct world *world, const char *pattern)
+{
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        run_command(world, host, pattern);
+    }
+}
+
+static void run_together(struct world *world, unsigned count, const char *pattern)
+{
+    for (unsigned i = 0; i < count; i++) {
+        (void)send_command(world, i % NODES_COUNT, pattern);
+    }
+    await_replies(world);
+}
+
+enum variant { LINEARIZABLE, QUORUM_DATABASE, SLOPPY_QUORUM, RELEASE_2_1 };
+
+static struct world *world_new(enum variant variant)
+{
+    struct world *world = mem_alloc_zero(1, sizeof(*world));
+    struct cluster *cluster = &world->cluster;
+
+    world->bytes_per_s = THIN_BYTES_PER_S;
+    world->one_way_ns = NS_PER_MS;
+    world->thin_host = HOST_NONE;
+    cluster_init(cluster, NODES_COUNT);
+    cluster_set_members(cluster, NODES_COUNT);
+    cluster->options->partitions = 16;
+    if (variant == QUORUM_DATABASE || variant == SLOPPY_QUORUM) {
+        cluster->options->consistency = CONSISTENCY_QUORUM;
+        cluster->options->sloppy_quorum = variant == SLOPPY_QUORUM;
+    }
+    cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
+    cluster->hooks = (struct cluster_hooks){.route = route, .effect = observe};
+    for (unsigned i = 0; i < NODES_COUNT; i++) {
+        cluster->hosts[i].sync_ns = NS_PER_MS;
+        if (variant == RELEASE_2_1) {
+            cluster->hosts[i].feature_level = FEATURE_LEVEL_2_1;
+        }
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, 4 * NS_PER_SECOND);
+    return world;
+}
+
+static void world_free(struct world *world)
+{
+    cluster_release(&world->cluster);
+    mem_free(world);
+}
+
+TEST(a_value_crosses_each_link_once)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_on_each(world, "SET k ~3000000");
+    run_seconds(world, 5);
+    ck_assert_uint_lt(world->sent_size, (2 + 2 + 2 + 3 + 1) * 3000000);
+    run_on_each(world, "GET k =3000000");
+    world_free(world);
+}
+
+TEST(concurrent_writes_of_one_key_succeed)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_together(world, 8, "SET k ~2500000");
+    run_together(world, 12, "GET k =2500000");
+    world_free(world);
+}
+
+TEST(a_large_value_is_read_while_it_is_replaced)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~1500000");
+    for (unsigned i = 0; i < 10; i++) {
+        (void)send_command(world, i % 2, "SET k ~1500000");
+    }
+    run_together(world, NODES_COUNT, "GET k =1500000");
+    world_free(world);
+}
+
+TEST(many_medium_values_share_the_window)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_together(world, 160, "SET k# ~100000");
+    run_together(world, 160, "SET k# ~100000 NX");
+    run_command(world, 0, "SET k ~100000");
+    run_together(world, 160, "GET k =100000");
+    world_free(world);
+}
+
+TEST(pages_take_as_long_as_they_need)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_on_each(world, "SET k ~8000000");
+    run_on_each(world, "GET k =8000000");
+    world_free(world);
+}
+
+TEST(transactions_send_their_values_ahead)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_on_each(world, "MSET a ~2500000 b 1 c ~300000 d ~20000 e ~300001");
+    run_on_each(world, "MGET a b c e =300001");
+    run_on_each(world,
+                "EVAL return\tredis.call('SET',KEYS[1],ARGV[1],'GET') 1 a ~2500000 =2500000");
+    run_on_each(world, "RPUSH list ~2500000");
+    run_on_each(world, "LPOP list =2500000");
+    world_free(world);
+}
+
+TEST(siblings_and_quorum_databases_have_large_records)
+{
+    struct world *world = world_new(QUORUM_DATABASE);
+
+    run_on_each(world, "SET k ~2500000");
+    run_on_each(world, "GET k =2500000");
+    run_together(world, NODES_COUNT, "RF.SET siblings ~1500000");
+    run_on_each(world, "RF.GET siblings =1500000");
+    world_free(world);
+}
+
+/* Kill a node, write a key without it, and start it again. */
+static void miss_write(struct world *world, unsigned host, const char *pattern)
+{
+    cluster_kill(&world->cluster, host, false /* power */);
+    cluster_run(&world->cluster, NS_PER_SECOND);
+    run_command(world, (host + 1) % NODES_COUNT, pattern);
+    cluster_start(&world->cluster, host);
+    while (!cluster_serves(&world->cluster, host)) {
+        run_small(world);
+    }
+}
+
+TEST(a_read_waits_for_its_repair)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        miss_write(world, host, "SET k ~2500000");
+        run_together(world, NODES_COUNT, "GET k =2500000");
+    }
+    world_free(world);
+}
+
+/* The value takes longer than the timeouts of a hint and of a pull. It goes to two replicas and the
+ * fallback, and then once as a hint and once in a pull. */
+TEST(hints_and_pulls_are_not_repeated)
+{
+    struct world *world = world_new(SLOPPY_QUORUM);
+
+    for (unsigned host = 0; host < 2; host++) {
+        world->sent_size = 0;
+        miss_write(world, host, "SET k ~7000000");
+        run_seconds(world, 20);
+        ck_assert_uint_lt(world->sent_size, 6 * 7000000);
+    }
+    world_free(world);
+}
+
+TEST(one_thin_node_does_not_delay_the_writes_of_others)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    world->thin_host = 0;
+    for (unsigned i = 0; i < 6; i++) {
+        const char *pattern = i % 2 == 0 ? "SET k ~2000000" : "MSET k ~2000000 j 1";
+        send_command(world, 1 + i % 3, pattern)->due_ns = world->cluster.now_ns + 300 * NS_PER_MS;
+        await_replies(world);
+    }
+    run_on_each(world, "GET k =2000000");
+    world_free(world);
+}
+
+TEST(the_window_follows_the_link)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    world->bytes_per_s = FAST_BYTES_PER_S;
+    run_together(world, 8, "SET k ~4000000");
+    world->bytes_per_s = 3 * THIN_BYTES_PER_S;
+    run_on_each(world, "SET k ~4000000");
+    world->bytes_per_s = FAST_BYTES_PER_S;
+    world->one_way_ns = 50 * NS_PER_MS;
+    run_on_each(world, "SET k ~4000000");
+    send_command(world, 0, "SET k ~4000000")->due_ns = world->cluster.now_ns + 700 * NS_PER_MS;
+    await_replies(world);
+    world_free(world);
+}
+
+TEST(a_write_is_invisible_until_its_value_has_arrived)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~10");
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        struct sent_command *lost = send_command(world, host, "SET k ~4000000");
+        world->waiting_count--;
+        run_seconds(world, 2);
+        cluster_kill(&world->cluster, host, false /* power */);
+        ck_assert_ptr_nonnull(lost->pattern);
+        cluster_start(&world->cluster, host);
+        cluster_run(&world->cluster, 5 * NS_PER_SECOND);
+        run_on_each(world, "GET k =10");
+    }
+    world_free(world);
+}
+
+TEST(a_cluster_of_release_2_1_uses_pages)
+{
+    struct world *world = world_new(RELEASE_2_1);
+
+    world->bytes_per_s = 3 * THIN_BYTES_PER_S;
+    run_on_each(world, "SET k ~4000000");
+    world_free(world);
+}
+
+UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
+          a_large_value_is_read_while_it_is_replaced, many_medium_values_share_the_window,
+          pages_take_as_long_as_they_need, transactions_send_their_values_ahead,
+
+          siblings_and_quorum_databases_have_large_records, a_read_waits_for_its_repair,
+          hints_and_pulls_are_not_repeated, one_thin_node_does_not_delay_the_writes_of_others,
+          the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
+          a_cluster_of_release_2_1_uses_pages)
