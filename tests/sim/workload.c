@@ -15,6 +15,7 @@
 enum {
     ARGS_MAX = 16,
     VALUE_BIG_MAX = 20000,
+    VALUE_LARGE_MAX = 500000,
     VALUE_MAX = 1 << 20,
     EXPIRY_MAX_MS = 1500,
 };
@@ -51,7 +52,8 @@ uint64_t workload_new_value(struct sim *sim, unsigned key)
     workload->value_keys[value] = key;
     size_t size = 8 + (size_t)prng_below(&sim->prng, 24);
     if (prng_chance(&sim->prng, sim->swarm.value_big_one_in)) {
-        size = (size_t)prng_below(&sim->prng, VALUE_BIG_MAX);
+        size = (size_t)prng_below(&sim->prng,
+                                  sim->swarm.has_large_values ? VALUE_LARGE_MAX : VALUE_BIG_MAX);
     }
     buf_clear(&workload->value);
     buf_printf(&workload->value, "%s/%" PRIu64 "/", workload->keys[key].name, value);
@@ -420,7 +422,8 @@ static void send_bulk_write(struct sim *sim, struct sim_client *client, unsigned
 static bool chooses_bulk_write(struct sim *sim, const struct sim_client *client)
 {
     return sim->swarm.seed % 4 == 3 && sim->swarm.ttl_percent == 0 &&
-           client->listener_mode == LISTENER_STANDALONE && prng_chance(&sim->prng, 2);
+           !sim->swarm.has_large_values && client->listener_mode == LISTENER_STANDALONE &&
+           prng_chance(&sim->prng, 2);
 }
 
 /* Send FLUSHDB, which is recorded as a delete of every key. */

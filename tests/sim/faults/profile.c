@@ -1140,6 +1140,15 @@ static void profile_sparse(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->faults_gap_ns = 3 * NS_PER_SECOND;
 }
 
+static void profile_large_values(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    swarm->ops_max = MIN(swarm->ops_max, 300U);
+    profile_sparse(swarm, prng, any_shape);
+    swarm->has_large_values = true;
+    swarm->value_big_one_in = 10;
+    swarm->link_bytes_per_s = 250 * 1000;
+}
+
 /* Plain writes may be lost, but no transaction is, and the cluster must serve again by itself. */
 static void profile_unsynced(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -1218,6 +1227,7 @@ static const struct {
     [PROFILE_RACKS] = {"racks", profile_racks},
     [PROFILE_OVERWRITES] = {"overwrites", profile_overwrites},
     [PROFILE_HOT_KEYS] = {"hot", profile_hot_keys},
+    [PROFILE_LARGE_VALUES] = {"large", profile_large_values},
     [PROFILE_SPARSE] = {"sparse", profile_sparse},
     [PROFILE_UNSYNCED] = {"unsynced", profile_unsynced},
 };

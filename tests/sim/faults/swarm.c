@@ -25,6 +25,9 @@ static const struct shape LARGE[] = {
 
 uint8_t swarm_feature_level(const struct swarm *swarm)
 {
+    if (swarm->has_large_values) {
+        return feature_level_supported(); /* The links of earlier levels have no window. */
+    }
     /* Three seeds in eight run a cluster whose upgrade has not been finalized. */
     if (swarm->seed % 4 == 0 || swarm->reshapes) {
         return 0;
@@ -461,9 +464,10 @@ static enum profile draw_profile(const struct swarm_options *options, struct prn
 {
     /* Out of 50 seeds, these many check progress above all. */
     static const enum profile PROGRESS[50] = {
-        PROFILE_HOT_KEYS, PROFILE_HOT_KEYS, PROFILE_HOT_KEYS,   PROFILE_HOT_KEYS,
-        PROFILE_HOT_KEYS, PROFILE_SPARSE,   PROFILE_SPARSE,     PROFILE_SPARSE,
-        PROFILE_SPARSE,   PROFILE_SPARSE,   PROFILE_BYSTANDERS, PROFILE_UNSYNCED};
+        PROFILE_HOT_KEYS,    PROFILE_HOT_KEYS, PROFILE_HOT_KEYS,   PROFILE_HOT_KEYS,
+        PROFILE_HOT_KEYS,    PROFILE_SPARSE,   PROFILE_SPARSE,     PROFILE_SPARSE,
+        PROFILE_SPARSE,      PROFILE_SPARSE,   PROFILE_BYSTANDERS, PROFILE_UNSYNCED,
+        PROFILE_LARGE_VALUES};
     struct prng own;
 
     if (options->profile != PROFILE_RANDOM) {
@@ -513,8 +517,8 @@ static void draw_hardware(struct swarm *swarm)
         swarm->disk_sync.high = MAX(swarm->disk_sync.high, sync_ns);
         swarm->disk_sync.low = MAX(swarm->disk_sync.low, sync_ns / 2);
     }
-    /* Large values would exceed the capacity of 2 or 10 Mbit/s. */
-    if (prng_chance(&prng, 6) && swarm->collection_percent == 0) {
+    /* So many big values and pages would exceed the capacity of 2 or 10 Mbit/s. */
+    if (prng_chance(&prng, 6) && swarm->collection_percent == 0 && !swarm->has_large_values) {
         swarm->link_bytes_per_s = PICK(&prng, 250, 1250) * 1000;
         swarm->value_big_one_in = 0;
     }
@@ -549,7 +553,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
         swarm_give_capacity(swarm);
     }
     enum profile profile = draw_profile(options, &prng);
-    bool is_sparse = profile == PROFILE_SPARSE;
+    bool is_sparse = profile == PROFILE_SPARSE || profile == PROFILE_LARGE_VALUES;
     profile_apply(profile, swarm, &prng, options->shape.nodes == 0);
     add_faults(swarm, options->with);
     swarm->layout.is_calm &= options->with == 0;
@@ -564,7 +568,9 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_counters(swarm, profile);
     draw_transactions(swarm, profile);
     draw_flush(swarm, profile);
-    draw_collections(swarm, profile);
+    if (!swarm->has_large_values) { /* Their small pages would exceed the capacity. */
+        draw_collections(swarm, profile);
+    }
     draw_convergent(swarm, profile);
     swarm->has_caches = profile == PROFILE_CACHES ||
                         (options->profile == PROFILE_RANDOM && swarm->layout.count == 0 &&

@@ -119,6 +119,7 @@ struct swarm {
     unsigned replace_percent;    /* Writes of list keys that are SET or MSET. */
     unsigned collection_percent; /* Commands on lists, sets, hashes and sorted sets. */
     unsigned value_big_one_in;
+    bool has_large_values; /* A big value can take longer than the timeout to cross a link. */
     unsigned context_none_percent, context_stale_percent;
     unsigned cluster_mode_percent, resp3_percent;
     unsigned database, quorum_database; /* The second has consistency = quorum. */
