@@ -504,6 +504,7 @@ static void count_room(const struct configuration *now, const struct configurati
     for (unsigned m = 0; m < next->members_count; m++) {
         uint32_t received = before[m] - MIN(incoming[m], before[m]);
         uint32_t most = MAX((uint32_t)CHANGE_INCOMING_MIN, CHANGE_INCOMING_TIMES * received);
+        most = MIN(most, (uint32_t)CHANGE_INCOMING_MAX);
         if (facts->partitions_fit != NULL && m < facts->members_count &&
             !MUTANT(full_disk_assigned)) {
             most = MIN(most, facts->partitions_fit[m]);

@@ -12,9 +12,10 @@
  *
  * Each request for a moving partition goes to more replicas, and no throttle applies to that. So a
  * member gets only the moves that it will soon finish: CHANGE_INCOMING_MIN at a time, or
- * CHANGE_INCOMING_TIMES as many as it has finished since the previous configuration, as far as they
- * fit on its disk. At most CHANGE_MOVES_MAX partitions, and at most half of all, move at once. A
- * cancelled move returns to the old replicas, which hold every acknowledged write. Pure. */
+ * CHANGE_INCOMING_TIMES as many as it has finished since the previous configuration, up to
+ * CHANGE_INCOMING_MAX and as far as they fit on its disk. At most CHANGE_MOVES_MAX partitions, and
+ * at most half of all, move at once. A cancelled move returns to the old replicas, which hold every
+ * acknowledged write. Pure. */
 #pragma once
 
 #include "ring/change_request.h"
@@ -25,7 +26,10 @@
 enum {
     CHANGE_MOVES_MAX = 256,
     CHANGE_INCOMING_MIN = 16, /* A node copies this many partitions at once. */
-    /* A configuration follows once a quarter of the moves have finished, so the number doubles. */
+    /* A member applies a configuration in one step. With this many copies, the handoffs of the
+       previous ones fit in CHANGE_MOVES_MAX too, so all configurations change equally few. */
+    CHANGE_INCOMING_MAX = 96,
+    /* Configurations follow within a second, so this is a few seconds of work at most. */
     CHANGE_INCOMING_TIMES = 8,
 };
 

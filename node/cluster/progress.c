@@ -306,18 +306,23 @@ uint32_t progress_eta_s(const struct progress_tracker *progress)
     return (uint32_t)((MAX(end_ns, now_ns + 1) - now_ns + NS_PER_SECOND - 1) / NS_PER_SECOND);
 }
 
-uint32_t progress_count_reported(const struct progress_tracker *progress)
+void progress_count_stages(const struct progress_tracker *progress, struct stage_count *copies,
+                           struct stage_count *handoffs)
 {
     const struct configuration *latest = &progress->topology->latest;
-    uint32_t count = 0;
 
+    *copies = *handoffs = (struct stage_count){0};
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         const struct configured_partition *partition = &latest->partitions[p];
         const struct change_report *report = &progress->reports[p];
-        count += partition->old.count > 0 ? change_is_caught_up(latest, partition, report)
-                                          : report->drained != 0;
+        if (partition->old.count > 0) {
+            copies->moving++;
+            copies->reported += change_is_caught_up(latest, partition, report);
+        } else if (partition->leaving_count > 0) {
+            handoffs->moving++;
+            handoffs->reported += report->drained != 0;
+        }
     }
-    return count;
 }
 
 uint32_t progress_count_stuck(const struct progress_tracker *progress)

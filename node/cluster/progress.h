@@ -63,7 +63,12 @@ void progress_on_tick(struct progress_tracker *progress);
 void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s);
 /* Return the estimated seconds until handoff ends: 0 if none is running, or ETA_UNKNOWN. */
 uint32_t progress_eta_s(const struct progress_tracker *progress);
-/* Return the number of moving partitions whose reports allow their next stage. */
-uint32_t progress_count_reported(const struct progress_tracker *progress);
+/* The moving partitions in one stage, and those of them whose reports allow the next stage. */
+struct stage_count {
+    uint32_t moving, reported;
+};
+/* Count the partitions that are being copied, and those that former replicas are handing off. */
+void progress_count_stages(const struct progress_tracker *progress, struct stage_count *copies,
+                           struct stage_count *handoffs);
 /* Return the number of partitions with too few live replicas to fill a new replica. */
 uint32_t progress_count_stuck(const struct progress_tracker *progress);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 enum { DEAD_MS = 10000 }; /* A replaced member that returns within this time hands off its data. */
-/* Finished moves are recorded at this interval, or as soon as they are this share of all moves. */
+/* Finished moves are recorded at this interval, or as soon as only this share of them is left. */
 enum { BATCH_MS = 1000, BATCH_DIVISOR = 4 };
 
 static bool same_request(const struct change_request *a, const struct change_request *b)
@@ -221,14 +221,19 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
 }
 
 /* Return true if the next configuration should wait for more moves to finish. Each one costs every
- * member a sync and a round of anti-entropy, however few partitions it changes. */
+ * member a sync and a round of anti-entropy, however few partitions it changes. It is urgent
+ * only when the members are about to run out of partitions to copy. Handoffs end within
+ * milliseconds, so they are recorded together with the copies, if there are any. */
 static bool awaits_more_reports(const struct proposer *proposer)
 {
     if (node_env_since_ms(proposer->env, proposer->proposed_ns) >= BATCH_MS) {
         return false;
     }
-    uint32_t reported = progress_count_reported(proposer->progress);
-    return reported > 0 && reported * BATCH_DIVISOR < change_moving(&proposer->topology->latest);
+    struct stage_count copies, handoffs;
+    progress_count_stages(proposer->progress, &copies, &handoffs);
+    struct stage_count awaited = copies.moving > 0 ? copies : handoffs;
+    return copies.reported + handoffs.reported > 0 &&
+           (awaited.moving - awaited.reported) * BATCH_DIVISOR > awaited.moving;
 }
 
 void proposer_on_tick(struct proposer *proposer)

@@ -30,6 +30,7 @@
 #include "quorum/vnode/readiness.h"
 #include "quorum/vnode/vnodes.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -37,7 +38,7 @@ enum {
     /* At up to 30 bytes each, these fill half of the smallest frame. */
     CLOCK_ENTRIES_PER_MESSAGE = 16384,
     DIGEST_ROUNDS = 16, /* Each member is sent the digests once in this many rounds. */
-    /* After a change of replicas, this many rounds send digests to all members. */
+    /* After a change of replicas, this many rounds send the digest of that partition. */
     DIGEST_EAGER_ROUNDS = 4,
     SPLIT_PARTITIONS_MIN = 16, /* A round over fewer partitions is never split. */
     ROUND_PARTS = 4,           /* A split round visits the partitions in this many steps. */
@@ -61,7 +62,7 @@ static void on_replicas(void *context, uint16_t partition)
     memset(pull->missing_since_ns, 0, sizeof(pull->missing_since_ns));
     pull->truncated_by = 0;
     region_lag_on_replicas(&anti_entropy->lag, partition);
-    anti_entropy->replicas_changed = anti_entropy->vnodes->round;
+    anti_entropy->eager_rounds[partition] = DIGEST_EAGER_ROUNDS;
     anti_entropy_run_now(anti_entropy);
 }
 
@@ -114,7 +115,8 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
     anti_entropy->own = mem_alloc_zero(layer->env->options.partitions_count, sizeof(uint16_t));
     region_lag_init(&anti_entropy->lag, anti_entropy->vnodes);
-    anti_entropy->replicas_changed = 0U - 64U; /* Far in the past. */
+    anti_entropy->eager_rounds =
+        mem_alloc_zero(layer->env->options.partitions_count, sizeof(uint8_t));
     vnodes_observe(anti_entropy->vnodes,
                    (struct vnode_observer){.context = anti_entropy,
                                            .on_replicas = on_replicas,
@@ -127,6 +129,7 @@ void anti_entropy_release(struct anti_entropy *anti_entropy)
 {
     region_lag_release(&anti_entropy->lag);
     mem_free(anti_entropy->own);
+    mem_free(anti_entropy->eager_rounds);
     mem_free(anti_entropy->pulls);
 }
 
@@ -141,23 +144,24 @@ static uint64_t digest_of(const struct dotset *vector, uint64_t epoch, bool excl
     return digest;
 }
 
-/* Send a member the digests of its last reports, if its turn has come. */
+/* Send a member the digests of its last reports, all of them if its turn has come, and otherwise
+ * those of the partitions that have new replicas. */
 static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
 {
     ASSERT(member != anti_entropy->env->options.self);
 
     struct env *env = anti_entropy->env;
-    /* A member that did not know the new epoch has ignored its reports, so check soon. */
-    bool soon = anti_entropy->vnodes->round - anti_entropy->replicas_changed < DIGEST_EAGER_ROUNDS;
-    if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_ROUNDS != 0) {
-        return;
-    }
+    bool has_turn = (anti_entropy->vnodes->round + member) % DIGEST_ROUNDS == 0;
     struct message_report_digest *digests =
         ARENA_ARRAY(&env->step, struct message_report_digest, anti_entropy->own_count);
     struct message message = {.type = MESSAGE_REPORT, .report.digests = digests};
 
     for (uint32_t i = 0; i < anti_entropy->own_count; i++) {
         uint16_t p = anti_entropy->own[i];
+        /* A member that did not know the new epoch has ignored its reports, so check soon. */
+        if (!has_turn && anti_entropy->eager_rounds[p] == 0) {
+            continue;
+        }
         int theirs = replica_index(env, p, member);
         if (theirs < 0) {
             continue;
@@ -451,6 +455,9 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
 
     ASSERT(round->step > 0);
     (void)replicas_of(env, index, &replicas_count);
+    if (anti_entropy->eager_rounds[index] > 0) {
+        anti_entropy->eager_rounds[index]--;
+    }
     holds_expire(anti_entropy->vnodes, index);
     round->blocks_left -= log_archive_collect(anti_entropy->vnodes, index, round->blocks_left);
     if (self < 0) {
@@ -517,19 +524,43 @@ static void round_visit_part(struct anti_entropy *anti_entropy, unsigned n, unsi
     }
 }
 
+struct own_partition {
+    uint64_t epoch;
+    uint16_t index;
+};
+
+static int compare_own_partitions(const void *a, const void *b)
+{
+    const struct own_partition *left = a, *right = b;
+
+    if (left->epoch != right->epoch) {
+        return left->epoch < right->epoch ? -1 : 1;
+    }
+    return left->index - right->index;
+}
+
+/* A report has one epoch, and a join leaves neighbouring partitions in different ones. In the order
+ * of their numbers, most partitions would need a message of their own. */
 static void list_own_partitions(struct anti_entropy *anti_entropy)
 {
-    const struct env *env = anti_entropy->env;
+    struct env *env = anti_entropy->env;
 
     if (anti_entropy->own_changes == env->replica_changes) {
         return;
     }
     anti_entropy->own_changes = env->replica_changes;
     anti_entropy->own_count = 0;
+    struct own_partition *own =
+        ARENA_ARRAY(&env->step, struct own_partition, env->options.partitions_count);
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         if (env->replicas[p].self >= 0) {
-            anti_entropy->own[anti_entropy->own_count++] = (uint16_t)p;
+            own[anti_entropy->own_count++] =
+                (struct own_partition){env->replicas[p].epoch, (uint16_t)p};
         }
+    }
+    qsort(own, anti_entropy->own_count, sizeof(*own), compare_own_partitions);
+    for (uint32_t i = 0; i < anti_entropy->own_count; i++) {
+        anti_entropy->own[i] = own[i].index;
     }
 }
 

@@ -67,6 +67,7 @@ struct pull_state {
     uint32_t doubted;       /* The replica has sent a record that may be outdated. */
     bool is_second_opinion; /* The last request was sent after that, and its response is final. */
     uint64_t merged_bytes;  /* Of the current response, with 1 KB per unit of its lookups. */
+    uint64_t arrived_ns;    /* When the current response arrived; 0: it has not. */
     bool is_paused;         /* The pull is open, and its next request to `source` has to wait. */
     uint16_t source;
 };
@@ -85,7 +86,7 @@ struct anti_entropy {
     struct sweep *sweep;
 
     struct anti_entropy_round round; /* The round in progress. */
-    uint16_t *own; /* The partitions of which this node is a replica, in ascending order. */
+    uint16_t *own; /* The partitions of which this node is a replica, ordered by epoch. */
     uint32_t own_count;
     uint64_t own_changes; /* env->replica_changes when they were listed. */
     struct log_gc log_gc;
@@ -93,10 +94,10 @@ struct anti_entropy {
     struct region_lag lag;
     uint64_t next_round_ns;
     struct timer timer;
-    uint32_t replicas_changed; /* The round in which some partition last got new replicas. */
-    struct pull_state *pulls;  /* By partition. */
-    uint32_t pull_cursor;      /* The partition that is considered next. */
-    uint32_t pulls_open;       /* The requests whose last response has not arrived. */
+    uint8_t *eager_rounds;    /* By partition: the rounds that must still send its digests. */
+    struct pull_state *pulls; /* By partition. */
+    uint32_t pull_cursor;     /* The partition that is considered next. */
+    uint32_t pulls_open;      /* The requests whose last response has not arrived. */
     uint32_t pulls_paused;
     uint64_t missing;              /* The writes that this node lacked in the last round. */
     struct throttle_stream stream; /* Paces the pulls of a long catch-up. */
