@@ -15,13 +15,16 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS / "e2e/lib"), str(TESTS / "apps")]
 
 from cluster import check, main, run  # noqa: E402
-from suite import plots, publish, results, scaling, tables  # noqa: E402
+from suite import interference, plots, publish, results, scaling, tables  # noqa: E402
 from suite.runner import Runner  # noqa: E402
 from suite.sections import SECTIONS, STORED_SIZES, TARGET_SECTIONS  # noqa: E402
 
+# The sections that start their own clusters, and the functions that return their rows.
+OWN_CLUSTERS = {"interference": interference.rows, "nodes": scaling.rows}
+
 
 def parse_arguments():
-    sections = "\n".join(f"  {name:10} {section.__doc__}" for name, section in SECTIONS.items())
+    sections = "\n".join(f"  {name:12} {section.__doc__}" for name, section in SECTIONS.items())
     parser = argparse.ArgumentParser(prog="./dev bench", description=__doc__.split("\n", 1)[0],
                                      epilog=f"sections:\n{sections}", formatter_class=argparse.RawTextHelpFormatter)
     which = parser.add_mutually_exclusive_group()
@@ -41,7 +44,8 @@ def parse_arguments():
     parser.add_argument("--value-sizes", nargs="+", type=int, default=STORED_SIZES, choices=STORED_SIZES, metavar="BYTES",
                         help=f"some of the value sizes of the section cache ({' '.join(map(str, STORED_SIZES))})")
     parser.add_argument("--baseline", type=os.path.abspath, metavar="PROGRAM",
-                        help="another ringfort for the section cache, built in the same way; the targets assume 2.0.0")
+                        help="another ringfort for the sections cache and interference, built in the same way;\n"
+                        "the targets of cache assume 2.0.0")
     parser.add_argument("--no-peers", action="store_true", help="skip Valkey and Kvrocks")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a target is missed")
     parser.add_argument("--out", type=pathlib.Path, default=results.ROOT / "build/bench",
@@ -86,14 +90,17 @@ def measure(given, path):
     check(os.access(given.ringfort, os.X_OK), f"{given.ringfort} is missing: run ./dev build")
     given.out.mkdir(parents=True, exist_ok=True)
     plan = {name: section(given) for name, section in SECTIONS.items() if name in given.only}
-    for name in [name for name, batches in plan.items() if not any(batches) and name != "nodes"]:
+    for name in [name for name, batches in plan.items() if not any(batches) and name not in OWN_CLUSTERS]:
         print(f"Skipping the section {name}, whose programs are not installed")
         del plan[name]
     runs = {}
     with Runner([batch for batches in plan.values() for batch in batches], given) as runner:
         for name, batches in plan.items():
             conditions = results.conditions(given)
-            rows = scaling.rows(given) if name == "nodes" else [row for batch in batches for row in runner.run_batch(batch)]
+            if name in OWN_CLUSTERS:
+                rows = OWN_CLUSTERS[name](given)
+            else:
+                rows = [row for batch in batches for row in runner.run_batch(batch)]
             runs[name] = results.Run({**conditions, "rows": rows})
             results.write(path, {**results.read(path), name: runs[name]})
             show({name: runs[name]}, given.out)

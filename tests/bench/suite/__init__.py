@@ -3,6 +3,7 @@
     sections.py   what is measured: each section is a list of batches of cases
     runner.py     starts and loads the systems, and measures the cases
     scaling.py    measures the section nodes, which compares clusters
+    interference.py  measures the section of that name: small requests beside large work
     results.py    the result file, and the medians of its rounds
     stored.py     the derived figures and the targets of the section cache
     tables.py     Markdown tables and the verdicts on the targets

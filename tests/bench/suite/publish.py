@@ -13,7 +13,7 @@ from .sections import STORED_SIZES
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
 # These sections compare only within themselves, so they may come from another build or machine.
-SELF_CONTAINED = ("cache", "nodes")
+SELF_CONTAINED = ("cache", "interference", "nodes")
 
 
 def image(name, folder):

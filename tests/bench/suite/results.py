@@ -6,6 +6,7 @@ lookups (in Ringfort's RocksDB), file_bytes (returned by read calls) and disk_by
 Per replica, it has the bytes `written` to the disk per request, and those `stored` in data files at its end.
 A round of writes on Ringfort also has the flushes and compactions of the node that had the fewest.
 Its `load` has the keys_per_s of loading the data, and the bytes written per key and replica.
+A round of the section interference has only requests, failed, the percentiles, and the `seconds` that it lasted.
 """
 
 import datetime

@@ -198,6 +198,11 @@ def nodes(_):
     return []  # scaling.py measures it.
 
 
+def interference(_):
+    """The latency of small requests beside large commands, mass expiry and a join."""
+    return []  # interference.py measures it.
+
+
 def keys(given):
     """The cost against the number of keys. The systems of earlier sections grow to the largest size."""
     counts = sorted({max(1, given.keys // 10), given.keys, given.max_keys})
@@ -207,5 +212,5 @@ def keys(given):
 
 # The sections run in this order. `keys` is last because it grows the data that the others use.
 SECTIONS = {section.__name__: section for section in
-            (default, sequential, commands, scans, apps, cache, latency, nodes, types, keys)}
+            (default, sequential, commands, scans, apps, cache, latency, interference, nodes, types, keys)}
 TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

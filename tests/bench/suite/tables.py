@@ -1,11 +1,11 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
-from . import scaling, stored
+from . import interference, scaling, stored
 from .sections import (ABSENT, APPLICATIONS, COLD, CONNECTIONS, KEY_SIZE, KVROCKS, LARGE_CONNECTIONS, LARGE_SIZE, REDIS,
                        RINGFORT, SCANS, SCRUB_RATE, VALUE_SIZE)
 
 # The figure of the sections that are not about CPU time.
-FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate"}
+FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate", "interference": "p99"}
 # The limit of a section's figure for Ringfort, as a multiple of redis-server's in the same run. It is a lower limit
 # for a rate, and otherwise an upper one. In a section with a variable, it applies at the largest value.
 TARGETS = {
@@ -239,6 +239,24 @@ def nodes(run):
                                for count in counts)] for workload in run.distinct("workload")])
 
 
+def beside_large_work(run):
+    systems = run.distinct("system")
+    columns = [(system, figure) for system in systems for figure in ("p99", "p99.9")]
+
+    def of(system):
+        return "" if system == RINGFORT else f" in {run.row(system)['version']}"
+
+    def duration(workload):
+        ours, *others = (f"{number(run.median(system, workload, figure='seconds'))} s{of(system)}" for system in systems)
+        return ours + "".join(f" ({other})" for other in others)
+
+    *_, expiry, join = run.distinct("workload")
+    return (table(["Meanwhile", *(figure + of(system) for system, figure in columns)],
+                  [[workload, *(f"{number(run.median(system, workload, figure=figure))} ms" for system, figure in columns)]
+                   for workload in run.distinct("workload")])
+            + f"\n\nThe expiry took {duration(expiry)}, and the join {duration(join)}.")
+
+
 TABLES = {
     "default": default,
     "sequential": lambda run: beside_redis(run, "Time per request", "time_us"),
@@ -247,6 +265,7 @@ TABLES = {
     "apps": lambda run: beside_redis(run, "Jobs", "rate"),
     "cache": cache,
     "latency": latency,
+    "interference": beside_large_work,
     "types": types,
     "nodes": nodes,
     "keys": lambda run: by_variable(run, "Keys"),
@@ -261,6 +280,8 @@ def verdicts(name, run):
         found = [("p99.9 / p50 at half of capacity", tail / max(p50, 1e-4), TAIL_RATIO_MAX)]
     elif name == "cache":
         found = stored.targets(run)
+    elif name == "interference":
+        found = interference.targets(run)
     else:
         found = [(f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, x, figure), limit)
                  for workload, limit in TARGETS.get(name, {}).items() if workload in run.distinct("workload")]
@@ -286,6 +307,6 @@ def section(name, run):
     """Return the tables of a section, the spread of its rounds, its targets and its caption."""
     targets = [[text, f"{ratio:.2f}", f"{limit:g}", "met" if is_met else "**missed**"]
                for text, ratio, limit, is_met in verdicts(name, run)]
-    parts = [TABLES[name](run), "" if name in ("latency", "nodes") else spread(name, run),
+    parts = [TABLES[name](run), "" if name in ("latency", "interference", "nodes") else spread(name, run),
              table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(name, run)]
     return "\n\n".join(filter(None, parts))
