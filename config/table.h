@@ -5,6 +5,8 @@
  *     OPTION(name, C type, field, values, default, when and where it can be set, description)
  *
  * OPTION_MAIN or OPTION_INTERNAL after the description lists the option first or last.
+ * OPTION_RETIRED marks a numeric option of an earlier release that has no effect any more. Its
+ * default is 0, and any other value causes a warning with the description.
  *
  * options.h includes this file to declare the fields of struct options, and options.c includes it
  * to describe them. `ringfort help config` and the configuration reference are generated from it.
@@ -333,11 +335,14 @@ OPTION("transfer-chunk-keys", uint32_t, transfer_chunk_keys, RANGE(NUMBER, 1, 10
 OPTION("transfer-bytes-per-second", uint64_t, transfer_bytes_per_second,
     RANGE(SIZE, 64 * KB, 64 * GB), "200mb", SET_AT_RUN_TIME,
     "Maximum rate at which this node sends partition transfers.")
-OPTION("background-min-rate", uint32_t, background_min_rate, RANGE(NUMBER, 100, 100000000), "5000",
+OPTION("background-share-percent", uint32_t, background_share_percent, RANGE(NUMBER, 1, 100), "30",
     SET_AT_RUN_TIME,
-    "Rate that partition transfers, long catch-ups and backlogs of tombstones keep however much "
-    "they delay clients, in keys plus kilobytes per second. A higher value ends them sooner, at "
-    "the cost of latency.")
+    "Share of this node's time for partition transfers, long catch-ups, backlogs of tombstones and "
+    "backups while the cluster has clients. A higher value ends them sooner, at the cost of "
+    "latency.")
+OPTION("background-min-rate", uint32_t, background_min_rate, RANGE(NUMBER, 0, 100000000), "0",
+    SET_AT_RUN_TIME,
+    "Use background-share-percent instead.", OPTION_RETIRED)
 OPTION("scrub-bytes-per-second", uint64_t, scrub_bytes_per_second, RANGE(SIZE, 4 * KB, 64 * GB),
     "4mb", SET_AT_RUN_TIME,
     "Maximum rate at which scrubbing reads stored data to detect corruption.")

@@ -107,3 +107,11 @@ uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,
     env_leave(env);
     return units;
 }
+
+void quorum_end_background_step(struct quorum *quorum, struct now now,
+                                struct throttle_stream *stream, uint64_t began_ns, uint64_t units)
+{
+    env_set_now(&quorum->env, now);
+    throttle_end(stream, units);
+    throttle_charge(&quorum->env, began_ns);
+}

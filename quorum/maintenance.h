@@ -54,3 +54,6 @@ void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8
 uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,
                                       struct throttle_stream *stream, uint32_t units_max,
                                       uint64_t *retry_ns);
+/* End a step of `stream` that began at `began_ns` and has had `units`. */
+void quorum_end_background_step(struct quorum *quorum, struct now now,
+                                struct throttle_stream *stream, uint64_t began_ns, uint64_t units);

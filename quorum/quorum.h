@@ -81,9 +81,9 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
 bool quorum_is_overdue(const struct quorum *quorum, uint64_t arrived_ns);
 /* Wake the work that sleeps according to the `old` options, which the node has just replaced. */
 void quorum_on_options_changed(struct quorum *quorum, struct now now, const struct options *old);
-/* Record that a client's read or write has taken `took_us` microseconds. Background work slows down
- * when this latency rises (env/throttle.h). */
-void quorum_observe_latency(struct quorum *quorum, uint64_t took_us);
+/* Record that a client's small read or write has ended. Large and background work on all members
+ * leaves time for such requests (env/throttle.h). */
+void quorum_note_small_request(struct quorum *quorum);
 /* Record whether the storage engine currently delays or stops writes. */
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
 /* Record the free space of this node's disk in bytes, for eviction; UINT64_MAX: it is unknown. */

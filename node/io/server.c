@@ -796,6 +796,12 @@ static void log_start(struct server *server)
              options->cluster_listen[0] == '\0' ? "" : ", cluster clients on ",
              options->cluster_listen, has_peers ? ", peers on " : "",
              has_peers ? options->peer_listen : "", options->data_dir);
+    for (unsigned i = 0; i < options_count(); i++) {
+        if (options_category(i) == OPTION_RETIRED && options_number(options, i) != 0) {
+            log_line(&server->log, LOG_WARNING, "the option %s is retired and has no effect. %s",
+                     options_key(i), options_help(i));
+        }
+    }
     if (options->allow_open == ALLOW_OPEN_YES &&
         (!options_has_password(options) || (has_peers && options->secret_size == 0))) {
         log_line(&server->log, LOG_WARNING,

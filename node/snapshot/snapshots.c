@@ -163,7 +163,7 @@ static void scan(struct snapshots *snapshots, struct snapshot_slot *snapshot,
 }
 
 /* An increment selects its keys. It must keep up with the writes, each of which has cost far more
- * than its lookup, so it has no rate. */
+ * than its lookup, so it never pauses. */
 static bool is_paced(const struct snapshot_batch *batch)
 {
     return batch->selection.prefixes.size == 0;
@@ -188,6 +188,7 @@ static void continue_batch(void *context, struct timer *timer)
         timer_set(snapshots->env->timers, timer, retry_ns);
         return;
     }
+    snapshot->step_began_ns = snapshots->env->now.ns;
     size_t entries = units * READS_PER_UNIT;
     size_t bytes_left = batch->selection.bytes_max - batch->bytes;
     scan(snapshots, snapshot,
@@ -319,7 +320,9 @@ static void add_to_batch(struct snapshots *snapshots, struct snapshot_slot *snap
         bytes += entries[i].key.size + entries[i].value.size;
     }
     if (is_paced(batch)) {
-        throttle_end(&snapshots->stream, (scan->entries_count + bytes / KILOBYTE) / READS_PER_UNIT);
+        quorum_end_background_step(snapshots->env->quorum, snapshots->env->now, &snapshots->stream,
+                                   snapshot->step_began_ns,
+                                   (scan->entries_count + bytes / KILOBYTE) / READS_PER_UNIT);
     }
     if (!snapshot_batch_add(batch, entries, scan->entries_count, scan->more) &&
         snapshots->env->now.ns < snapshot->until_ns && snapshots->env->state == NODE_SERVING) {

@@ -45,6 +45,7 @@ struct snapshot_slot {
     size_t end_size;
     struct snapshot_batch batch; /* Its reply so far. */
     struct timer step;           /* Set while it waits for the throttle. */
+    uint64_t step_began_ns; /* When the latest part of the batch was requested from the disk. */
 };
 
 /* The owner sets the first group of fields, and zeroes the others. */

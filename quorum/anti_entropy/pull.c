@@ -5,7 +5,7 @@
  * writes. It sends its dot set, and the replica responds with the keys of the missing dots from its
  * dot log, each key once (DottedDB, section 4.2). Many pulls are open at a time so that a returning
  * node catches up quickly, but fewer while clients keep the node busy. A long catch-up is
- * also paced by the latency of clients (env/throttle.h). */
+ * also limited to a share of the time (env/throttle.h). */
 #include "quorum/anti_entropy/pull.h"
 
 #include "base/hash.h"
@@ -172,6 +172,7 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
     ASSERT(!vnode_is_untrusted(anti_entropy->vnodes, index));
     set_paused(anti_entropy, &anti_entropy->pulls[index], false);
     pull_open(anti_entropy, &anti_entropy->pulls[index]);
+    anti_entropy->pulls[index].arrived_ns = 0;
     anti_entropy->pulls[index].is_second_opinion = anti_entropy->pulls[index].doubted != 0;
     if (is_paced(anti_entropy)) {
         throttle_begin(anti_entropy->env, &anti_entropy->stream);
@@ -752,8 +753,10 @@ static void on_merged(struct anti_entropy *anti_entropy, uint16_t from,
 
     ASSERT(replica >= 0);
     if (is_paced(anti_entropy)) {
+        throttle_charge(env, pull->arrived_ns);
         throttle_end(&anti_entropy->stream, pull->merged_bytes / 1024);
     }
+    pull->arrived_ns = 0;
     pull->merged_bytes = 0;
     if (response->pull_response.log_truncated && has_new_dots(partition, response)) {
         pull->truncated_by |= 1U << replica;
@@ -792,6 +795,9 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         replica_index(env, response->partition, env->options.self) < 0 ||
         omits_unknown_value(partition, response)) {
         return;
+    }
+    if (pull->arrived_ns == 0) { /* The function runs again after each disk read. */
+        pull->arrived_ns = env->now.ns;
     }
     const struct logged_index *index = index_logged(env, response);
     bool last_source = is_last_source(anti_entropy, response->partition, replica);

@@ -353,12 +353,10 @@
     STORED(sync_keys, COUNTER, REPAIR, "ringfort_transfer_received_keys_total", \
         "Keys received by partition transfers.") \
     STORED(cleanup_keys_deleted, COUNTER, REPAIR, NULL, "Keys deleted after handoffs.") \
-    SAMPLED(background_rate, throttle_rate(&quorum->env), GAUGE, REPAIR, \
-        "ringfort_background_rate_limit", \
-        "Keys plus kilobytes per second to which the latency of clients limits background " \
-        "work; 0 if there is no limit or no work.") \
+    STORED(background_work_us, COUNTER, REPAIR, NULL, \
+        "Microseconds of background work that have counted toward background-share-percent.") \
     STORED(background_slowdowns, COUNTER, REPAIR, "ringfort_background_slowdowns_total", \
-        "Times that slow clients on any node have halved that limit or held it at its minimum.") \
+        "Times that background work has paused to leave time for clients.") \
     \
     TITLE("Scrub") \
     STORED(scrub_comparisons, COUNTER, REPAIR, NULL, \

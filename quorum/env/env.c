@@ -69,7 +69,6 @@ void env_release(struct env *env)
 {
     tracer_release(&env->tracer);
     range_scans_release(env);
-    throttle_release(env);
     pending_release(env);
     timers_free(env->background);
     timers_free(env->timers);

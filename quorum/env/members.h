@@ -34,7 +34,6 @@ struct member {
     uint64_t ping_us; /* The round trip of the last heartbeat; 0: none yet. */
     /* The shortest one in this period and in the one before, which a pause does not lengthen. */
     uint64_t best_ping_us[2], best_since_ns;
-    uint64_t working_until_ns; /* Until then it counts as doing background work: throttle.h. */
     enum disk_space disk_space;
     struct message_trace announced; /* The trace of its next message, or zero: tracer.h. */
     char region[REGION_NAME_SIZE];  /* Empty until it is set; see member_region. */

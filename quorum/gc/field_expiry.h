@@ -10,8 +10,8 @@
  * is removed by exactly one committed transaction, so repeated work publishes no second event.
  *
  * A transaction has a bounded size. If it leaves expired fields, the next one follows. While
- * clients are slow, they first have the hash to themselves for as long as the transaction took. The
- * program is opaque here (quorum_io.purge_program). Pure. */
+ * there are clients, they first have the hash to themselves for as long as the transaction took.
+ * The program is opaque here (quorum_io.purge_program). Pure. */
 #pragma once
 
 #include "base/bytes.h"

@@ -394,7 +394,7 @@ static uint32_t unpaid(const struct sweep *sweep, uint32_t count)
     return count - MIN(count, sweep->credit[sweep->batch.lane]);
 }
 
-/* The reads of clients wait behind those of a batch. If the clients are slow, they then have the
+/* The reads of clients wait behind those of a batch. If there are clients, they then have the
  * disk to themselves for as long as the batch has had it. */
 static uint64_t pause_after_batch_ns(struct sweep *sweep)
 {
@@ -422,8 +422,9 @@ static void on_batch_end(void *context, enum err err)
 
     sweep->resume_ns = now_ns + pause_after_batch_ns(sweep);
     if (is_throttled(sweep, batch->lane) && unpaid(sweep, batch->visits) > 0) {
-        throttle_begin(sweep->env, &sweep->stream);
+        throttle_charge(sweep->env, batch->began_ns);
         throttle_end(&sweep->stream, unpaid(sweep, batch->visits) * THROTTLE_LOOKUP_UNITS);
+        throttle_begin(sweep->env, &sweep->stream);
     }
     sweep->credit[batch->lane] -= MIN(sweep->credit[batch->lane], batch->visits);
     if (err != OK) {

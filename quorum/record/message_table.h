@@ -706,11 +706,12 @@ MESSAGE(49, PROBE, probe, NO_KEY, EPOCH_NONE,
         snitch_on_probe, &quorum->env, true,
     FIELD_NUMBER(1, bool, is_response))
 
-/* The sender is doing background work, and wants to know if the receiver's clients are slow. It
+/* The sender is doing background work, and wants to know if the receiver has clients. It
  * repeats the message every second. */
 MESSAGE(50, THROTTLE, throttle, NO_KEY, EPOCH_NONE,
         throttle_on_message, &quorum->env, true,
-    /* Instead, the sender's clients are slow, and the receiver should halve its rate of work. */
+    /* Instead, the sender has clients, and the receiver should work slowly. Versions before 2.2
+     * send this only while their clients are delayed, and halve their rate when they get it. */
     FIELD_NUMBER(1, bool, is_slow))
 
 /* A replicated write of each key of a batch, of which the message's key is the first. The response

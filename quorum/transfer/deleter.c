@@ -20,8 +20,9 @@ struct deleter {
     struct deleter_options options;
     struct buf cursor;
     struct pending_request scan;
-    bool scanning;      /* The next keys have not been read yet. */
-    bool has_skipped;   /* This pass has left a key behind, so another one must follow. */
+    bool scanning;    /* The next keys have not been read yet. */
+    bool has_skipped; /* This pass has left a key behind, so another one must follow. */
+    uint64_t scan_began_ns;
     uint64_t failed_ns; /* When a scan last failed; 0: never. */
 };
 
@@ -101,6 +102,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         deleter->has_skipped = !drop_key(layer, &entries[i]) || deleter->has_skipped;
         bytes += entries[i].value.size;
     }
+    throttle_charge(layer->env, deleter->scan_began_ns);
     throttle_end(deleter->options.throttle, count + bytes / 1024);
     buf_clear(&deleter->cursor);
     if (err == OK && more && count > 0) {
@@ -129,6 +131,7 @@ static void scan_next(struct deleter *deleter)
     pending_remove(env, &deleter->scan); /* The scan gets a new id. */
     pending_add(env, &deleter->scan, &SCAN, NULL, UINT64_MAX);
     deleter->scanning = true;
+    deleter->scan_began_ns = env->now.ns;
     partition_slots(env, partition, &first, &end);
     struct scan_range range = transfer_range(env, partition, buf_bytes(&deleter->cursor), end);
     transfer_limit_range(env, &range, UINT32_MAX, SCAN_BYTES_MAX);

@@ -102,7 +102,8 @@ struct receiver {
     bool is_exact;        /* A scan has failed on either side: see struct digest_comparison. */
 
     struct chunk_merge merge;
-    struct pending_request scan;  /* The latest local scan, and the loads that follow it. */
+    struct pending_request scan; /* The latest local scan, and the loads that follow it. */
+    uint64_t scan_began_ns;
     bool scanning;                /* The local keys have not been read yet. */
     bool needs_other_source;      /* In a drain: another leaving member must be read first. */
     uint64_t saved, saved_before; /* The last two batches that hold merged keys or a cursor. */
@@ -732,9 +733,10 @@ static void continue_merge(struct receiver *receiver)
     struct chunk_merge *merge = &receiver->merge;
     uint32_t keys = receiver->env->config->transfer_chunk_keys;
     uint32_t step_keys = MIN(keys / CHUNK_STEPS + 1, (uint32_t)STEP_KEYS_MAX);
-    uint32_t end = merge->at + (throttle_rate(receiver->env) == 0 ? keys : step_keys);
+    uint32_t end = merge->at + (throttle_is_active(receiver->env) ? step_keys : keys);
 
     ASSERT(merge->chunk != NULL);
+    throttle_charge(receiver->env, receiver->env->now.ns);
     merge->yielded = false;
     for (;;) {
         bool scanned = merge->at < merge->entries_count;
@@ -872,6 +874,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     if (receiver == NULL || receiver->merge.chunk == NULL || !receiver->scanning) {
         return;
     }
+    throttle_charge(receiver->env, receiver->scan_began_ns);
     err = range_scan_omit_malformed(receiver->env, err, &entries, &count, more);
     if (err != OK) {
         env_log(receiver->env, LOG_ERROR,
@@ -904,6 +907,7 @@ static void scan_own(struct receiver *receiver)
     pending_remove(env, &receiver->scan); /* The scan gets a new id. */
     pending_add(env, &receiver->scan, &LOCAL_SCAN, NULL, UINT64_MAX);
     receiver->scanning = true;
+    receiver->scan_began_ns = env->now.ns;
     partition_slots(env, receiver->partition, &first, &end);
     struct scan_range range = transfer_range(receiver->env, receiver->partition,
                                              buf_bytes(&receiver->position.cursor), end);
@@ -1047,6 +1051,7 @@ static void on_chunk(struct receiver *receiver, const struct message *chunk)
     struct chunk_request *request = &receiver->request;
     uint64_t bytes = message_keys_bytes(chunk);
     request->awaited = false;
+    throttle_charge(env, env->now.ns);
     arena_init(&request->arena, 16 * 1024);
     request->response = &message_copy(chunk, &request->arena)->chunk;
     env->stats.transfer_bytes_received += bytes;
@@ -1054,8 +1059,6 @@ static void on_chunk(struct receiver *receiver, const struct message *chunk)
     if (!request->for_digests) {
         env->stats.transfer_batches_received++;
         throttle_end(receiver->throttle, chunk_cost(&chunk->chunk) / VERSION_COST);
-        transfer_schedule_by(receiver->schedule,
-                             0); /* The chunk may have been smaller than its charge. */
     }
     if (receiver->merge.chunk == NULL) {
         take_response(receiver);

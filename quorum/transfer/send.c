@@ -53,6 +53,7 @@ struct send_job {
     bool awaits_durable;      /* The chunk is built, and waits until its contents are durable. */
     uint64_t scan_id;         /* 0: the scan has not started. */
     uint64_t sequence;        /* The batch that was open when the scan began. */
+    uint64_t scan_began_ns;
 };
 
 /* Return how many of the scanned entries go into one chunk. The chunk ends at a slot boundary
@@ -776,6 +777,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
         if (job->scan_id != id) {
             continue;
         }
+        throttle_charge(transfers->env, job->scan_began_ns);
         if (job->suspended) {
             job_restart(transfers, job);
             return;
@@ -817,6 +819,7 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     ASSERT(job->scan_id == 0);
     ASSERT(job->slot_end > 0);
     job->scan_id = env_next_id(transfers->env);
+    job->scan_began_ns = env->now.ns;
     job->sequence = transfers->commit->sequence;
     range.from = reads_ahead(job) ? buf_bytes(&job->check->recount.next_key) : range.from;
     transfer_limit_range(transfers->env, &range, job->units_max,

@@ -1799,6 +1799,31 @@ static void finish(struct transfers *transfers, struct transfer *transfer)
     vnode_recheck_tombstones(&transfers->vnodes->partitions[partition]);
 }
 
+static void request_keys(struct transfers *transfers, struct transfer *transfer,
+                         struct in_flight *in_flight)
+{
+    if (transfer_schedule_permits(&transfers->schedule, &transfers->receives)) {
+        receiver_request(transfer->receiver);
+        in_flight->copies++;
+    } else {
+        in_flight->copies = COPIES_MAX; /* The throttle holds back the later partitions too. */
+    }
+}
+
+/* A comparison reads no keys, but its result is written. A configuration can begin hundreds. */
+static void request_digests(struct transfers *transfers, struct transfer *transfer,
+                            struct in_flight *in_flight)
+{
+    if (in_flight->comparisons < COMPARISONS_MAX &&
+        transfer_schedule_permits(&transfers->schedule, &transfers->comparisons)) {
+        throttle_begin(transfers->env, &transfers->comparisons);
+        receiver_request(transfer->receiver);
+        in_flight->comparisons++;
+    } else {
+        in_flight->comparisons = COMPARISONS_MAX;
+    }
+}
+
 /* End a transfer that has nothing in flight, or send its next request if the limits allow. */
 static void end_or_request(struct transfers *transfers, struct transfer *transfer,
                            struct in_flight *in_flight)
@@ -1820,14 +1845,10 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
         end_pass(transfers, transfer);
         return;
     }
-    bool copies = receiver_wants_keys(transfer->receiver);
-    if (copies ? transfer_schedule_permits(&transfers->schedule, &transfers->receives)
-               : in_flight->comparisons < COMPARISONS_MAX) {
-        receiver_request(transfer->receiver);
-        in_flight->copies += copies;
-        in_flight->comparisons += !copies;
-    } else if (copies) {
-        in_flight->copies = COPIES_MAX; /* The throttle holds back the later partitions too. */
+    if (receiver_wants_keys(transfer->receiver)) {
+        request_keys(transfers, transfer, in_flight);
+    } else {
+        request_digests(transfers, transfer, in_flight);
     }
 }
 

@@ -118,7 +118,7 @@ struct transfers {
 
     struct transfer_sender sender;
 
-    struct throttle_stream receives, deletes;
+    struct throttle_stream comparisons, receives, deletes;
     struct timer timer; /* For the sender and `schedule`. */
 };
 

@@ -214,6 +214,7 @@ bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
 enum {
     WINDOW_QUEUE_DIVISOR = 64, /* Of the queue of a link. */
     WINDOW_YIELD_DIVISOR = 8,
+    WINDOW_YIELD_US = 5000, /* The round trip that the shrunken window is meant for. */
     WINDOW_COST_MIN = 128 * 1024,
     /* Each part carries the whole header, so smaller parts would be mostly overhead. */
     SHARE_COST_MIN = 16 * 1024,
@@ -258,8 +259,25 @@ uint64_t txn_plan_cost(const struct txn_access *access)
                            MAX(access->write.value.size, (size_t)access->stored_size));
 }
 
+/* Return the round trip to the most distant live member, without the delay of queues. */
+static uint64_t longest_round_trip_us(const struct env *env)
+{
+    uint64_t longest_us = 0;
+
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        const struct member *member = &env->members[i];
+        uint64_t best_us = MIN(member->best_ping_us[0], member->best_ping_us[1]);
+        if (member->live) {
+            longest_us = MAX(longest_us, best_us);
+        }
+    }
+    return longest_us;
+}
+
 /* A small request waits behind the window in the links and in the storage batch, so the window
- * shrinks while any member has slow clients. All bulk commits of this node share it. */
+ * shrinks while any member has such requests. It shrinks less if round trips are long: the commit
+ * would then crawl, and the wait is a small part of a request. All bulk commits of this node share
+ * it. */
 uint64_t txn_plan_window(const struct txn_protocol *protocol)
 {
     struct env *env = protocol->env;
@@ -267,7 +285,10 @@ uint64_t txn_plan_window(const struct txn_protocol *protocol)
                         txn_cost(TXN_PART_ITEMS_MAX, 0));
 
     ASSERT(protocol->bulk_count > 0);
-    cost /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
+    if (throttle_delays_clients(env)) {
+        uint64_t times = 1 + longest_round_trip_us(env) / WINDOW_YIELD_US;
+        cost = MIN(cost, cost / WINDOW_YIELD_DIVISOR * times);
+    }
     return MAX(MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count,
                (uint64_t)SHARE_COST_MIN);
 }

@@ -526,9 +526,8 @@ void dispatch_resume(struct call *call)
     in.session->database = selected;
 }
 
-/* Report the latency of a command that accesses data, and does not wait for other clients. The time
- * of a large value says nothing about the load. */
-static void report_latency(const struct call *call, uint64_t took_us)
+/* Report a command that accesses little data, and does not wait for other clients. */
+static void report_if_small(const struct call *call)
 {
     const struct command *command = call->command;
     bool accesses_data = command_accesses_data(command) || command->in_multi == IN_MULTI_EXEC;
@@ -536,7 +535,7 @@ static void report_latency(const struct call *call, uint64_t took_us)
 
     if (quorum != NULL && accesses_data && command->path != PATH_BLOCKING &&
         MAX(call->value_bytes, (uint64_t)call->request_size) <= TXN_BULK_SIZE) {
-        quorum_observe_latency(quorum, took_us);
+        quorum_note_small_request(quorum);
     }
 }
 
@@ -565,7 +564,7 @@ void dispatch_on_done(struct call *call)
         command_stats_add_request(clients, call->command, &duration);
         call->account->unreported[USAGE_RUN_US] += us;
         call->account->unreported[USAGE_QUEUED_US] += call->timing.queued_us;
-        report_latency(call, duration.total_us);
+        report_if_small(call);
     }
     slowlog_add(call, &duration);
     if (call->monitor_line != NULL) {

@@ -14,12 +14,12 @@ MB, GB = 1 << 20, 1 << 30
 PROGRESS_S = 10
 RATES = ("cpu_s", "read", "written")
 METRICS = {"disk": "ringfort_disk_used_bytes", "debt": "ringfort_compaction_debt_bytes",
-           "background": "ringfort_background_rate_limit"}
+           "background": "ringfort_background_slowdowns_total"}
 # Title, axis, field of a node's sample, and unit.
 NODE_PANELS = [("Resident memory", Axis("MB"), "resident", MB), ("Disk use", Axis("GB"), "disk", GB),
                ("Compaction debt", Axis("GB"), "debt", GB), ("Reads from the disk", Axis("MB per second"), "read", MB),
                ("Writes to the disk", Axis("MB per second"), "written", MB), ("CPU", Axis("Cores"), "cpu_s", 1),
-               ("Limit on background work", Axis("Keys per second"), "background", 1)]
+               ("Pauses of background work", Axis("Since the start of the node"), "background", 1)]
 
 
 def percentile(ordered, fraction):

@@ -71,6 +71,16 @@ def a_member_with_another_option_raises_an_alert(cluster):
     wait_until(lambda: not any(alerts(node, "unequal_options") for node in cluster), "the alert ends")
 
 
+def a_retired_option_causes_only_a_warning(cluster):
+    node, warning = cluster[2], "the option background-min-rate is retired"
+    check(warning not in read_text(node.log), "there is no warning without the option")
+    node.terminate()
+    node.start("--background-min-rate", "5000")
+    node.wait_serving()
+    wait_until(lambda: warning in read_text(node.log), "the node logs a warning")
+    cluster.wait_all_live()
+
+
 def a_node_that_could_not_connect_is_not_admitted(cluster):
     for options, key in (([], "cluster-name = prod"), (["--cluster", "prod", "--max-value-bytes", "1mb"], "max-value-bytes = 64mb"),
                          (["--cluster", "prod", "--db.0.r", "1", "--db.0.w", "3"], "db.0.r = default")):
@@ -140,6 +150,7 @@ def run_all():
         cluster[0].start()
         cluster[0].wait_serving()
         return run_claims([every_subcommand_refuses_another_cluster, a_member_with_another_option_raises_an_alert,
+                           a_retired_option_causes_only_a_warning,
                            a_node_that_could_not_connect_is_not_admitted, a_joining_node_gets_the_options_of_the_cluster,
                            the_majority_keeps_serving_after_a_recovery_in_the_minority,
                            a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored], cluster)

@@ -54,7 +54,8 @@ static const struct limits {
     unsigned long long min, max;
 } NUMBERS[] = {
     {"weight", "1", 0, 1000},
-    {"background-min-rate", "5000", 100, 100000000},
+    {"background-share-percent", "30", 1, 100},
+    {"background-min-rate", "0", 0, 100000000},
     {"n", "3", 1, 9},
     {"r", "2", 1, 9},
     {"w", "2", 1, 9},

@@ -10,14 +10,14 @@
 
 enum { BATCH = 50, SECONDS_MAX = 300 };
 
-/* Start all hosts but the last one. Each will be a replica of every partition. */
+/* Start all hosts but the last one. Up to three will be replicas of each partition. */
 static void start(struct cluster *cluster, unsigned hosts_count, uint32_t partitions_count)
 {
     cluster_init(cluster, hosts_count);
     cluster_set_members(cluster, hosts_count - 1);
     cluster->options->partitions = partitions_count;
     cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
-    cluster->options->n = hosts_count;
+    cluster->options->n = MIN(hosts_count, 3U);
     cluster->options->r = cluster->options->w = 2;
     cluster->options->consistency = CONSISTENCY_QUORUM;
     for (unsigned i = 0; i + 1 < hosts_count; i++) {
@@ -142,6 +142,28 @@ TEST(a_slow_join_takes_one_configuration_per_second)
     cluster_release(&cluster);
 }
 
+TEST(a_join_has_few_configurations_and_digests)
+{
+    enum { PARTITIONS = 1024 };
+    struct cluster cluster;
+
+    start(&cluster, 4, PARTITIONS);
+    fill(&cluster, "key", 2000, 10);
+    for (unsigned i = 0; i < 3; i++) {
+        cluster.hosts[i].scan_ns = 20 * NS_PER_MS;
+    }
+    uint64_t digests = stats_of(&cluster, 0).anti_entropy_digests_sent;
+    join_last(&cluster);
+    for (unsigned s = 0; s < 2 || is_moving(&cluster); s++) {
+        ck_assert_uint_lt(s, SECONDS_MAX);
+        cluster_run(&cluster, NS_PER_SECOND);
+    }
+    digests = stats_of(&cluster, 0).anti_entropy_digests_sent - digests;
+    ck_assert_uint_le(cluster.hosts[0].core->topology.latest.number, 20);
+    ck_assert_uint_le(digests, 10 * PARTITIONS);
+    cluster_release(&cluster);
+}
+
 /* Write to the first host, one key after the other. */
 static void write_for(struct cluster *cluster, unsigned seconds)
 {
@@ -156,38 +178,68 @@ static void write_for(struct cluster *cluster, unsigned seconds)
 /* The join takes longer than any timeout, and its only slot changes all the time. */
 TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
 {
-    enum { KEYS = 3000, MIN_RATE = 100, SLOW_S = 15, JOINER = 2 };
+    enum { KEYS = 3000, SCAN_MS = 25, SLOW_S = 15, JOINER = 2 };
+    enum { RATE = THROTTLE_TURN_UNITS * 10 / SCAN_MS }; /* Keys per second, at one percent. */
     struct cluster cluster;
 
     start(&cluster, 3, 1);
-    (void)cluster_call(&cluster, 0, 0, "CONFIG SET background-min-rate %d", MIN_RATE);
-    cluster.options->background_min_rate = MIN_RATE;
+    (void)cluster_call(&cluster, 0, 0, "CONFIG SET background-share-percent 1");
+    (void)cluster_call(&cluster, 1, 0, "CONFIG SET background-share-percent 1");
     fill(&cluster, "{tag}", KEYS, 10);
     write_for(&cluster, 3);
-    uint64_t sync_ns = cluster.hosts[0].sync_ns;
-    cluster.hosts[0].sync_ns = 10 * sync_ns;
+    cluster.hosts[0].scan_ns = cluster.hosts[1].scan_ns = SCAN_MS * NS_PER_MS;
     join_last(&cluster);
     /* The source checks the slot before it sends any of it. That is throttled too, and goes on when
      * the request times out and is repeated. */
     for (unsigned s = 0; stats_of(&cluster, JOINER).sync_keys == 0; s++) {
-        ck_assert_uint_le(s, KEYS / MIN_RATE + 3);
+        ck_assert_uint_le(s, KEYS / RATE + 3);
         write_for(&cluster, 1);
     }
     uint64_t retried = stats_of(&cluster, JOINER).transfer_batches_retried;
     write_for(&cluster, SLOW_S);
     struct quorum_stats stats = stats_of(&cluster, JOINER);
-    ck_assert_uint_gt(stats.background_slowdowns, 0);
-    ck_assert_uint_ge(stats.sync_keys, MIN_RATE * (SLOW_S - 3));
-    ck_assert_uint_le(stats.sync_keys, MIN_RATE * (SLOW_S + 3));
+    ck_assert_uint_ge(stats.sync_keys, RATE * (SLOW_S - 3));
+    ck_assert_uint_le(stats.sync_keys, RATE * (SLOW_S + 5));
 
-    cluster.hosts[0].sync_ns = sync_ns;
-    write_for(&cluster, 3);
+    (void)cluster_call(&cluster, 0, 0, "CONFIG SET background-share-percent 100");
+    (void)cluster_call(&cluster, 1, 0, "CONFIG SET background-share-percent 100");
+    write_for(&cluster, 6);
     stats = stats_of(&cluster, JOINER);
     ck_assert(!is_moving(&cluster));
     ck_assert_uint_eq(stats.transfer_batches_retried, retried);
     ck_assert_uint_ge(stats.sync_keys, KEYS);
     ck_assert_uint_le(stats.sync_keys, 2 * KEYS + KEYS / 10); /* Once per source at most. */
     cluster_release(&cluster);
+}
+
+/* Let a node join two others, and return the milliseconds that this takes. */
+static uint64_t time_join(bool has_clients)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 16);
+    fill(&cluster, "key", 2000, 10000);
+    write_for(&cluster, 2);
+    cluster_run(&cluster, 4 * NS_PER_SECOND);
+    cluster.hosts[0].sync_ns *= 2; /* The clients notice the join. */
+    join_last(&cluster);
+    uint64_t began_ns = cluster.now_ns;
+    while (stats_of(&cluster, 2).sync_keys == 0 || is_moving(&cluster)) {
+        ck_assert_uint_lt(cluster.now_ns - began_ns, SECONDS_MAX * NS_PER_SECOND);
+        if (has_clients) {
+            struct resp_value reply = cluster_call(&cluster, 0, 0, "SET small value");
+            ck_assert(resp_is_simple(&reply, "OK"));
+        }
+        cluster_run(&cluster, NS_PER_MS);
+    }
+    uint64_t took_ms = (cluster.now_ns - began_ns) / NS_PER_MS;
+    cluster_release(&cluster);
+    return took_ms;
+}
+
+TEST(a_light_load_does_not_double_the_time_of_a_join)
+{
+    ck_assert_uint_lt(time_join(true /* has_clients */), 2 * time_join(false /* has_clients */));
 }
 
 static void report_free_space(struct cluster *cluster, unsigned index, uint64_t free_bytes)
@@ -255,7 +307,9 @@ TEST(a_join_ends_although_all_old_members_become_full)
     }
 }
 
-UNIT_MAIN(a_join_ends_although_all_old_members_become_full,
+UNIT_MAIN(a_light_load_does_not_double_the_time_of_a_join,
+          a_join_has_few_configurations_and_digests,
+          a_join_ends_although_all_old_members_become_full,
           the_estimate_includes_large_partitions_that_have_not_begun,
           the_estimate_follows_a_changing_rate, a_slow_join_takes_one_configuration_per_second,
           a_join_yields_to_the_clients_of_another_node_and_still_ends)

@@ -42,7 +42,7 @@ static void start(struct cluster *cluster)
     cluster_set_members(cluster, 1);
     cluster->options->partitions = 4;
     cluster->options->n = cluster->options->r = cluster->options->w = 1;
-    cluster->options->background_min_rate = 100;
+    cluster->options->background_share_percent = 1;
     cluster->hooks.effect = count_received;
     cluster_start(cluster, 0);
     cluster_run(cluster, 2 * NS_PER_SECOND);
@@ -61,6 +61,7 @@ static void start(struct cluster *cluster)
     cluster_send(cluster, 0, reader_id,
                  BYTES_LITERAL("RF.SNAPSHOT CREATE\r\nRF.SNAPSHOT RESUME\r\n"));
     cluster_run(cluster, 20 * NS_PER_SECOND);
+    cluster->hosts[0].scan_ns = NS_PER_MS;
 }
 
 /* Return the size of the reply that has arrived after WAIT_MS. */

@@ -1,38 +1,47 @@
-/* tests/unit/quorum/env/test_throttle.c - background work yields to the latency of clients.
+/* tests/unit/quorum/env/test_throttle.c - background work keeps to its share of a node's time.
  *
- * The model has one request per millisecond, whose latency depends on the recent rate of work. */
-#include "base/time_units.h"
+ * In the model, a step waits for the disk and then occupies one iteration of the event loop. */
 #include "quorum/env/throttle.h"
 
-#include "base/hash.h"
+#include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 
 #include "tests/lib/default_options.h"
 #include "tests/unit/quorum/vnode/fixture.h"
 
-enum { MIN_RATE = 5000, STEP_UNITS_MAX = 2000 };
+enum { SHARE = 25, STREAMS_MAX = 3 };
 
 struct model {
     struct fixture fixture;
     struct options config;
-    struct throttle_stream stream;
-    bool works;
-    uint64_t latency_us;    /* Without work; 0: there are no clients. */
-    uint64_t spare_rate;    /* Work above this rate makes requests ten times slower ... */
-    unsigned harmed_one_in; /* ... for one request in this many. */
-    unsigned stalls_one_in; /* One window in this many has a stall, whatever the work; 0: none. */
-    uint64_t capacity;      /* Not 0: the clients get only the part of this that work leaves. */
-    uint64_t requests, harmed;
+    struct throttle_stream streams[STREAMS_MAX];
+    unsigned streams_count;
+    bool has_clients;
+    uint64_t disk_us, loop_us;   /* Of one step. */
+    uint64_t steps[STREAMS_MAX]; /* In the last run. */
 };
 
-static void model_init(struct model *model)
+static void pass(struct model *model, uint64_t us)
 {
-    *model = (struct model){.latency_us = 1000, .spare_rate = UINT64_MAX, .harmed_one_in = 1};
+    struct env *env = &model->fixture.env;
+
+    env_set_now(env, (struct now){env->now.ns + us * NS_PER_US, env->now.wall_ms});
+    timers_run(env->timers, env->now);
+    if (model->has_clients) {
+        env_note_request(env);
+    }
+}
+
+static void model_init(struct model *model, bool has_clients)
+{
+    *model = (struct model){
+        .streams_count = 1, .has_clients = has_clients, .disk_us = 400, .loop_us = 600};
     fixture_init(&model->fixture, (struct dispatcher){0});
     model->config = *default_options();
-    model->config.background_min_rate = MIN_RATE;
+    model->config.background_share_percent = SHARE;
     model->fixture.env.config = &model->config;
     env_serve(&model->fixture.env);
+    pass(model, 1000);
 }
 
 static void model_release(struct model *model)
@@ -41,245 +50,133 @@ static void model_release(struct model *model)
     fixture_release(&model->fixture);
 }
 
-/* Return true during a stall, which lasts for a tenth of a window that is chosen at random. */
-static bool is_stalled(const struct model *model)
-{
-    uint64_t ms = model->fixture.env.now.ns / NS_PER_MS, window = ms / THROTTLE_WINDOW_MS;
-
-    return model->stalls_one_in > 0 && ms % THROTTLE_WINDOW_MS < THROTTLE_WINDOW_MS / 10 &&
-           hash_xxh3((struct bytes){(uint8_t *)&window, sizeof(window)}) % model->stalls_one_in ==
-               0;
-}
-
-static void serve_request(struct model *model)
+static void take_step(struct model *model, struct throttle_stream *stream)
 {
     struct env *env = &model->fixture.env;
-    bool is_harmed =
-        ++model->requests % model->harmed_one_in == 0 && throttle_rate(env) > model->spare_rate;
-    uint64_t latency_us = model->latency_us;
+    uint64_t began_ns = env->now.ns;
 
-    if (model->capacity > 0) {
-        latency_us = latency_us * model->capacity / (model->capacity - throttle_rate(env));
-    }
-    model->harmed += is_harmed;
-    env_note_request(env);
-    throttle_on_latency(env, latency_us * (is_stalled(model) ? 30 : is_harmed ? 10 : 1));
+    throttle_begin(env, stream);
+    pass(model, model->disk_us);
+    throttle_end(stream, THROTTLE_TURN_UNITS);
+    throttle_charge(env, began_ns);
+    pass(model, model->loop_us);
 }
 
-/* Let time pass, and return the units of work per second. */
+/* Let time pass, and return the percentage of it that the work has taken. The first stream that may
+ * work does, and an idle node wakes once per millisecond. */
 static uint64_t run(struct model *model, unsigned ms)
 {
     struct env *env = &model->fixture.env;
-    uint64_t done = 0, retry_ns;
+    uint64_t end_ns = env->now.ns + ms * NS_PER_MS, worked_us = 0, retry_ns;
 
-    model->requests = model->harmed = 0;
-    for (unsigned i = 0; i < ms; i++) {
-        env_set_now(env, (struct now){env->now.ns + NS_PER_MS, env->now.wall_ms + 1});
-        timers_run(env->timers, env->now);
-        if (model->latency_us > 0) {
-            serve_request(model);
+    memset(model->steps, 0, sizeof(model->steps));
+    while (env->now.ns < end_ns) {
+        unsigned i = 0;
+        while (i < model->streams_count && !throttle_permits(env, &model->streams[i], &retry_ns)) {
+            ck_assert_uint_gt(retry_ns, env->now.ns);
+            i++;
         }
-        if (model->works && throttle_permits(env, &model->stream, &retry_ns)) {
-            uint32_t units = throttle_step_units(env, STEP_UNITS_MAX);
-            throttle_begin(env, &model->stream);
-            throttle_end(&model->stream, units);
-            done += units;
+        if (i == model->streams_count) {
+            pass(model, 1000);
+            continue;
         }
+        take_step(model, &model->streams[i]);
+        model->steps[i]++;
+        worked_us += model->disk_us + model->loop_us;
     }
-    return done * 1000 / ms;
+    return worked_us / 10 / ms;
 }
 
-/* Measure the baseline, and begin to work. */
-static void model_start(struct model *model)
+static void expect_share(uint64_t percent, uint64_t expected)
 {
-    model_init(model);
-    (void)run(model, 3000);
-    model->works = true;
+    ck_assert_uint_ge(percent, expected - 1);
+    ck_assert_uint_le(percent, expected + 1);
 }
 
-static void expect_minimum(uint64_t rate)
+static void receive(struct model *model, bool has_clients)
 {
-    ck_assert_uint_ge(rate, MIN_RATE * 95 / 100);
-    ck_assert_uint_le(rate, MIN_RATE * 105 / 100);
+    throttle_on_message(
+        &model->fixture.env, PEER,
+        &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = has_clients});
 }
 
-static void receive(struct model *model, bool is_slow)
-{
-    throttle_on_message(&model->fixture.env, PEER,
-                        &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = is_slow});
-}
-
-TEST(work_without_clients_has_no_limit)
+TEST(work_has_no_limit_once_the_clients_have_left)
 {
     struct model model;
 
-    model_start(&model);
-    model.latency_us = 0;
+    model_init(&model, true /* has_clients */);
+    expect_share(run(&model, 1000), SHARE);
+    ck_assert_uint_eq(throttle_step_units(&model.fixture.env, 2000), THROTTLE_TURN_UNITS);
+    model.has_clients = false;
     (void)run(&model, 1000);
-    ck_assert_uint_eq(run(&model, 1000), STEP_UNITS_MAX * 1000);
-    ck_assert_uint_eq(throttle_rate(&model.fixture.env), 0);
+    expect_share(run(&model, 1000), 100);
+    ck_assert_uint_eq(throttle_step_units(&model.fixture.env, 2000), 2000);
     model_release(&model);
 }
 
-TEST(work_takes_most_of_the_spare_capacity_and_harms_few_requests)
+TEST(work_gets_its_share_whatever_a_step_costs)
 {
-    const unsigned harmed_one_in[] = {1, 20}; /* The second leaves the mean below its limit. */
+    static const uint64_t TIMES_US[] = {100, 1300, 20000};
+    static const uint32_t SHARES[] = {2, 30, 60};
 
-    for (size_t i = 0; i < ARRAY_COUNT(harmed_one_in); i++) {
+    for (unsigned i = 0; i < 27; i++) {
         struct model model;
-        model_start(&model);
-        model.spare_rate = 100000;
-        model.harmed_one_in = harmed_one_in[i];
-        (void)run(&model, 10000);
-        uint64_t rate = run(&model, 60000);
-        ck_assert_uint_gt(rate, 70000);
-        ck_assert_uint_lt(rate, 100000);
-        ck_assert_uint_lt(model.harmed, model.requests / 40);
+        model_init(&model, true /* has_clients */);
+        model.disk_us = TIMES_US[i % 3];
+        model.loop_us = TIMES_US[i / 3 % 3];
+        model.config.background_share_percent = SHARES[i / 9];
+        (void)run(&model, 3000);
+        expect_share(run(&model, 10000), SHARES[i / 9]);
         model_release(&model);
     }
 }
 
-TEST(no_latency_takes_the_guaranteed_share_away)
+TEST(all_streams_have_one_share_and_none_starves)
 {
     struct model model;
 
-    model_start(&model);
-    ck_assert_uint_gt(run(&model, 10000), 10 * MIN_RATE);
-    model.latency_us = 100000;
+    model_init(&model, true /* has_clients */);
+    model.streams_count = STREAMS_MAX;
+    expect_share(run(&model, 3000), SHARE);
+    ck_assert_uint_ge(model.steps[STREAMS_MAX - 1], model.steps[0] * 9 / 10);
+    model_release(&model);
+}
+
+TEST(small_steps_share_a_turn_and_their_time_counts_once)
+{
+    struct model model;
+    struct env *env = &model.fixture.env;
+    uint64_t retry_ns;
+    unsigned count = 0;
+
+    model_init(&model, true /* has_clients */);
     (void)run(&model, 1000);
-    expect_minimum(run(&model, 10000));
-    model_release(&model);
-}
-
-TEST(the_baseline_follows_a_load_that_changes_during_the_work)
-{
-    struct model model;
-
-    model_start(&model);
-    model.latency_us = 5000; /* The work is not the cause. */
-    expect_minimum(run(&model, 10000));
-    (void)run(&model, 600000); /* Two probes. */
-    ck_assert_uint_gt(run(&model, 1000), 10 * MIN_RATE);
-    model.latency_us = 100; /* Even ten times this is below the earlier baseline. */
-    (void)run(&model, 10000);
-    model.spare_rate = 20000;
-    (void)run(&model, 1000);
-    ck_assert_uint_lt(run(&model, 10000), 20000);
-    model_release(&model);
-}
-
-/* Begin to work on a saturated node, whose clients wait for each reply. */
-static void model_start_saturated(struct model *model)
-{
-    model_init(model);
-    model->latency_us = 10000;
-    model->capacity = 200000;
-    (void)run(model, 3000);
-    model->works = true;
-}
-
-TEST(saturated_clients_keep_four_fifths_of_their_rate)
-{
-    struct model model;
-
-    model_start_saturated(&model);
-    (void)run(&model, 10000);
-    uint64_t rate = run(&model, 30000);
-    ck_assert_uint_lt(rate, model.capacity / 5);
-    ck_assert_uint_gt(rate, model.capacity / 10);
-    model_release(&model);
-}
-
-TEST(the_compactions_that_work_causes_do_not_raise_the_baseline)
-{
-    struct model model;
-
-    model_start_saturated(&model);
-    for (unsigned i = 0; i < 3; i++) {
-        (void)run(&model, 5000);
-        model.latency_us *= 4;
-        (void)run(&model, 10000);
-        model.latency_us /= 4;
+    pass(&model, 10000);
+    throttle_end(&model.streams[0], THROTTLE_TURN_UNITS / 4);
+    for (; throttle_permits(env, &model.streams[0], &retry_ns); count++) {
+        throttle_begin(env, &model.streams[0]);
     }
-    (void)run(&model, 5000);
-    ck_assert_uint_lt(run(&model, 5000), model.capacity / 5);
-    model_release(&model);
-}
-
-/* Expect that work uses a good part of 100,000 spare units per second, and slows fewer windows
- * than the stalls do. */
-static void expect_spare_rate(struct model *model)
-{
-    model->spare_rate = 100000;
-    uint64_t rate = run(model, 60000);
-    ck_assert_uint_gt(rate, 50000);
-    ck_assert_uint_lt(rate, 100000);
-    ck_assert_uint_lt(model->harmed, model->requests / model->stalls_one_in);
-}
-
-TEST(stalls_that_also_occur_without_work_do_not_slow_it)
-{
-    struct model model;
-
-    model_init(&model);
-    model.stalls_one_in = 10;
-    (void)run(&model, 30000);
-    model.works = true;
-    expect_spare_rate(&model);
-    model_release(&model);
-}
-
-TEST(stalls_that_begin_during_the_work_slow_it_only_for_minutes)
-{
-    struct model model;
-
-    model_start(&model);
-    model.stalls_one_in = 10;
-    model.spare_rate = 100000;
-    ck_assert_uint_lt(run(&model, 30000), 30000);
-    (void)run(&model, 900000);
-    expect_spare_rate(&model);
-    model_release(&model);
-}
-
-TEST(long_work_does_not_get_used_to_the_delay_that_it_causes)
-{
-    struct model model;
-
-    model_start(&model);
-    model.spare_rate = 20000;
-    (void)run(&model, 900000);
-    ck_assert_uint_lt(run(&model, 60000), 20000);
-    ck_assert_uint_lt(model.harmed, model.requests / 8);
-    model_release(&model);
-}
-
-TEST(a_small_change_in_a_few_requests_does_not_slow_the_work)
-{
-    struct model model;
-
-    model_start(&model);
-    model.latency_us = 0;
-    for (unsigned i = 0; i < 300; i++) { /* Too few to measure a new baseline during a probe. */
-        env_note_request(&model.fixture.env);
-        throttle_on_latency(&model.fixture.env, 1800);
-        (void)run(&model, THROTTLE_WINDOW_MS);
+    ck_assert_uint_eq(count, 4);
+    uint64_t began_ns = env->now.ns, before_us = env->stats.background_work_us;
+    for (unsigned i = 0; i < count; i++) {
+        pass(&model, 100);
+        throttle_charge(env, began_ns);
+        pass(&model, 100);
     }
-    ck_assert_uint_gt(throttle_rate(&model.fixture.env), 10 * MIN_RATE);
+    ck_assert_uint_eq(env->stats.background_work_us - before_us, 800);
     model_release(&model);
 }
 
-TEST(a_rate_that_is_not_used_does_not_grow)
+TEST(a_disk_that_has_hung_for_an_hour_does_not_stop_the_work_for_hours)
 {
     struct model model;
 
-    model_start(&model);
-    model.works = false;
-    for (unsigned i = 0; i < 50; i++) {
-        throttle_begin(&model.fixture.env, &model.stream);
-        (void)run(&model, 100);
-    }
-    ck_assert_uint_eq(throttle_rate(&model.fixture.env), MIN_RATE);
+    model_init(&model, true /* has_clients */);
+    model.disk_us = 3600 * NS_PER_SECOND / NS_PER_US;
+    take_step(&model, &model.streams[0]);
+    model.disk_us = 400;
+    (void)run(&model, 2000);
+    expect_share(run(&model, 1000), SHARE);
     model_release(&model);
 }
 
@@ -287,63 +184,50 @@ TEST(a_node_without_clients_yields_to_those_of_a_member)
 {
     struct model model;
 
-    model_init(&model);
-    model.latency_us = 0;
-    model.works = true;
-    (void)run(&model, 2500);
-    ck_assert_uint_eq(model.fixture.sent_count, 3); /* One announcement per second. */
-    receive(&model, true /* is_slow */);
-    (void)run(&model, 5000);
-    uint64_t rate = throttle_rate(&model.fixture.env);
-    ck_assert_uint_gt(rate, 4 * MIN_RATE);
-    receive(&model, true /* is_slow */);
-    receive(&model, true /* is_slow */);
-    ck_assert_uint_eq(throttle_rate(&model.fixture.env), rate / 2);
+    model_init(&model, false /* has_clients */);
+    expect_share(run(&model, 1000), 100);
+    receive(&model, true /* has_clients */);
+    ck_assert(throttle_delays_clients(&model.fixture.env));
+    expect_share(run(&model, 3000), SHARE);
+    expect_share(run(&model, 1000), 100);
+    ck_assert(!throttle_delays_clients(&model.fixture.env));
     model_release(&model);
 }
 
-TEST(slow_clients_are_reported_only_to_members_that_work)
+TEST(a_node_answers_a_working_member_only_while_it_has_clients)
 {
     struct model model;
 
-    model_init(&model);
-    (void)run(&model, 3000);
-    receive(&model, false /* is_slow */);
-    (void)run(&model, 500);
+    model_init(&model, false /* has_clients */);
+    model.fixture.env.members[PEER].live = true;
+    throttle_on_small_request(&model.fixture.env);
+    receive(&model, true /* has_clients */);
     ck_assert_uint_eq(model.fixture.sent_count, 0);
-    model.latency_us *= 3;
-    (void)run(&model, 500);
-    ck_assert_uint_eq(model.fixture.sent_count, 500 / THROTTLE_WINDOW_MS);
+    receive(&model, false /* has_clients */);
+    ck_assert_uint_eq(model.fixture.sent_count, 1);
     ck_assert(model.fixture.sent->throttle.is_slow);
-    (void)run(&model, 3000);
-    model.fixture.sent_count = 0;
-    model.latency_us *= 3;
-    (void)run(&model, 500);
-    ck_assert_uint_eq(model.fixture.sent_count, 0);
+    pass(&model, 1000000);
+    receive(&model, false /* has_clients */);
+    ck_assert_uint_eq(model.fixture.sent_count, 1);
     model_release(&model);
 }
 
-TEST(a_write_stall_lowers_the_rate)
+TEST(a_write_stall_leaves_ten_turns_per_second)
 {
     struct model model;
 
-    model_start(&model);
-    (void)run(&model, 5000);
+    model_init(&model, true /* has_clients */);
+    (void)run(&model, 1000);
     write_stall_set(&model.fixture.env, WRITE_STALL_DELAYED);
     (void)run(&model, 1000);
-    expect_minimum(run(&model, 5000));
+    ck_assert_uint_eq(model.steps[0], 10);
     model_release(&model);
 }
 
-UNIT_MAIN(work_without_clients_has_no_limit,
-          work_takes_most_of_the_spare_capacity_and_harms_few_requests,
-          no_latency_takes_the_guaranteed_share_away,
-          the_baseline_follows_a_load_that_changes_during_the_work,
-          saturated_clients_keep_four_fifths_of_their_rate,
-          the_compactions_that_work_causes_do_not_raise_the_baseline,
-          stalls_that_also_occur_without_work_do_not_slow_it,
-          stalls_that_begin_during_the_work_slow_it_only_for_minutes,
-          long_work_does_not_get_used_to_the_delay_that_it_causes,
-          a_small_change_in_a_few_requests_does_not_slow_the_work,
-          a_rate_that_is_not_used_does_not_grow, a_node_without_clients_yields_to_those_of_a_member,
-          slow_clients_are_reported_only_to_members_that_work, a_write_stall_lowers_the_rate)
+UNIT_MAIN(work_has_no_limit_once_the_clients_have_left, work_gets_its_share_whatever_a_step_costs,
+          all_streams_have_one_share_and_none_starves,
+          small_steps_share_a_turn_and_their_time_counts_once,
+          a_disk_that_has_hung_for_an_hour_does_not_stop_the_work_for_hours,
+          a_node_without_clients_yields_to_those_of_a_member,
+          a_node_answers_a_working_member_only_while_it_has_clients,
+          a_write_stall_leaves_ten_turns_per_second)

@@ -157,31 +157,27 @@ TEST(a_batch_grows_by_the_entries_that_writes_have_added)
     txn_cluster_free(cluster);
 }
 
-/* Let time pass with slow clients, which set `writes_per_ms` keys with a short TTL. Return the
+/* Let time pass with clients, which set `writes_per_ms` keys with a short TTL. Return the
  * number of keys that have expired meanwhile. */
-static unsigned run_slow_clients(struct txn_cluster *cluster, unsigned ms, unsigned writes_per_ms)
+static unsigned run_clients(struct txn_cluster *cluster, unsigned ms, unsigned writes_per_ms)
 {
     struct quorum *quorum = cluster->nodes[A].quorum;
     unsigned before = cluster->expired_count;
 
     for (unsigned i = 0; i < ms; i++) {
         env_note_request(&quorum->env);
-        quorum_observe_latency(quorum, 100000);
+        quorum_note_small_request(quorum);
         set_keys(cluster, i * writes_per_ms, (i + 1) * writes_per_ms, 10);
         txn_cluster_run(cluster, 1);
     }
     return cluster->expired_count - before;
 }
 
-static struct txn_cluster *cluster_with_fast_clients(uint8_t count)
+static struct txn_cluster *cluster_with_small_share(uint8_t count)
 {
     struct txn_cluster *cluster = cluster_of(count);
 
-    cluster->config.background_min_rate = 100 * THROTTLE_LOOKUP_UNITS;
-    for (unsigned i = 0; i < 200; i++) {
-        quorum_observe_latency(cluster->nodes[A].quorum, 100);
-        txn_cluster_run(cluster, 10);
-    }
+    cluster->config.background_share_percent = 1;
     return cluster;
 }
 
@@ -189,36 +185,36 @@ static struct txn_cluster *cluster_with_fast_clients(uint8_t count)
  */
 enum { BEGIN_MS = 100 + 250 };
 
-TEST(mass_expiry_does_not_wait_for_slow_clients)
+TEST(mass_expiry_does_not_wait_for_clients)
 {
     enum { KEYS = 4000, KEYS_PER_MS = 100 };
-    struct txn_cluster *cluster = cluster_with_fast_clients(1);
+    struct txn_cluster *cluster = cluster_with_small_share(1);
 
     set_keys(cluster, 0, KEYS, 500);
-    ck_assert_uint_eq(run_slow_clients(cluster, 500 + BEGIN_MS + KEYS / KEYS_PER_MS, 0), KEYS);
+    ck_assert_uint_eq(run_clients(cluster, 500 + BEGIN_MS + KEYS / KEYS_PER_MS, 0), KEYS);
     txn_cluster_free(cluster);
 }
 
 TEST(mass_expiry_yields_while_the_store_stalls_writes)
 {
-    enum { KEYS = 2000 };
-    struct txn_cluster *cluster = cluster_with_fast_clients(1);
+    enum { KEYS = 4000 };
+    struct txn_cluster *cluster = cluster_with_small_share(1);
     struct env *env = &cluster->nodes[A].quorum->env;
 
     set_keys(cluster, 0, KEYS, 500);
     write_stall_set(env, WRITE_STALL_DELAYED);
-    ck_assert_uint_lt(run_slow_clients(cluster, 2000, 0), KEYS / 4);
-    ck_assert_uint_ge(run_slow_clients(cluster, 2000, 0), 100);
+    ck_assert_uint_lt(run_clients(cluster, 2000, 0), KEYS / 4);
+    ck_assert_uint_ge(run_clients(cluster, 2000, 0), 100);
     write_stall_set(env, WRITE_STALL_NONE);
-    (void)run_slow_clients(cluster, BEGIN_MS, 0);
+    (void)run_clients(cluster, BEGIN_MS, 0);
     ck_assert_uint_eq(cluster->expired_count, KEYS);
     txn_cluster_free(cluster);
 }
 
-TEST(a_backlog_of_tombstones_yields_to_slow_clients_and_does_not_delay_expiry)
+TEST(a_backlog_of_tombstones_yields_to_clients_and_does_not_delay_expiry)
 {
     enum { KEYS = 2000 };
-    struct txn_cluster *cluster = cluster_with_fast_clients(1);
+    struct txn_cluster *cluster = cluster_with_small_share(1);
     struct quorum *quorum = cluster->nodes[A].quorum;
     uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 1, 0));
 
@@ -228,7 +224,7 @@ TEST(a_backlog_of_tombstones_yields_to_slow_clients_and_does_not_delay_expiry)
     }
     ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, KEYS), KEYS);
     set_keys(cluster, 0, 500, 1000);
-    ck_assert_uint_eq(run_slow_clients(cluster, 1000 + BEGIN_MS + 50, 0), 500);
+    ck_assert_uint_eq(run_clients(cluster, 1000 + BEGIN_MS + 50, 0), 500);
     ck_assert_uint_gt(cluster->nodes[A].due_count, KEYS / 4);
     txn_cluster_run(cluster, 15000);
     ck_assert_uint_eq(cluster->nodes[A].due_count, 0);
@@ -249,20 +245,20 @@ static void set_counters(struct txn_cluster *cluster, unsigned count, int64_t tt
 TEST(counters_expire_as_fast_as_their_deletes_end_with_a_replica_down)
 {
     enum { KEYS = 1500, KEYS_PER_MS = 50 };
-    struct txn_cluster *cluster = cluster_with_fast_clients(3);
+    struct txn_cluster *cluster = cluster_with_small_share(3);
 
     cluster->config.requests_max = 100000; /* The default. */
     txn_cluster_kill(cluster, C, true /* noticed */);
     set_counters(cluster, KEYS, 1000);
-    ck_assert_uint_eq(run_slow_clients(cluster, 1000 + BEGIN_MS + KEYS / KEYS_PER_MS, 0), KEYS);
+    ck_assert_uint_eq(run_clients(cluster, 1000 + BEGIN_MS + KEYS / KEYS_PER_MS, 0), KEYS);
     txn_cluster_free(cluster);
 }
 
-TEST(expiry_keeps_up_with_the_writes_of_slow_clients)
+TEST(expiry_keeps_up_with_the_writes_of_clients)
 {
-    struct txn_cluster *cluster = cluster_with_fast_clients(1);
+    struct txn_cluster *cluster = cluster_with_small_share(1);
 
-    ck_assert_uint_gt(run_slow_clients(cluster, 4000, 1), 2500);
+    ck_assert_uint_gt(run_clients(cluster, 4000, 1), 2500);
     ck_assert_uint_lt(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 300);
     txn_cluster_free(cluster);
 }
@@ -438,12 +434,11 @@ UNIT_MAIN(an_expired_key_costs_a_bounded_number_of_reads,
           the_index_has_one_entry_for_each_key_with_a_ttl,
           a_key_expires_although_the_cursor_had_passed_its_time,
           a_batch_grows_by_the_entries_that_writes_have_added,
-          mass_expiry_does_not_wait_for_slow_clients,
-          mass_expiry_yields_while_the_store_stalls_writes,
-          a_backlog_of_tombstones_yields_to_slow_clients_and_does_not_delay_expiry,
+          mass_expiry_does_not_wait_for_clients, mass_expiry_yields_while_the_store_stalls_writes,
+          a_backlog_of_tombstones_yields_to_clients_and_does_not_delay_expiry,
           counters_expire_as_fast_as_their_deletes_end_with_a_replica_down,
           deletes_that_do_not_end_leave_room_for_clients,
-          expiry_keeps_up_with_the_writes_of_slow_clients,
+          expiry_keeps_up_with_the_writes_of_clients,
           a_write_that_keeps_the_ttl_does_not_write_the_index, the_scrub_restores_a_lost_entry,
           a_command_on_an_expired_key_is_repeated_until_it_succeeds,
           a_backlog_of_tombstones_is_read_once_when_all_replicas_have_them,

@@ -349,13 +349,14 @@ TEST(recovery_ends_although_every_round_is_slow)
 /* -- Large commits. */
 
 /* Each message takes 50 ms, so the commit takes many times its timeout. After the first part,
- * another member reports slow clients. */
+ * another member reports clients. Later, a member is distant for one part. */
 TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
 {
     enum { PAGES = 40, SIZE = 64 * 1024, WINDOW_PAGES = 15 };
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
     struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, PAGES);
     const struct bytes value = {arena_alloc_zero(&cluster->arena, SIZE), SIZE};
+    unsigned large_count = 0;
     size_t sent_size = 0;
 
     for (unsigned i = 0; i < PAGES; i++) {
@@ -384,12 +385,15 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
                 &cluster->nodes[A].quorum->env, B,
                 &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = true});
         } else {
-            ck_assert_uint_le(size, 3 * SIZE);
+            large_count += size > 3 * SIZE;
         }
+        uint64_t *ping_us = cluster->nodes[A].quorum->env.members[C].best_ping_us;
+        ping_us[0] = ping_us[1] = round == 2 || round == 3 ? 50000 : 100;
         sent_size += size;
         txn_cluster_deliver_parked(cluster);
     }
     ck_assert(outcome->ok);
+    ck_assert_uint_eq(large_count, 1);
     ck_assert_uint_eq(sent_size / SIZE, PAGES); /* Each value is sent once. */
     txn_cluster_free(cluster);
 }

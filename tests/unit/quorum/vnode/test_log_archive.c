@@ -2,7 +2,6 @@
  * disk, at a cost that follows the writes that it has missed. */
 #include "base/hash.h"
 #include "base/time_units.h"
-#include "quorum/env/throttle.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
 #include "quorum/vnode/log_archive.h"
@@ -298,7 +297,8 @@ TEST(a_long_catch_up_yields_to_clients)
     start(&cluster, 3, 1, OPTIONS_AUTO);
     stop(&cluster, ABSENT);
     write_keys(&cluster, "k", MISSED, MISSED, 1);
-    cluster.options->background_min_rate = RATE * THROTTLE_LOOKUP_UNITS;
+    cluster.options->background_share_percent = 2;
+    cluster.hosts[ABSENT].read_ns = NS_PER_MS;
     cluster_start(&cluster, ABSENT);
     cluster_run(&cluster, 500 * NS_PER_MS);
     for (unsigned ms = 0; ms < 3500; ms += 5) {
