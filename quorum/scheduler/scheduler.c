@@ -562,7 +562,13 @@ static void on_turn(void *context, struct timer *timer)
     /* Jobs are routed first, so that they join the batches that are about to run. */
     for (unsigned step = 0; step < STEPS_PER_TURN && yields < YIELDS_PER_TURN; step++) {
         if (!list_empty(&scheduler->incoming)) {
-            route(scheduler, CONTAINER_OF(scheduler->incoming.next, struct txn_job, link));
+            struct txn_job *job = CONTAINER_OF(scheduler->incoming.next, struct txn_job, link);
+            bool has_many_keys = txn_is_bulk(txn_cost(job->keys_count, 0));
+            route(scheduler, job);
+            /* Its keys have just been parsed and queued, and its attempt visits them all again. */
+            if (has_many_keys) {
+                break;
+            }
         } else if (!txn_batches_run_next(&scheduler->batches, &yields)) {
             break;
         }
