@@ -137,8 +137,7 @@ static void on_pages_deleted(void *context, uint64_t token, const struct txn_com
 static void delete_pages(struct page_reclaim *reclaim)
 {
     struct arena *arena = &reclaim->arena;
-    struct txn_access *accesses =
-        ARENA_ARRAY(&reclaim->all->env->step, struct txn_access, reclaim->pages_count + 1);
+    struct txn_access *accesses = ARENA_ARRAY(arena, struct txn_access, reclaim->pages_count + 1);
     uint32_t count = 0;
 
     ASSERT(reclaim->pages_count > 0);
@@ -157,7 +156,7 @@ static void delete_pages(struct page_reclaim *reclaim)
                                 .writes = true,
                                 .role = TXN_ROLE_DIRECT};
     }
-    txn_commit(reclaim->all->protocol, accesses, count, deadline_ns(reclaim),
+    txn_commit(reclaim->all->protocol, txn_accesses_of(accesses, count), deadline_ns(reclaim),
                (struct txn_commit_waiter){.on_done = on_pages_deleted, .context = reclaim});
 }
 
@@ -283,7 +282,8 @@ static void commit_end(struct page_reclaim *reclaim, uint32_t count)
 
     ASSERT(reclaim->descriptor.live);
     ASSERT(count <= ARRAY_COUNT(accesses));
-    txn_commit(reclaim->all->protocol, accesses, count, deadline_ns(reclaim),
+    struct txn_access *kept = arena_copy(&reclaim->arena, accesses, sizeof(accesses));
+    txn_commit(reclaim->all->protocol, txn_accesses_of(kept, count), deadline_ns(reclaim),
                (struct txn_commit_waiter){.on_done = on_descriptor_deleted, .context = reclaim});
 }
 

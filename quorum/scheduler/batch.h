@@ -4,7 +4,8 @@
  * The jobs of a batch run in arrival order and commit as one transaction, so a hot key costs one
  * durable round per batch instead of per job. A batch keeps its place in the queue across
  * conflicts. After each conflict it gives up the jobs whose keys are busy at another node. A batch
- * that is slow, or has conflicted twice, also reserves all its keys and backs off.
+ * that is slow, or has conflicted twice, also reserves all its keys and backs off. The time for
+ * which a job waits for a large transaction does not count toward its deadline.
  *
  *     queued -> ready -> attempt -> finished
  *                 ^         |
@@ -38,10 +39,13 @@ struct txn_batches {
     struct txn_reservations *reservations;
     struct txn_batch_hooks hooks;
     struct txn_queue queue;
-    struct list all;     /* Oldest first. */
-    struct list ready;   /* Batches that can make progress. */
-    struct list yielded; /* Batches that wait for a later turn of the event loop. */
-    struct list blocked; /* Batches that wait for another node's reservation to end. */
+    struct list all;             /* Oldest first. */
+    struct list ready;           /* Batches that can make progress. */
+    struct list yielded;         /* Batches that wait for a later turn of the event loop. */
+    struct list blocked;         /* Batches that wait for another node's reservation to end. */
+    struct list awaiting_others; /* Batches whose program waits for the end of another one. */
+    struct timer extension; /* Gives time back to the jobs that wait for a large transaction. */
+    uint64_t extended_ns;   /* When that timer was set. */
 };
 
 /* Initialize the module. The caller has set the fields from `env` to `hooks`. */

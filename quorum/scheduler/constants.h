@@ -49,6 +49,8 @@ enum {
     RESERVATION_PATIENCE_MS = 250,
     /* Each plain write searches all reservations, so further ones are ignored. */
     RESERVATIONS_MAX = 256,
+    /* The jobs behind a large transaction get their time back so often in each txn-max-time-ms. */
+    EXTENSIONS_PER_TIME_LIMIT = 8,
     /* A single key or field that expires needs only a second attempt. */
     LEAD_AFTER_EXPIRIES = 2,
     /* Expiry times and clocks are rounded to milliseconds. */

@@ -72,6 +72,7 @@ static void begin_load(struct txn_executor *executor)
 {
     if (executor->loads_in_flight++ == 0) {
         stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
+        executor->loading_since_ns = executor->env->now.ns;
     }
 }
 
@@ -94,6 +95,8 @@ static void supply(struct txn_executor *executor, uint32_t index,
                                ? claim_memory(executor, result->record.value.size)
                                : result->outcome;
     if (outcome == OUTCOME_DONE) {
+        executor->loads_ns += executor->env->now.ns - executor->loading_since_ns;
+        executor->loading_since_ns = executor->env->now.ns;
         if (!is_range) {
             txn_view_supply(executor->view, &result->record);
             txn_view_set_certainty(executor->view, index, certainty);
@@ -168,17 +171,17 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     executor->loads_budget--;
     begin_load(executor);
     if (entry->loaded) {
-        txn_read_range(executor->protocol, entry->base.key, entry->range, wants_latest,
+        txn_read_range(executor->protocol, entry->key, entry->details->range, wants_latest,
                        deadline_ns(executor, 0),
                        (struct txn_read_waiter){on_read, executor, index});
         return;
     }
     if (entry->is_lookup) {
-        look_up(executor, index, entry->base.key);
+        look_up(executor, index, entry->key);
         return;
     }
     (wants_latest ? txn_read_latest : txn_read)(
-        executor->protocol, entry->base.key, deadline_ns(executor, 0),
+        executor->protocol, entry->key, deadline_ns(executor, 0),
         (struct txn_read_waiter){.on_read = on_read, .context = executor, .token = index});
 }
 
@@ -231,24 +234,26 @@ static bool is_loading(const struct txn_executor *executor)
 
 /* -- Waiting. */
 
-/* Return true if the job's deadline has passed. A program that scans cannot declare its keys, so it
- * gets their allowance as it uses them. */
+/* Give a job the allowance of the undeclared keys in the view, or the time that the records have
+ * taken to arrive if that is more. A script loads its keys one after another, and a large value may
+ * cross a thin link. The attempts of a job do not add up their allowances, so its time is bounded.
+ */
+static void allow_for_loads(const struct txn_executor *executor, struct txn_job *job)
+{
+    uint64_t count = txn_view_count(executor->view) - executor->declared;
+    uint64_t allowed_ns = MAX(count * ALLOWANCE_PER_KEY_NS, executor->loads_ns);
+
+    if (allowed_ns > job->allowed_ns) {
+        txn_job_set_deadline(job, executor->env, job->deadline_ns + (allowed_ns - job->allowed_ns));
+        job->allowed_ns = allowed_ns;
+    }
+}
+
+/* Return true if the job's deadline has passed. */
 static bool is_late(const struct txn_executor *executor, struct txn_job *job)
 {
-    if (job->deadline_ns <= executor->env->now.ns) {
-        return true;
-    }
-    if (job->has_waited) {
-        uint32_t count;
-        (void)txn_view_used(executor->view, &count);
-        if (count > job->keys_count + job->allowed_keys) {
-            uint32_t more = count - job->keys_count - job->allowed_keys;
-            job->allowed_keys += more;
-            txn_job_set_deadline(job, executor->env,
-                                 job->deadline_ns + (uint64_t)more * ALLOWANCE_PER_KEY_NS);
-        }
-    }
-    return false;
+    allow_for_loads(executor, job);
+    return job->deadline_ns <= executor->env->now.ns;
 }
 
 static enum outcome on_wait(void *context, enum txn_wait_event event)
@@ -259,6 +264,10 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
     if (event == TXN_WAIT_CONTINUE) {
         return is_late(executor, job) ? OUTCOME_TIME_LIMIT : OUTCOME_DONE;
     }
+    if (event == TXN_WAIT_FOR_OTHERS) {
+        executor->awaits_others = true;
+        return OUTCOME_DONE;
+    }
     if (event == TXN_WAIT_END) {
         end_load(executor, 0 /* disk_us */);
         return OUTCOME_DONE;
@@ -267,7 +276,6 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
     if (job->route == TXN_ROUTE_BACK) {
         return OUTCOME_BUSY;
     }
-    job->has_waited = true;
     begin_load(executor);
     return OUTCOME_DONE;
 }
@@ -292,18 +300,20 @@ static void note_likely_key(const struct txn_executor *executor, struct txn_job 
 
     if ((is_stale || (index >= executor->declared && entry->read)) &&
         job->likely_keys.size < LIKELY_SIZE_MAX) {
-        buf_put_varint(&job->likely_keys, entry->base.key.size);
-        buf_put_bytes(&job->likely_keys, entry->base.key);
-        buf_put_varint(&job->likely_keys, entry->base.value.size);
+        buf_put_varint(&job->likely_keys, entry->key.size);
+        buf_put_bytes(&job->likely_keys, entry->key);
+        buf_put_varint(&job->likely_keys, entry->base->value.size);
         buf_put_u8(&job->likely_keys, is_stale);
     }
 }
 
-/* End the current program's time. That of a script does not count for the jobs that have none. */
-static void end_program_time(struct txn_executor *executor)
+/* End the current program. The time of a script does not count for the jobs that have none. */
+static void end_program(struct txn_executor *executor)
 {
     struct env *env = executor->env;
 
+    executor->awaits_others = false;
+    executor->hooks.on_program_end(executor->hooks.context);
     if (executor->preempted_ns == 0) {
         return;
     }
@@ -322,7 +332,7 @@ static void evict_job(struct txn_executor *executor)
     struct txn_job *job = current_job(executor);
 
     ASSERT(job->state == TXN_JOB_RUNNING);
-    end_program_time(executor);
+    end_program(executor);
     txn_view_rollback(executor->view, executor->job_start, false /* keep_reads */);
     next_job(executor);
     list_remove(&job->link);
@@ -391,7 +401,7 @@ static uint16_t failed_partition(const struct txn_executor *executor)
     for (uint32_t i = 0; i < count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(executor->view, used[i]);
         if (entry->failure != OUTCOME_DONE) {
-            return partition_of_key(executor->env, entry->base.key);
+            return partition_of_key(executor->env, entry->key);
         }
     }
     return 0;
@@ -467,8 +477,12 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
     if (must_return(job)) {
         return false;
     }
+    /* A job that has turned out to be large would lose its work and its reservation by a move. */
+    if (job->hops == 0 && txn_is_bulk(txn_cost(count, 0))) {
+        txn_job_pin(job);
+    }
     for (uint32_t i = 0; i < count; i++) {
-        struct bytes key = txn_view_entry(executor->view, used[i])->base.key;
+        struct bytes key = txn_view_entry(executor->view, used[i])->key;
         if (used[i] >= executor->declared &&
             !executor->hooks.may_use(executor->hooks.context, job, key)) {
             stays = false;
@@ -567,7 +581,7 @@ static bool execute(struct txn_executor *executor)
         note_yield(executor, job);
         return false;
     }
-    end_program_time(executor);
+    end_program(executor);
     record_result(executor, job, execution);
     if (program->outcome == OUTCOME_SLOW_QUORUM) {
         fail_job(executor, program->outcome, program->partition);
@@ -608,16 +622,22 @@ static bool commits_id(const struct txn_job *job)
     return job->id.size > 0 && (txn_job_is_in_doubt(job) || txn_job_has_written(job));
 }
 
-/* Append the ids of the jobs to the `count` accesses of the keys, and return the new count. */
-static uint32_t add_ids(struct txn_executor *executor, struct txn_access *accesses, uint32_t count)
+/* Make the accesses for the ids of the jobs, and return their number. */
+static uint32_t add_ids(struct txn_executor *executor)
 {
+    uint32_t capacity = 0, count = 0;
+
+    LIST_FOR (item, executor->jobs) {
+        capacity += CONTAINER_OF(item, struct txn_job, link)->id.size > 0;
+    }
+    executor->ids = ARENA_ARRAY(txn_view_arena(executor->view), struct txn_access, capacity);
     LIST_FOR (item, executor->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
         if (txn_job_is_in_doubt(job)) {
             job->times.sent = hlc_next(executor->env, 0);
         }
         if (commits_id(job)) {
-            accesses[count++] = (struct txn_access){
+            executor->ids[count++] = (struct txn_access){
                 .read.key = job->id,
                 .blind = true,
                 .writes = true,
@@ -656,8 +676,7 @@ static void note_stale_keys(struct txn_executor *executor, const struct txn_comm
     for (uint32_t i = 0; i < result->stale_count; i++) {
         if (result->stale[i] < executor->accessed_count) { /* The others are ids. */
             uint32_t index = executor->accessed[result->stale[i]];
-            stale[executor->stale_count++] =
-                hash_xxh3(txn_view_entry(executor->view, index)->base.key);
+            stale[executor->stale_count++] = hash_xxh3(txn_view_entry(executor->view, index)->key);
             note_likely_key(executor, first, index, true /* is_stale */);
         }
     }
@@ -674,6 +693,11 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     ASSERT(executor->phase == TXN_EXECUTOR_COMMITTING);
     if (result->outcome == OUTCOME_CONFLICT && !list_empty(executor->jobs)) {
         note_stale_keys(executor, result);
+    }
+    if (result->outcome != OUTCOME_DONE) { /* The earlier jobs have waited for the later ones. */
+        LIST_FOR (item, executor->jobs) {
+            allow_for_loads(executor, CONTAINER_OF(item, struct txn_job, link));
+        }
     }
     if (result->refusals != NULL) {
         note_refusals(executor, result);
@@ -705,25 +729,28 @@ static bool may_propose(void *context)
     return true;
 }
 
-static struct txn_access access_of(const struct txn_view_entry *entry, int64_t now_ms)
+/* Set the fields of `access` that depend on the entry. */
+static void describe_entry(const struct txn_view_entry *entry, int64_t now_ms,
+                           struct txn_access *access)
 {
-    int64_t first_ms = page_head_ttls(entry->base.type, entry->base.value).first_ms;
+    const struct txn_view_details *details = txn_view_details(entry);
+    int64_t first_ms = page_head_ttls(entry->base->type, entry->base->value).first_ms;
 
     ASSERT(entry->read || entry->written);
     ASSERT(!entry->read || entry->loaded);
-    return (struct txn_access){
-        .read = entry->base,
-        .blind = !entry->read,
-        .writes = entry->written,
-        .has_expired_fields = first_ms != 0 && first_ms <= now_ms,
-        .stale_ms = entry->read ? entry->stale_ms : 0,
-        .stored_size = MAX((uint32_t)entry->base.value.size, entry->expected_size),
-        .write = {.live = entry->live,
-                  .type = entry->value.type,
-                  .keeps_value = entry->value.omitted_size > 0,
-                  .value = entry->value.bytes,
-                  .expiry_ms = entry->value.expiry_ms},
-    };
+    access->read = *entry->base;
+    access->read.key = entry->key;
+    access->read.collected_ms = entry->collected_ms;
+    access->blind = !entry->read;
+    access->writes = entry->written;
+    access->has_expired_fields = first_ms != 0 && first_ms <= now_ms;
+    access->stale_ms = entry->read ? details->stale_ms : 0;
+    access->stored_size = MAX((uint32_t)entry->base->value.size, details->expected_size);
+    access->write = (struct txn_write){.live = entry->live,
+                                       .type = entry->value->type,
+                                       .keeps_value = entry->value->omitted_size > 0,
+                                       .value = entry->value->bytes,
+                                       .expiry_ms = entry->value->expiry_ms};
 }
 
 /* Rule 8 of model/collection_model.py: the pages of a new collection need no locks. */
@@ -732,7 +759,9 @@ static enum txn_role role_of(const struct txn_executor *executor, const struct t
     struct collection_id id;
     uint64_t number;
 
-    if (!access->blind || !page_key_parse(access->read.key, &id, &number)) {
+    /* Direct writes cost one more round, which pays only for a value of several pages. */
+    if (executor->written_size < executor->env->config->large_value_bytes || !access->blind ||
+        !page_key_parse(access->read.key, &id, &number)) {
         return TXN_ROLE_ORDINARY;
     }
     const struct txn_view_entry *descriptor =
@@ -743,12 +772,29 @@ static enum txn_role role_of(const struct txn_executor *executor, const struct t
     return number == PAGE_DESCRIPTOR ? TXN_ROLE_GUARD : TXN_ROLE_DIRECT;
 }
 
+static const struct txn_access *access_at(void *context, uint32_t index)
+{
+    struct txn_executor *executor = context;
+    struct txn_access *access = &executor->access;
+
+    if (index >= executor->accessed_count) {
+        return &executor->ids[index - executor->accessed_count];
+    }
+    if (index != executor->access_index) {
+        describe_entry(txn_view_entry(executor->view, executor->accessed[index]),
+                       txn_view_now_ms(executor->view), access);
+        access->role = role_of(executor, access);
+        executor->access_index = index;
+    }
+    return access;
+}
+
 /* End an attempt that has read two versions of one key, as if the voters had found it stale. The
  * failed program may need any key of the view, so a reservation has to cover them all. */
 static void end_as_conflict(struct txn_executor *executor)
 {
     uint32_t index = executor->changed - 1;
-    struct bytes key = txn_view_entry(executor->view, index)->base.key;
+    struct bytes key = txn_view_entry(executor->view, index)->key;
 
     executor->accessed_count = txn_view_count(executor->view);
     executor->accessed =
@@ -769,12 +815,6 @@ static void commit(struct txn_executor *executor)
 {
     uint32_t entries_count = txn_view_count(executor->view), count = 0;
     uint64_t written_size = 0;
-    size_t capacity = entries_count;
-
-    LIST_FOR (item, executor->jobs) {
-        capacity += CONTAINER_OF(item, struct txn_job, link)->id.size > 0;
-    }
-    struct txn_access *accesses = ARENA_ARRAY(&executor->env->step, struct txn_access, capacity);
 
     ASSERT(executor->cursor == executor->jobs);
     ASSERT(!is_loading(executor));
@@ -782,19 +822,15 @@ static void commit(struct txn_executor *executor)
     for (uint32_t i = 0; i < entries_count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(executor->view, i);
         if (entry->read || entry->written) {
-            executor->accessed[count] = i;
-            accesses[count++] = access_of(entry, txn_view_now_ms(executor->view));
-            written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
+            executor->accessed[count++] = i;
+            written_size += entry->written ? entry->key.size + entry->value->bytes.size : 0;
         }
     }
-    /* Direct writes cost one more round, which pays only for a value of several pages. */
-    for (uint32_t i = 0; written_size >= executor->env->config->large_value_bytes && i < count;
-         i++) {
-        accesses[i].role = role_of(executor, &accesses[i]);
-    }
+    executor->written_size = written_size;
+    executor->access_index = UINT32_MAX;
     executor->accessed_count = count;
     uint64_t publication = chain_publications(executor);
-    count = add_ids(executor, accesses, count);
+    count += add_ids(executor);
     int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
     if (count == 0 && time_ms == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;
@@ -803,12 +839,13 @@ static void commit(struct txn_executor *executor)
     }
     executor->phase = TXN_EXECUTOR_COMMITTING;
     stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
+    executor->hooks.before_commit(executor->hooks.context);
     /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
     uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / NS_PER_MS * NS_PER_MS;
     uint64_t until_ns = deadline_ns(executor, txn_allowance_ns(count) + transfer_ns);
     executor->commit_from_ns = executor->env->now.ns;
     executor->commit_timeout_ns = until_ns - MIN(until_ns, executor->env->now.ns);
-    txn_commit(executor->protocol, accesses, count, until_ns,
+    txn_commit(executor->protocol, (struct txn_accesses){access_at, executor, count}, until_ns,
                (struct txn_commit_waiter){.on_done = on_commit,
                                           .context = executor,
                                           .time_ms = time_ms,
@@ -890,15 +927,27 @@ void txn_executor_release(struct txn_executor *executor)
     mem_free(executor->wanted);
 }
 
+uint64_t txn_executor_deadline_ns(const struct txn_executor *executor)
+{
+    return current_job(executor)->deadline_ns;
+}
+
+bool txn_executor_is_bulk(const struct txn_executor *executor)
+{
+    uint64_t size = MAX(txn_view_used_bytes(executor->view), executor->written_size);
+
+    return txn_is_bulk(txn_cost(txn_view_count(executor->view), size));
+}
+
 bool txn_executor_has_met_expiry(const struct txn_executor *executor)
 {
     int64_t now_ms = executor->env->now.wall_ms;
 
     for (uint32_t i = 0; i < executor->accessed_count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(executor->view, executor->accessed[i]);
-        int64_t expiry_ms = entry->read && entry->base.live ? entry->base.expiry_ms : 0;
-        if ((expiry_ms != 0 && expiry_ms <= now_ms) ||
-            (entry->stale_ms != 0 && entry->stale_ms <= now_ms)) {
+        int64_t expiry_ms = entry->read && entry->base->live ? entry->base->expiry_ms : 0;
+        int64_t stale_ms = txn_view_details(entry)->stale_ms;
+        if ((expiry_ms != 0 && expiry_ms <= now_ms) || (stale_ms != 0 && stale_ms <= now_ms)) {
             return true;
         }
     }
@@ -924,6 +973,7 @@ static enum txn_executor_progress run(struct txn_executor *executor)
 {
     if (executor->phase == TXN_EXECUTOR_EXECUTING) {
         bool proceeds = true, had_programs = executor->cursor != executor->jobs;
+        executor->awaits_others = false;
         executor->loads_budget = LOADS_PER_RUN;
         start_wanted_loads(executor);
         for (unsigned left = PROGRAMS_PER_RUN;
@@ -935,14 +985,16 @@ static enum txn_executor_progress run(struct txn_executor *executor)
             return TXN_EXECUTOR_WAITING;
         }
         if (executor->wanted_count > 0 || executor->cursor != executor->jobs) {
-            return TXN_EXECUTOR_YIELDED;
+            return executor->awaits_others ? TXN_EXECUTOR_AWAITS_OTHERS : TXN_EXECUTOR_YIELDED;
         }
         /* Planning a commit visits every key, so a large one gets a turn of its own. */
         if (had_programs && txn_is_bulk(txn_cost(txn_view_count(executor->view), 0))) {
             return TXN_EXECUTOR_YIELDED;
         }
         const struct env *env = executor->env;
-        executor->executed_ns = executor->executed_ns != 0 ? executor->executed_ns : env->now.ns;
+        if (executor->executed_ns == 0) {
+            executor->executed_ns = env->now.ns;
+        }
         if (env->now.ns < executor->commit_from_ns && !list_empty(executor->jobs)) {
             return TXN_EXECUTOR_EARLY;
         }

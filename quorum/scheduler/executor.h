@@ -35,16 +35,21 @@ struct txn_executor_hooks {
     void (*on_evict)(void *context, struct txn_job *job);
     /* A script of `job` has begun to run long. */
     void (*on_long)(void *context, struct txn_job *job);
+    /* A program has ended, and has given up its fiber and its interpreter. */
+    void (*on_program_end)(void *context);
+    /* The commit is about to begin, and `accessed` is valid. */
+    void (*before_commit)(void *context);
     /* Return the answer of txn_view_has_space for the keys of a partition. */
     bool (*has_space)(void *context, uint16_t partition, enum disk_space fullest);
     void *context;
 };
 
 enum txn_executor_progress {
-    TXN_EXECUTOR_WAITING, /* hooks.wake will be called. */
-    TXN_EXECUTOR_YIELDED, /* Run the attempt again on a later turn of the event loop. */
-    TXN_EXECUTOR_EARLY,   /* Run the attempt again at `commit_from_ns`. */
-    TXN_EXECUTOR_ENDED,   /* The result is valid. */
+    TXN_EXECUTOR_WAITING,       /* hooks.wake will be called. */
+    TXN_EXECUTOR_YIELDED,       /* Run the attempt again on a later turn of the event loop. */
+    TXN_EXECUTOR_AWAITS_OTHERS, /* Run it again when another program has ended. */
+    TXN_EXECUTOR_EARLY,         /* Run the attempt again at `commit_from_ns`. */
+    TXN_EXECUTOR_ENDED,         /* The result is valid. */
 };
 
 enum txn_executor_phase {
@@ -76,6 +81,11 @@ struct txn_executor {
     uint64_t preempted_ns;          /* When the running program first used up a time slice, or 0. */
     uint64_t commit_from_ns;        /* An earlier commit would hold its locks while it waits. */
     uint64_t commit_timeout_ns;
+    /* The accesses of the commit are those of `accessed`, and then `ids`. */
+    struct txn_access *ids;
+    struct txn_access access;        /* The one that was last made from an entry. */
+    uint32_t access_index;           /* Its index, or UINT32_MAX. */
+    uint64_t written_size;           /* Of the keys and values that the commit writes. */
     struct txn_job *first_publisher; /* Has the commit's first publication. May be NULL. */
 
     /* Loads. `wanted` is a queue of the entries whose read has not started. */
@@ -83,12 +93,15 @@ struct txn_executor {
     uint32_t wanted_first, wanted_count, wanted_capacity;
     uint32_t loads_in_flight;  /* The wait of txn_view_begin_wait counts as one. */
     uint32_t loads_budget;     /* Reads that may still start in this call. */
+    uint64_t loads_ns;         /* How long the attempt has waited for records that have arrived. */
+    uint64_t loading_since_ns; /* The start of the wait that this sum does not include yet. */
     enum outcome load_failure; /* Of the last failed read; else OUTCOME_DONE. */
 
     /* The position of the execution. */
     struct list *cursor; /* The current job, or `jobs` at the end. */
     uint32_t program;    /* The current program of that job. */
     bool resuming;       /* The current program has yielded. */
+    bool awaits_others;  /* It has called txn_view_await_others. */
     /* 1 + the index of an entry whose key has changed between two of its reads; 0: none. */
     uint32_t changed;
     bool checks_token;       /* The record of its token has yet to be looked up. */
@@ -115,6 +128,11 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
 void txn_executor_release(struct txn_executor *executor);
 /* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
 enum txn_executor_progress txn_executor_run(struct txn_executor *executor);
+/* Return the deadline of the job whose program has yielded. */
+uint64_t txn_executor_deadline_ns(const struct txn_executor *executor);
+/* Return true if the attempt is large (txn_is_bulk) by its keys so far, and by the bytes of its
+ * running program or its commit. */
+bool txn_executor_is_bulk(const struct txn_executor *executor);
 /* Return true if a key or hash field that the attempt has found has expired by now. */
 bool txn_executor_has_met_expiry(const struct txn_executor *executor);
 /* Return a lead that would have been enough for an attempt that has just ended with a conflict. */

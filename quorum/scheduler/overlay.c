@@ -29,7 +29,7 @@ void txn_overlay_release(struct txn_overlay *overlay)
 
 static void insert(struct txn_overlay *overlay, uint32_t index)
 {
-    struct bytes key = txn_view_entry(overlay->view, index)->base.key;
+    struct bytes key = txn_view_entry(overlay->view, index)->key;
 
     if (key_database(key) >= QUORUM_DATABASES) {
         return;
@@ -59,16 +59,16 @@ static void index_new_entries(struct txn_overlay *overlay)
 static void visit_entry(struct search *search, uint32_t index)
 {
     const struct txn_view_entry *entry = txn_view_entry(search->overlay->view, index);
-    uint64_t position = key_position(entry->base.key);
+    uint64_t position = key_position(entry->key);
     struct key_parts parts;
 
     if (!entry->written || !entry->live || position < search->begin || position >= search->end ||
-        key_decode(entry->base.key, &parts) != OK) {
+        key_decode(entry->key, &parts) != OK) {
         return;
     }
     if (search->keys != NULL) {
         search->keys[search->count] = parts.user;
-        search->types[search->count] = entry->value.type;
+        search->types[search->count] = entry->value->type;
     }
     search->count++;
 }

@@ -9,14 +9,14 @@
 #include "quorum/scheduler/constants.h"
 #include "quorum/scheduler/executor.h"
 
-#include <stdlib.h>
-
 struct active {
     struct list link;
-    struct txn_reservation reservation;
-    uint64_t serial; /* Kept when the reservation is announced again. */
+    struct txn_reservation reservation; /* Without its hashes. */
+    uint64_t serial;                    /* Kept when the reservation is announced again. */
     uint64_t until_ns;
-    uint64_t hashes[]; /* Sorted. */
+    uint64_t multiplier; /* Secret and odd, so that clients cannot degrade the table. */
+    size_t slots_count;
+    uint64_t slots[]; /* An open-addressing table of the hashes, at most half full; 0: empty. */
 };
 
 struct delayed_write {
@@ -30,18 +30,20 @@ struct delayed_write {
     uint64_t span;
 };
 
-static int compare_hashes(const void *a, const void *b)
+/* Return the slot that has `hash`, or the empty one in which it belongs. */
+static size_t find_slot(const struct active *active, uint64_t hash)
 {
-    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
+    size_t at = (size_t)((hash * active->multiplier >> 32) * active->slots_count >> 32);
 
-    return (left > right) - (left < right);
+    while (active->slots[at] != 0 && active->slots[at] != hash) {
+        at = at + 1 < active->slots_count ? at + 1 : 0;
+    }
+    return at;
 }
 
 static bool covers(const struct active *active, uint64_t hash)
 {
-    ASSERT(active->reservation.hashes_count > 0);
-    return bsearch(&hash, active->hashes, active->reservation.hashes_count, sizeof(hash),
-                   compare_hashes) != NULL;
+    return active->slots[find_slot(active, hash)] != 0;
 }
 
 bool txn_reservation_is_bulk(const struct txn_reservation *reservation)
@@ -166,7 +168,7 @@ void txn_reservations_release(struct txn_reservations *reservations)
 static void apply(struct txn_reservations *reservations, const struct txn_reservation *reservation)
 {
     uint64_t now_ns = reservations->env->now.ns;
-    size_t size = reservation->hashes_count * sizeof(uint64_t);
+    size_t slots_count = 2 * (size_t)reservation->hashes_count;
     uint64_t serial = 0;
 
     ASSERT(reservation->hashes_count <= TXN_RESERVE_KEYS_MAX);
@@ -182,16 +184,20 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
             wake_at(reservations, now_ns);
         }
     }
-    if (reservation->hold_ms == 0 || size == 0 || reservations->active_count == RESERVATIONS_MAX) {
+    if (reservation->hold_ms == 0 || slots_count == 0 ||
+        reservations->active_count == RESERVATIONS_MAX) {
         return;
     }
-    struct active *active = mem_alloc(sizeof(*active) + size);
+    struct active *active = mem_alloc_zero(1, sizeof(*active) + slots_count * sizeof(uint64_t));
     active->reservation = *reservation;
-    active->reservation.hashes = active->hashes;
+    active->reservation.hashes = NULL;
     active->serial = serial != 0 ? serial : ++reservations->serial;
     active->until_ns = now_ns + duration_ns(reservations->env, reservation);
-    memcpy(active->hashes, reservation->hashes, size);
-    qsort(active->hashes, reservation->hashes_count, sizeof(uint64_t), compare_hashes);
+    active->multiplier = reservations->env->options.hash_seed | 1;
+    active->slots_count = slots_count;
+    for (uint32_t i = 0; i < reservation->hashes_count; i++) {
+        active->slots[find_slot(active, reservation->hashes[i])] = reservation->hashes[i];
+    }
     list_push_back(&reservations->active, &active->link);
     reservations->active_count++;
     wake_at(reservations, active->until_ns);
@@ -310,20 +316,49 @@ void txn_reservations_drain(struct txn_reservations *reservations)
     }
 }
 
-bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_key *keys,
-                            uint32_t count, int64_t started_ms)
+/* Return true if `other` is of another node, and precedes a transaction that began at `started_ms`.
+ */
+static bool has_priority(const struct txn_reservations *reservations,
+                         const struct txn_reservation *other, int64_t started_ms)
 {
     uint16_t self = reservations->env->options.self;
 
+    return other->member != self && (other->started_ms < started_ms ||
+                                     (other->started_ms == started_ms && other->member < self));
+}
+
+static bool covers_any(const struct active *active, const struct txn_key *keys, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (covers(active, keys[i].hash)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_key *keys,
+                            uint32_t count, int64_t started_ms)
+{
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
-        const struct txn_reservation *other = &active->reservation;
-        bool is_older = other->started_ms < started_ms ||
-                        (other->started_ms == started_ms && other->member < self);
-        for (uint32_t i = 0; other->member != self && is_older && i < count; i++) {
-            if (covers(active, keys[i].hash)) {
-                return true;
-            }
+        if (has_priority(reservations, &active->reservation, started_ms) &&
+            covers_any(active, keys, count)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool txn_reservations_block_in_bulk(const struct txn_reservations *reservations,
+                                    const struct txn_key *keys, uint32_t count, int64_t started_ms)
+{
+    LIST_FOR (item, &reservations->active) {
+        const struct active *active = CONTAINER_OF(item, struct active, link);
+        if (txn_reservation_is_bulk(&active->reservation) &&
+            has_priority(reservations, &active->reservation, started_ms) &&
+            covers_any(active, keys, count)) {
+            return true;
         }
     }
     return false;

@@ -68,3 +68,6 @@ void txn_reservations_drain(struct txn_reservations *reservations);
  * `started_ms`. The member index breaks a tie. */
 bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_key *keys,
                             uint32_t count, int64_t started_ms);
+/* As txn_reservations_block, but only large reservations count. */
+bool txn_reservations_block_in_bulk(const struct txn_reservations *reservations,
+                                    const struct txn_key *keys, uint32_t count, int64_t started_ms);

@@ -10,7 +10,7 @@
 #include "quorum/txn/commit.h"
 
 enum {
-    ARENA_BLOCK_SIZE = 1024,
+    ARENA_BLOCK_SIZE = 1536,
     BUCKETS_MIN = 4,
     /* A commit copies a write into the cache, the write batch and the messages to the replicas. It
      * holds these copies for at most so many bytes at a time. */
@@ -21,6 +21,9 @@ enum {
      * memtable and the messages. */
     RECORD_COPIES = 10,
     RANGE_COST = 32 * 1024, /* A request for a range costs about as much as so many more bytes. */
+    WRITE_SIZE = 40,        /* What each write counts toward `bytes_max`, besides its value. */
+    /* The bytes for each key in the view's index, and in the scheduler's queue. */
+    INDEXES_SIZE = 48,
     SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
 };
 
@@ -29,8 +32,12 @@ struct change {
     uint32_t index;
     bool is_write;
     bool written, live;
-    struct txn_value value;
+    const struct txn_value *value;
 };
+
+static const struct txn_record NO_RECORD;
+static const struct txn_value NO_VALUE;
+static const struct txn_view_details NO_DETAILS;
 
 struct txn_view {
     struct txn_view_options options;
@@ -42,6 +49,10 @@ struct txn_view {
     uint32_t capacity; /* Of the three arrays above: 0 or a power of two. */
     struct change *changes;
     size_t changes_count, changes_capacity;
+    const struct txn_record *absence; /* The latest record that was supplied as absent, or NULL. */
+    size_t structs_size;              /* The bytes of the arena that are neither keys nor values. */
+    uint64_t keys_size;               /* Of all entries. */
+    uint32_t written_count;
     uint64_t written_size; /* The keys and values of the buffered writes. */
     uint64_t kept_size;    /* The values that those writes keep. */
     uint64_t loading_size; /* The ranges that are being loaded. */
@@ -124,7 +135,7 @@ static uint32_t find(const struct txn_view *view, struct bytes key, uint64_t has
 
     for (; next != 0; next = view->entries[next - 1].next) {
         const struct txn_view_entry *entry = &view->entries[next - 1];
-        if (entry->hash == hash && bytes_equal(entry->base.key, key)) {
+        if (entry->hash == (uint32_t)hash && bytes_equal(entry->key, key)) {
             break;
         }
     }
@@ -143,10 +154,38 @@ static uint32_t index_of(struct txn_view *view, struct bytes key)
     if (view->count == view->capacity) {
         grow(view);
     }
-    view->entries[view->count] =
-        (struct txn_view_entry){.base.key = arena_copy_bytes(&view->arena, key), .hash = hash};
+    view->entries[view->count] = (struct txn_view_entry){.key = arena_copy_bytes(&view->arena, key),
+                                                         .base = &NO_RECORD,
+                                                         .value = &NO_VALUE,
+                                                         .hash = (uint32_t)hash};
+    view->keys_size += key.size;
     link_entry(view, view->count);
     return view->count++;
+}
+
+static void *copy_struct(struct txn_view *view, const void *original, size_t size)
+{
+    size_t used = view->arena.used;
+    void *copy = arena_copy(&view->arena, original, size);
+
+    view->structs_size += view->arena.used - used;
+    return copy;
+}
+
+const struct txn_view_details *txn_view_details(const struct txn_view_entry *entry)
+{
+    return entry->details != NULL ? entry->details : &NO_DETAILS;
+}
+
+/* Return the details of an entry, which are created if necessary. */
+static struct txn_view_details *details_of(struct txn_view *view, uint32_t index)
+{
+    struct txn_view_entry *entry = &view->entries[index];
+
+    if (entry->details == NULL) {
+        entry->details = copy_struct(view, &NO_DETAILS, sizeof(NO_DETAILS));
+    }
+    return entry->details;
 }
 
 static void request(struct txn_view *view, uint32_t index)
@@ -161,7 +200,7 @@ static void request(struct txn_view *view, uint32_t index)
     if (view->options.load == NULL) {
         entry->loaded = true;
     } else {
-        view->options.load(view->options.context, index, entry->base.key);
+        view->options.load(view->options.context, index, entry->key);
     }
 }
 
@@ -180,7 +219,7 @@ static void log_change(struct txn_view *view, uint32_t index, bool is_write)
 
 static uint64_t written_size_of(const struct txn_view_entry *entry)
 {
-    return entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
+    return entry->written ? entry->key.size + entry->value->bytes.size : 0;
 }
 
 static void set_write(struct txn_view *view, const struct change *state)
@@ -188,7 +227,8 @@ static void set_write(struct txn_view *view, const struct change *state)
     struct txn_view_entry *entry = &view->entries[state->index];
 
     view->written_size -= written_size_of(entry);
-    view->kept_size += (uint64_t)state->value.omitted_size - entry->value.omitted_size;
+    view->kept_size += (uint64_t)state->value->omitted_size - entry->value->omitted_size;
+    view->written_count = view->written_count - entry->written + state->written;
     entry->written = state->written;
     entry->live = state->live;
     entry->value = state->value;
@@ -237,11 +277,11 @@ static bool claim_value(struct txn_view *view, size_t size)
 
 static bool delete_entry(struct txn_view *view, uint32_t index)
 {
-    if (!charge(view, sizeof(struct change))) {
+    if (!charge(view, WRITE_SIZE)) {
         return false;
     }
     log_change(view, index, true /* is_write */);
-    set_write(view, &(struct change){.index = index, .written = true});
+    set_write(view, &(struct change){.index = index, .written = true, .value = &NO_VALUE});
     return claim(view);
 }
 
@@ -249,7 +289,7 @@ static bool delete_entry(struct txn_view *view, uint32_t index)
 static bool delete_if_flushed(struct txn_view *view, uint32_t index, uint32_t databases)
 {
     const struct txn_view_entry *entry = &view->entries[index];
-    uint8_t database = key_database(entry->base.key);
+    uint8_t database = key_database(entry->key);
 
     return database >= QUORUM_DATABASES || (databases >> database & 1) == 0 ||
            (entry->written && !entry->live) || delete_entry(view, index);
@@ -294,11 +334,11 @@ static enum txn_get peek_entry(struct txn_view *view, struct bytes key, uint32_t
     if (!entry->loaded) {
         return TXN_GET_NOT_LOADED;
     }
-    if (entry->read_by != view->program && !charge(view, entry->base.value.size)) {
+    if (entry->read_by != view->program && !charge(view, entry->base->value.size)) {
         return TXN_GET_FAILED;
     }
     entry->read_by = view->program;
-    return entry->base.live ? TXN_GET_FOUND : TXN_GET_ABSENT;
+    return entry->base->live ? TXN_GET_FOUND : TXN_GET_ABSENT;
 }
 
 static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t *index)
@@ -315,11 +355,11 @@ static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t
 
 static struct txn_value value_of(const struct txn_view_entry *entry)
 {
-    const struct txn_record *base = &entry->base;
+    const struct txn_record *base = entry->base;
 
     ASSERT(entry->written ? entry->live : base->live);
     return entry->written
-               ? entry->value
+               ? *entry->value
                : (struct txn_value){base->type, base->omitted_size, base->value, base->expiry_ms};
 }
 
@@ -354,19 +394,20 @@ static bool contains(struct txn_range outer, struct txn_range inner)
 static void request_range(struct txn_view *view, uint32_t index, struct txn_range range)
 {
     struct txn_view_entry *entry = &view->entries[index];
+    struct txn_view_details *details = details_of(view, index);
 
-    entry->ranges_cost += RANGE_COST + range.size;
-    if (entry->ranges_cost >= entry->base.omitted_size) {
-        range = (struct txn_range){0, entry->base.omitted_size};
+    details->ranges_cost += RANGE_COST + range.size;
+    if (details->ranges_cost >= entry->base->omitted_size) {
+        range = (struct txn_range){0, entry->base->omitted_size};
     }
     view->loading_size += range.size;
     if (!charge(view, range.size) || !claim(view)) {
         view->loading_size -= range.size;
         return;
     }
-    entry->range = range;
-    entry->range_data = NULL;
-    view->options.load(view->options.context, index, entry->base.key);
+    details->range = range;
+    details->range_data = NULL;
+    view->options.load(view->options.context, index, entry->key);
 }
 
 enum txn_get txn_view_get_range(struct txn_view *view, struct bytes key, struct txn_range range,
@@ -374,20 +415,22 @@ enum txn_get txn_view_get_range(struct txn_view *view, struct bytes key, struct 
 {
     uint32_t index = index_of(view, key);
     const struct txn_view_entry *entry = &view->entries[index];
-    bool is_loading = entry->range.size > 0 && entry->range_data == NULL;
+    const struct txn_view_details *details = details_of(view, index);
+    bool is_loading = details->range.size > 0 && details->range_data == NULL;
 
     ASSERT(range.size > 0);
-    ASSERT(contains((struct txn_range){0, entry->base.omitted_size}, range));
-    if (view->outcome == OUTCOME_DONE && !is_loading && !contains(entry->range, range)) {
+    ASSERT(contains((struct txn_range){0, entry->base->omitted_size}, range));
+    if (view->outcome == OUTCOME_DONE && !is_loading && !contains(details->range, range)) {
         request_range(view, index, range);
     }
     if (entry->failure != OUTCOME_DONE) {
         fail(view, entry->failure);
     }
-    if (view->outcome != OUTCOME_DONE || entry->range_data == NULL) {
+    if (view->outcome != OUTCOME_DONE || details->range_data == NULL) {
         return view->outcome != OUTCOME_DONE ? TXN_GET_FAILED : TXN_GET_NOT_LOADED;
     }
-    *bytes = (struct bytes){entry->range_data + (range.offset - entry->range.offset), range.size};
+    *bytes =
+        (struct bytes){details->range_data + (range.offset - details->range.offset), range.size};
     return TXN_GET_FOUND;
 }
 
@@ -408,7 +451,7 @@ enum txn_get txn_view_lookup(struct txn_view *view, struct bytes key, struct txn
     if (view->outcome != OUTCOME_DONE || !entry->loaded) {
         return view->outcome != OUTCOME_DONE ? TXN_GET_FAILED : TXN_GET_NOT_LOADED;
     }
-    const struct txn_record *base = &entry->base;
+    const struct txn_record *base = entry->base;
     *lookup = (struct txn_lookup){
         .certainty = entry->certainty,
         .value = {base->type, base->omitted_size, base->value, base->expiry_ms},
@@ -444,9 +487,9 @@ enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_
         return TXN_GET_FAILED;
     }
     if (found == TXN_GET_FOUND) {
-        *stamp = view->entries[index].base.stamp;
+        *stamp = view->entries[index].base->stamp;
     } else if (found == TXN_GET_ABSENT) {
-        *stamp = txn_stamp_absent(&view->entries[index].base.stamp, view->options.now_ms);
+        *stamp = txn_stamp_absent(&view->entries[index].base->stamp, view->options.now_ms);
     }
     return found;
 }
@@ -459,7 +502,9 @@ enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
 
     if (found == TXN_GET_FOUND || found == TXN_GET_ABSENT) {
         const struct txn_view_entry *entry = &view->entries[index];
-        *unchanged = !entry->written && txn_record_is_unchanged(&entry->base, stamp);
+        struct txn_record record = *entry->base;
+        record.collected_ms = entry->collected_ms;
+        *unchanged = !entry->written && txn_record_is_unchanged(&record, stamp);
     }
     return found;
 }
@@ -469,13 +514,15 @@ static bool write_entry(struct txn_view *view, uint32_t index, const struct txn_
 {
     struct txn_view_entry *entry = &view->entries[index];
 
-    if (!entry->written && entry->read_by == view->program && entry->base.live &&
-        entry->base.has_siblings) {
+    if (!entry->written && entry->read_by == view->program && entry->base->live &&
+        entry->base->has_siblings) {
         return fail(view, OUTCOME_SIBLINGS);
     }
     log_change(view, index, true /* is_write */);
-    set_write(view,
-              &(struct change){.index = index, .written = true, .live = true, .value = *value});
+    set_write(view, &(struct change){.index = index,
+                                     .written = true,
+                                     .live = true,
+                                     .value = copy_struct(view, value, sizeof(*value))});
     return claim(view);
 }
 
@@ -488,7 +535,7 @@ bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_valu
     if (has_expired(view, value->expiry_ms)) {
         return txn_view_delete(view, key);
     }
-    if (!use(view, key, &index) || !charge(view, sizeof(struct change) + value->bytes.size) ||
+    if (!use(view, key, &index) || !charge(view, WRITE_SIZE + value->bytes.size) ||
         !claim_value(view, value->bytes.size)) {
         return false;
     }
@@ -506,25 +553,24 @@ bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_
     if (has_expired(view, value->expiry_ms)) {
         return txn_view_delete(view, key);
     }
-    if (!use(view, key, &index) || !charge(view, sizeof(struct change)) ||
-        !claim_value(view, size)) {
+    if (!use(view, key, &index) || !charge(view, WRITE_SIZE) || !claim_value(view, size)) {
         return false;
     }
-    struct txn_view_entry *entry = &view->entries[index];
-    bool is_first = entry->buffer_of != view->program;
-    if (is_first || size > entry->buffer_size) {
+    struct txn_view_details *details = details_of(view, index);
+    bool is_first = details->buffer_of != view->program;
+    if (is_first || size > details->buffer_size) {
         size_t buffer_size = is_first ? size : size + size / 2;
         if (!charge(view, buffer_size)) {
             return false;
         }
-        entry->buffer = arena_alloc(&view->arena, buffer_size);
-        entry->buffer_size = buffer_size;
-        entry->buffer_of = view->program;
+        details->buffer = arena_alloc(&view->arena, buffer_size);
+        details->buffer_size = buffer_size;
+        details->buffer_of = view->program;
     }
     if (size > 0) {
-        memmove(entry->buffer, value->bytes.data, size);
+        memmove(details->buffer, value->bytes.data, size);
     }
-    copy.bytes.data = entry->buffer;
+    copy.bytes.data = details->buffer;
     return write_entry(view, index, &copy);
 }
 
@@ -539,7 +585,7 @@ bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry
     }
     ASSERT(entry->read);
     value.expiry_ms = expiry_ms;
-    if (charge(view, sizeof(struct change) + (entry->written ? 0 : value.omitted_size))) {
+    if (charge(view, WRITE_SIZE + (entry->written ? 0 : value.omitted_size))) {
         (void)write_entry(view, index, &value);
     }
     return true;
@@ -564,8 +610,8 @@ bool txn_view_delete_absent(struct txn_view *view, struct bytes key, bool *was_e
     if (entry->written) {
         return true;
     }
-    *was_expired = !entry->base.live && entry->base.expiry_ms != 0;
-    return !(*was_expired || entry->base.needs_tombstone) || txn_view_delete(view, key);
+    *was_expired = !entry->base->live && entry->base->expiry_ms != 0;
+    return !(*was_expired || entry->base->needs_tombstone) || txn_view_delete(view, key);
 }
 
 bool txn_view_flush(struct txn_view *view, uint8_t database)
@@ -597,7 +643,7 @@ int64_t txn_view_written_ms(struct txn_view *view, struct bytes key)
 
     ASSERT(found != 0);
     const struct txn_view_entry *entry = &view->entries[found - 1];
-    const struct txn_stamp *stamp = &entry->base.stamp;
+    const struct txn_stamp *stamp = &entry->base->stamp;
     return entry->written
                ? view->options.now_ms
                : rank_written_ms((struct rank){stamp->timestamp, stamp->origin, stamp->revision});
@@ -614,7 +660,7 @@ struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes 
     arena_init(&scratch, ARENA_BLOCK_SIZE);
     struct bytes key = key_encode(&scratch, database, user);
     uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
-    key = found != 0 ? view->entries[found - 1].base.key : arena_copy_bytes(&view->arena, key);
+    key = found != 0 ? view->entries[found - 1].key : arena_copy_bytes(&view->arena, key);
     arena_release(&scratch);
     return key;
 }
@@ -623,7 +669,7 @@ void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size
 {
     uint32_t index = index_of(view, key);
 
-    view->entries[index].expected_size = size;
+    details_of(view, index)->expected_size = size;
 }
 
 void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key)
@@ -638,12 +684,16 @@ void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expir
     uint32_t index = index_of(view, key);
     struct txn_view_entry *entry = &view->entries[index];
     /* Other clients see only the stored fields, so no time before their first one matters. */
-    int64_t first_ms = page_head_ttls(entry->base.type, entry->base.value).first_ms;
+    int64_t first_ms = page_head_ttls(entry->base->type, entry->base->value).first_ms;
     int64_t stale_ms = MAX(expiry_ms, first_ms);
 
     ASSERT(expiry_ms > 0);
-    if (first_ms != 0 && (entry->stale_ms == 0 || stale_ms < entry->stale_ms)) {
-        entry->stale_ms = stale_ms;
+    if (first_ms == 0) {
+        return;
+    }
+    struct txn_view_details *details = details_of(view, index);
+    if (details->stale_ms == 0 || stale_ms < details->stale_ms) {
+        details->stale_ms = stale_ms;
     }
 }
 
@@ -702,6 +752,11 @@ bool txn_view_continue_wait(struct txn_view *view)
 void txn_view_end_wait(struct txn_view *view)
 {
     (void)report_wait(view, TXN_WAIT_END);
+}
+
+void txn_view_await_others(struct txn_view *view)
+{
+    (void)report_wait(view, TXN_WAIT_FOR_OTHERS);
 }
 
 void txn_view_fail(struct txn_view *view, enum outcome outcome)
@@ -830,33 +885,56 @@ void txn_view_prefetch_latest(struct txn_view *view, struct bytes key)
     request(view, index);
 }
 
+/* Return true if a record shows that nothing is stored but, at most, a tombstone. */
+static bool is_absence(const struct txn_record *record)
+{
+    return !record->live && record->expiry_ms == 0 && record->siblings.size == 0;
+}
+
+static bool is_same_absence(const struct txn_record *a, const struct txn_record *b)
+{
+    return txn_stamp_equal(&a->stamp, &b->stamp) && rank_compare(a->rank, b->rank) == 0 &&
+           dot_equal(a->dot, b->dot) && a->needs_tombstone == b->needs_tombstone &&
+           a->latest_hlc == b->latest_hlc;
+}
+
 void txn_view_supply(struct txn_view *view, const struct txn_record *record)
 {
     uint32_t index = index_of(view, record->key);
     struct txn_view_entry *entry = &view->entries[index];
-    struct bytes key = entry->base.key;
 
     ASSERT(!entry->loaded);
     entry->requested = entry->loaded = true;
-    entry->base = *record;
-    entry->base.key = key;
-    entry->base.siblings = arena_copy_bytes(&view->arena, record->siblings);
-    entry->base.live = record->live && !has_expired(view, record->expiry_ms);
-    entry->base.value =
-        entry->base.live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
+    entry->collected_ms = record->collected_ms;
+    if (is_absence(record) && view->absence != NULL && is_same_absence(record, view->absence)) {
+        entry->base = view->absence;
+        return;
+    }
+    struct txn_record *base = copy_struct(view, record, sizeof(*record));
+    base->key = (struct bytes){NULL, 0};
+    base->collected_ms = 0;
+    base->siblings = arena_copy_bytes(&view->arena, record->siblings);
+    base->live = record->live && !has_expired(view, record->expiry_ms);
+    base->value =
+        base->live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
+    entry->base = base;
+    if (is_absence(record)) {
+        view->absence = base;
+    }
 }
 
 bool txn_view_supply_range(struct txn_view *view, uint32_t index, const struct txn_record *record)
 {
     ASSERT(index < view->count);
     struct txn_view_entry *entry = &view->entries[index];
+    struct txn_view_details *details = details_of(view, index);
 
-    view->loading_size -= entry->range.size;
-    if (record->value.size != entry->range.size ||
-        (!txn_record_same(record, &entry->base) && !MUTANT(range_of_any_version))) {
+    view->loading_size -= details->range.size;
+    if (record->value.size != details->range.size ||
+        (!txn_record_same(record, entry->base) && !MUTANT(range_of_any_version))) {
         return false;
     }
-    entry->range_data = arena_copy_bytes(&view->arena, record->value).data;
+    details->range_data = arena_copy_bytes(&view->arena, record->value).data;
     return true;
 }
 
@@ -869,7 +947,7 @@ void txn_view_set_certainty(struct txn_view *view, uint32_t index, enum txn_cert
 void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum outcome outcome)
 {
     ASSERT(index < view->count);
-    ASSERT(!view->entries[index].loaded || view->entries[index].range.size > 0);
+    ASSERT(!view->entries[index].loaded || txn_view_details(&view->entries[index])->range.size > 0);
     ASSERT(outcome != OUTCOME_DONE);
     view->entries[index].failure = outcome;
 }
@@ -906,7 +984,7 @@ uint64_t txn_view_used_bytes(const struct txn_view *view)
 
 size_t txn_view_size(const struct txn_view *view)
 {
-    return view->arena.used + view->kept_size;
+    return view->arena.used - view->structs_size + view->kept_size;
 }
 
 uint64_t txn_view_memory(const struct txn_view *view)
@@ -916,6 +994,7 @@ uint64_t txn_view_memory(const struct txn_view *view)
     return view->arena.used + view->held + view->loading_size +
            RECORD_COPIES * (record_size - MIN(record_size, (uint64_t)TXN_BULK_SIZE)) +
            COMMIT_COPIES * MIN(view->written_size, (uint64_t)COMMIT_COPIED_MAX) +
-           (uint64_t)view->count * (sizeof(struct txn_view_entry) + txn_commit_size_per_key()) +
+           (uint64_t)view->count * (sizeof(struct txn_view_entry) + INDEXES_SIZE) +
+           txn_commit_memory(view->count, view->written_count) + view->keys_size +
            view->changes_count * sizeof(struct change);
 }

@@ -148,6 +148,10 @@ bool txn_view_begin_wait(struct txn_view *view);
 bool txn_view_continue_wait(struct txn_view *view);
 /* End the wait. */
 void txn_view_end_wait(struct txn_view *view);
+/* Report that the program lacks a fiber or an interpreter, because other programs hold them all. It
+ * must end with TXN_EXECUTION_YIELD at once, and need not be called until one of those has ended.
+ */
+void txn_view_await_others(struct txn_view *view);
 /* Fail the running program with `outcome`, which is not OUTCOME_DONE. */
 void txn_view_fail(struct txn_view *view, enum outcome outcome);
 /* Return OUTCOME_DONE, or the reason why the running program has failed. */
@@ -167,7 +171,7 @@ void *txn_view_continuation(const struct txn_view *view);
 
 /* -- For the owner of a view. */
 
-enum txn_wait_event { TXN_WAIT_BEGIN, TXN_WAIT_CONTINUE, TXN_WAIT_END };
+enum txn_wait_event { TXN_WAIT_BEGIN, TXN_WAIT_CONTINUE, TXN_WAIT_END, TXN_WAIT_FOR_OTHERS };
 
 struct txn_view_options {
     int64_t now_ms;
@@ -184,7 +188,7 @@ struct txn_view_options {
     /* Called when txn_view_memory or the output may have grown. An outcome other than OUTCOME_DONE
      * fails the running program. May be NULL. */
     enum outcome (*claim)(void *context);
-    /* Called for txn_view_begin_wait and the two functions after it. An outcome other than
+    /* Called for txn_view_begin_wait and the three functions after it. An outcome other than
      * OUTCOME_DONE fails the running program. May be NULL. */
     enum outcome (*wait)(void *context, enum txn_wait_event event);
     /* Answers txn_view_has_space. If NULL, there always is space. */
@@ -192,24 +196,33 @@ struct txn_view_options {
     void *context;
 };
 
-/* The state of one key of a view. */
-struct txn_view_entry {
-    struct txn_record base; /* The record as it was loaded. `base.key` is always valid. */
-    struct txn_value value; /* The buffered write, if `written` and `live`. */
-    uint64_t hash;          /* hash_seeded of the key. */
-    uint32_t next;          /* 1 + the index of the next entry in the hash chain; 0: none. */
-    uint32_t used_by;       /* The number of the last program that used the key. */
-    uint32_t read_by;       /* The number of the last program that read the key. */
-    enum outcome failure;   /* Why the record could not be loaded; else OUTCOME_DONE. */
-    uint8_t *buffer;        /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
+/* The state that only some keys of a view need. */
+struct txn_view_details {
+    uint8_t *buffer; /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
     size_t buffer_size;
     uint32_t buffer_of;
-    uint32_t expected_size;       /* See txn_view_expect_size. */
-    int64_t stale_ms;             /* See txn_view_note_expiry; 0: never. */
-    enum txn_certainty certainty; /* If `is_lookup`. */
-    struct txn_range range;       /* The bytes of an omitted value that were requested last. */
-    const uint8_t *range_data;    /* NULL while they are being loaded. */
-    uint32_t ranges_cost;         /* Of all requests for ranges, in bytes. */
+    uint32_t expected_size;    /* See txn_view_expect_size. */
+    int64_t stale_ms;          /* See txn_view_note_expiry; 0: never. */
+    struct txn_range range;    /* The bytes of an omitted value that were requested last. */
+    const uint8_t *range_data; /* NULL while they are being loaded. */
+    uint32_t ranges_cost;      /* Of all requests for ranges, in bytes. */
+};
+
+/* The state of one key of a view. A script can name a million keys that do not exist, so an entry
+ * is small, and shares what it has in common with other entries. */
+struct txn_view_entry {
+    struct bytes key;
+    /* The record as it was loaded, without its `key` and `collected_ms`. All zero until then. */
+    const struct txn_record *base;
+    const struct txn_value *value;    /* The buffered write if `live`, and otherwise all zero. */
+    struct txn_view_details *details; /* May be NULL: see txn_view_details. */
+    int64_t collected_ms;             /* Of the record that was loaded. */
+    uint32_t hash;                    /* The low bits of hash_seeded of the key. */
+    uint32_t next;                    /* 1 + the index of the next entry of its chain; 0: none. */
+    uint32_t used_by;                 /* The number of the last program that used the key. */
+    uint32_t read_by;                 /* The number of the last program that read the key. */
+    enum outcome failure;             /* Why the record could not be loaded; else OUTCOME_DONE. */
+    enum txn_certainty certainty;     /* If `is_lookup`. */
     bool requested, loaded;
     bool is_lookup;    /* txn_view_lookup has requested the record. */
     bool wants_latest; /* The owner must load the record from a quorum. */
@@ -263,6 +276,8 @@ uint32_t txn_view_count(const struct txn_view *view);
 const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_t index);
 /* Return the entry of `key`, like txn_view_entry, or NULL if there is none. */
 const struct txn_view_entry *txn_view_find(const struct txn_view *view, struct bytes key);
+/* Return the details of an entry, which are all zero if it has needed none. */
+const struct txn_view_details *txn_view_details(const struct txn_view_entry *entry);
 /* Return the indexes of the entries that the running program has used, and set `*count`. */
 const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count);
 /* Return the bytes that the running program has read and written, which `bytes_max` limits. */

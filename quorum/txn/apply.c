@@ -86,7 +86,8 @@ void apply_learn(struct txn_voter *voter, struct entry *entry, enum txn_verdict 
     const struct attempt_header header = entry->decoded;
     LIST_FOR (link, &entry->parts) {
         struct entry_part *part = part_at(link);
-        for (struct entry_item *item = part->items; item < part->items + part->count; item++) {
+        for (struct entry_item *item = part->items; item < part->items + part->written_count;
+             item++) {
             if (item->state == ITEM_AWAITS_DOT &&
                 (key_is_job(item->it.key) ||
                  !has_other_issuer(voter->env, &header, &header.groups[item->it.group], issuers,
@@ -136,8 +137,8 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
          entry->outcome == TXN_COMMIT && reader_left(&in) > 0 && attempt_dot_decode(&in, &dot);) {
         /* The dots and the parts both ascend. */
         while (link != &entry->parts &&
-               (part_at(link)->count == 0 ||
-                part_at(link)->items[part_at(link)->count - 1].it.index < dot.index)) {
+               (part_at(link)->written_count == 0 ||
+                part_at(link)->items[part_at(link)->written_count - 1].it.index < dot.index)) {
             link = link->next;
         }
         struct entry_item *item =
@@ -262,7 +263,7 @@ static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
 
 static void prefetch(struct txn_voter *voter, struct entry_part *part, uint32_t first)
 {
-    uint32_t end = MIN(part->count, first + VOTER_ITEMS_PER_TURN);
+    uint32_t end = MIN(part->written_count, first + VOTER_ITEMS_PER_TURN);
 
     for (part->prefetched = MAX(part->prefetched, first); part->prefetched < end;
          part->prefetched++) {
@@ -323,9 +324,9 @@ static void remember_publication(struct txn_voter *voter, const struct entry *en
 {
     LIST_FOR (link, &entry->parts) {
         const struct entry_part *part = part_at(link);
-        for (uint32_t i = 0; part->vote == PART_YES && i < part->count; i++) {
+        for (uint32_t i = 0; part->vote == PART_YES && i < part->written_count; i++) {
             const struct attempt_item *it = &part->items[i].it;
-            if (it->writes && !key_is_job(it->key)) {
+            if (!key_is_job(it->key)) {
                 recent_map_set(&voter->publications,
                                hash_seeded(it->key, voter->env->options.hash_seed),
                                entry->decoded.publication);

@@ -15,7 +15,9 @@
  *
  * A large attempt sends its guards first, then makes its direct writes, and then sends the other
  * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
- * without items. */
+ * without items.
+ *
+ * A long commit passes from DECIDING through APPLYING, in which it waits for its locks to go. */
 #include "quorum/txn/commit.h"
 
 #include "base/mutant.h"
@@ -36,13 +38,14 @@ enum {
     PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
     OVERTIME_STEP_MS = 100,
     LATE_SLACK_MS = 1,
+    APPLY_TIMES = 4, /* Applying a commit may take so many times as long as deciding it. */
 };
 
 /* What a voter has answered to the current part. A voter that is out gives no further yes. One that
  * is spare has refused only this attempt, as for its epoch or because a recovery has closed it. */
 enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8, IS_SPARE = 16 };
 
-enum phase { UPLOADING, SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, ENDED };
+enum phase { UPLOADING, SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, APPLYING, ENDED };
 
 #define TO(phase) (1U << (phase))
 
@@ -53,7 +56,8 @@ static const unsigned TRANSITIONS[] = {
     [VOTING] = TO(SENDING) | TO(DECIDING) | TO(ENDED),
     [WRITING] = TO(SENDING) | TO(ENDED),
     [AWAITING_TIME] = TO(SENDING) | TO(ENDED),
-    [DECIDING] = TO(ENDED),
+    [DECIDING] = TO(APPLYING) | TO(ENDED),
+    [APPLYING] = TO(ENDED),
     [ENDED] = 0,
 };
 
@@ -63,9 +67,8 @@ struct transaction {
     struct arena arena; /* Holds the struct itself. */
     struct txn_protocol *protocol;
     struct txn_commit_waiter waiter;
-    struct txn_access *accesses;
+    struct txn_accesses accesses;
     uint16_t *groups; /* By access. */
-    uint32_t count;
     struct txn_order order;
     bool is_bulk;
     bool is_split; /* The items do not fit one part. */
@@ -87,7 +90,7 @@ struct transaction {
     bool has_sent_last;
     bool has_left_voter; /* One that was asked for an earlier part is not asked for this one. */
     uint8_t *votes;      /* By voter. */
-    uint64_t sent_ns;
+    uint64_t began_ns, sent_ns;
     uint64_t late_ns; /* When the missing votes count as late; 0: a quorum has yet to answer. */
     enum txn_verdict proposal;
     bool has_timed_out;
@@ -109,6 +112,12 @@ static const struct pending_kind TRANSACTION;
 static void advance(struct transaction *txn);
 static enum outcome plan(struct transaction *txn);
 static bool has_quorum_of_no(const struct transaction *txn);
+
+static const struct txn_access *access_at(const struct transaction *txn, uint64_t index)
+{
+    ASSERT(index < txn->accesses.count);
+    return txn->accesses.at(txn->accesses.context, (uint32_t)index);
+}
 
 static void enter(struct transaction *txn, enum phase phase)
 {
@@ -140,7 +149,7 @@ static void transaction_free(struct transaction *txn)
 {
     struct arena arena = txn->arena;
 
-    for (uint32_t i = 0; txn->uploads != NULL && i < txn->count; i++) {
+    for (uint32_t i = 0; txn->uploads != NULL && i < txn->accesses.count; i++) {
         if (txn->uploads[i] != NULL) {
             pending_remove(txn->protocol->env, &txn->uploads[i]->pending);
         }
@@ -155,7 +164,7 @@ static void end(struct transaction *txn, enum outcome outcome)
 {
     ASSERT(outcome != OUTCOME_UNCERTAIN || txn->phase == DECIDING);
     enter(txn, ENDED);
-    for (uint32_t i = 0; txn->uploads != NULL && i < txn->count; i++) {
+    for (uint32_t i = 0; txn->uploads != NULL && i < txn->accesses.count; i++) {
         if (txn->uploads[i] != NULL) {
             upload_end(txn->protocol->env, txn->uploads[i]);
         }
@@ -192,10 +201,25 @@ static enum outcome outcome_of_failure(const struct transaction *txn)
     return outcome == OUTCOME_DONE ? OUTCOME_CONFLICT : outcome;
 }
 
+/* The waiter of a long commit is called only when the voters have applied it. The client's next
+ * command, and the writers that have waited, would otherwise time out at its locks. */
 static void on_decided(void *context, enum txn_verdict outcome)
 {
     struct transaction *txn = context;
+    struct env *env = txn->protocol->env;
 
+    if (outcome == TXN_COMMIT && txn->phase == DECIDING &&
+        txn->accesses.count >= TXN_LONG_COMMIT_KEYS) {
+        txn->decision = txn_decisions_await_applied(&txn->protocol->decisions, txn->header.id,
+                                                    (struct txn_decision_waiter){on_decided, txn});
+        if (txn->decision != NULL) {
+            uint64_t wait_ns =
+                PROGRESS_MS * NS_PER_MS + APPLY_TIMES * (env->now.ns - txn->began_ns);
+            enter(txn, APPLYING);
+            pending_set_deadline(env, &txn->pending, env->now.ns + wait_ns);
+            return;
+        }
+    }
     end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
     advance(txn);
 }
@@ -273,7 +297,7 @@ static void on_uploaded(void *context, uint64_t index, const void *answer)
     struct transaction *txn = context;
 
     (void)answer;
-    txn->uploading_size -= txn->accesses[index].write.value.size;
+    txn->uploading_size -= access_at(txn, index)->write.value.size;
     pending_on_transit(txn->protocol->env, txn->pending.id);
     advance(txn);
 }
@@ -282,8 +306,8 @@ static void on_uploaded(void *context, uint64_t index, const void *answer)
 static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t part_size)
 {
     struct env *env = txn->protocol->env;
-    const struct bytes value = txn->accesses[index].write.value;
-    uint16_t partition = partition_of_key(env, txn->accesses[index].read.key);
+    const struct bytes value = access_at(txn, index)->write.value;
+    uint16_t partition = partition_of_key(env, access_at(txn, index)->read.key);
     const struct replica_list *list = &env->replicas[partition];
     const struct replica_sets *sets = &env->replica_sets[partition];
     struct upload_options options = {
@@ -301,7 +325,7 @@ static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t par
         options.need.needed[1] = MAX(sets->old.r, sets->old.w);
     }
     if (txn->uploads == NULL) {
-        txn->uploads = arena_alloc_zero(&txn->arena, txn->count * sizeof(txn->uploads[0]));
+        txn->uploads = arena_alloc_zero(&txn->arena, txn->accesses.count * sizeof(txn->uploads[0]));
     }
     txn->uploads[index] = ARENA_ARRAY(&txn->arena, struct upload, 1);
     txn->uploading_size += value.size;
@@ -316,8 +340,9 @@ static bool upload_values(struct transaction *txn)
     if (txn->is_split) {
         part_size = MIN(part_size, txn_plan_window(txn->protocol));
     }
-    for (; txn->next_upload < txn->count && txn->uploading_size < part_size; txn->next_upload++) {
-        if (may_upload(txn->protocol->env, &txn->accesses[txn->next_upload])) {
+    for (; txn->next_upload < txn->accesses.count && txn->uploading_size < part_size;
+         txn->next_upload++) {
+        if (may_upload(txn->protocol->env, access_at(txn, txn->next_upload))) {
             upload_if_slow(txn, txn->next_upload, part_size);
         }
     }
@@ -329,12 +354,12 @@ static bool upload_values(struct transaction *txn)
 /* Return the position in `order` at which the next part ends. */
 static uint32_t part_end(const struct transaction *txn)
 {
-    uint32_t last = txn->next < txn->order.guards_end ? txn->order.guards_end : txn->count,
+    uint32_t last = txn->next < txn->order.guards_end ? txn->order.guards_end : txn->accesses.count,
              at = txn->next;
     uint64_t cost = 0, cost_max = txn->is_split ? txn_plan_window(txn->protocol) : UINT64_MAX;
 
     for (; at < last; at++) {
-        cost += txn_plan_cost(&txn->accesses[txn->order.indexes[at]]);
+        cost += txn_plan_cost(access_at(txn, txn->order.indexes[at]));
         if (at > txn->next && cost > cost_max) {
             break;
         }
@@ -402,7 +427,7 @@ static bool items_without_uploads(const struct transaction *txn, const struct pa
             return false;
         }
         if (upload != NULL && upload_is_held(upload, member)) {
-            size -= txn->accesses[indexes[i]].write.value.size;
+            size -= access_at(txn, indexes[i])->write.value.size;
             omitted[prepare->omitted_count++] =
                 (struct message_omitted){upload->pending.id, out->size + size};
         }
@@ -422,7 +447,7 @@ static struct part encode_part(struct transaction *txn, uint32_t last)
     for (uint32_t i = 0; i < part.count; i++) {
         uint32_t index = txn->order.indexes[txn->next];
         struct attempt_item item =
-            txn_plan_item(env, &txn->accesses[index], txn->waiter.time_ms != 0);
+            txn_plan_item(env, access_at(txn, index), txn->waiter.time_ms != 0);
         item.index = txn->next++;
         item.group = txn->groups[index];
         attempt_item_encode(&item, &part.items);
@@ -494,8 +519,9 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         ASSERT(has_quorums_of_yes(txn));
         pending_renumber(env, &txn->pending);
     }
-    txn->has_sent_last = (txn->next == txn->count || txn->order.direct_end == txn->count) &&
-                         !txn->needs_recheck && !txn->awaits_time;
+    txn->has_sent_last =
+        (txn->next == txn->accesses.count || txn->order.direct_end == txn->accesses.count) &&
+        !txn->needs_recheck && !txn->awaits_time;
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
         /* A voter that has not answered the previous round may have begun to watch the keys late,
          * so its yes to a further round would prove nothing. */
@@ -538,13 +564,14 @@ static void on_written(void *context, uint64_t index, const void *answer)
     struct transaction *txn = context;
     const struct op_result *result = answer;
 
-    ASSERT(txn->writing_cost >= txn_plan_cost(&txn->accesses[index]));
-    txn->writing_cost -= txn_plan_cost(&txn->accesses[index]);
+    ASSERT(txn->writing_cost >= txn_plan_cost(access_at(txn, index)));
+    txn->writing_cost -= txn_plan_cost(access_at(txn, index));
     if (result->outcome == OUTCOME_DONE) {
         note_progress(txn);
     } else if (txn->failure == OUTCOME_DONE) {
         txn->failure = result->outcome == OUTCOME_UNCERTAIN ? OUTCOME_NO_QUORUM : result->outcome;
-        txn->result.partition = partition_of_key(txn->protocol->env, txn->accesses[index].read.key);
+        txn->result.partition =
+            partition_of_key(txn->protocol->env, access_at(txn, index)->read.key);
     }
     advance(txn);
 }
@@ -562,7 +589,7 @@ static bool write_directly(struct transaction *txn)
     while (txn->next < txn->order.direct_end && txn->failure == OUTCOME_DONE &&
            txn->writing_cost < cost_max && started_cost < cost_max) {
         uint32_t index = txn->order.indexes[txn->next++];
-        const struct txn_access *access = &txn->accesses[index];
+        const struct txn_access *access = access_at(txn, index);
         ASSERT(access->role == TXN_ROLE_DIRECT);
         /* The caller has admitted the transaction, so a quorum may use the disk's reserve. */
         bool needs_reserve = !vnode_has_space(
@@ -742,14 +769,15 @@ static bool count_votes(struct transaction *txn)
 static void note_stale(struct transaction *txn, const struct message_txn_vote *vote)
 {
     if (txn->stale == NULL) {
-        txn->result.stale = txn->stale = ARENA_ARRAY(&txn->arena, uint32_t, txn->count);
+        txn->result.stale = txn->stale = ARENA_ARRAY(&txn->arena, uint32_t, txn->accesses.count);
     }
-    uint8_t *is_listed = arena_alloc_zero(&txn->protocol->env->step, txn->count);
+    uint8_t *is_listed = arena_alloc_zero(&txn->protocol->env->step, txn->accesses.count);
     for (uint32_t i = 0; i < txn->result.stale_count; i++) {
         is_listed[txn->stale[i]] = true;
     }
     for (uint32_t i = 0; i < vote->stale_count; i++) {
-        if (vote->stale[i] < txn->count && !is_listed[txn->order.indexes[vote->stale[i]]]) {
+        if (vote->stale[i] < txn->accesses.count &&
+            !is_listed[txn->order.indexes[vote->stale[i]]]) {
             is_listed[txn->order.indexes[vote->stale[i]]] = true;
             txn->stale[txn->result.stale_count++] = txn->order.indexes[vote->stale[i]];
         }
@@ -758,12 +786,12 @@ static void note_stale(struct transaction *txn, const struct message_txn_vote *v
 
 static void note_refusal(struct transaction *txn, const struct message_refused_job *job)
 {
-    if (job->index >= txn->count ||
-        !key_is_job(txn->accesses[txn->order.indexes[job->index]].read.key)) {
+    if (job->index >= txn->accesses.count ||
+        !key_is_job(access_at(txn, txn->order.indexes[job->index])->read.key)) {
         return;
     }
     if (txn->refusals == NULL) {
-        txn->refusals = arena_alloc_zero(&txn->arena, txn->count * sizeof(*txn->refusals));
+        txn->refusals = arena_alloc_zero(&txn->arena, txn->accesses.count * sizeof(*txn->refusals));
     }
     struct txn_refusal *refusal = &txn->refusals[txn->order.indexes[job->index]];
     if (!refusal->has_receipt) {
@@ -816,7 +844,7 @@ static void note_no(struct transaction *txn, const struct message_txn_vote *vote
 static void note_publications(struct transaction *txn, const struct message_txn_vote *vote)
 {
     uint32_t *count = &txn->result.follows_count;
-    uint32_t most = (uint32_t)MIN((uint64_t)txn->count * txn->header.voters_count,
+    uint32_t most = (uint32_t)MIN((uint64_t)txn->accesses.count * txn->header.voters_count,
                                   (uint64_t)PUBLICATION_FOLLOWS_MAX);
 
     if (txn->follows == NULL) {
@@ -838,7 +866,7 @@ static void note_publications(struct transaction *txn, const struct message_txn_
 
 static void commit(struct transaction *txn)
 {
-    ASSERT(txn->next == txn->count);
+    ASSERT(txn->next == txn->accesses.count);
     ASSERT(txn->writing_cost == 0);
     ASSERT(has_quorums_of_yes(txn));
     for (unsigned i = 0; txn->decision != NULL && i < txn->header.voters_count; i++) {
@@ -880,12 +908,12 @@ static bool has_reached_time(struct transaction *txn)
 /* Begin whatever comes next. */
 static void send_next(struct transaction *txn)
 {
-    if (txn->next < txn->count && !may_go_on(txn)) {
+    if (txn->next < txn->accesses.count && !may_go_on(txn)) {
         txn->failure = OUTCOME_CONFLICT;
     } else if (txn->next >= txn->order.guards_end && txn->next < txn->order.direct_end) {
         enter(txn, WRITING);
         trace_scope_stage(&txn->pending.trace, "write pages");
-    } else if (txn->next < txn->count) {
+    } else if (txn->next < txn->accesses.count) {
         send_part(txn, part_end(txn), false /* ignores_fields */);
     } else if (txn->needs_recheck) {
         txn->needs_recheck = false;
@@ -901,6 +929,9 @@ static void send_next(struct transaction *txn)
  * attempt has to wait. */
 static bool step(struct transaction *txn)
 {
+    if (txn->phase == APPLYING) {
+        return false;
+    }
     if (txn->phase == DECIDING) {
         if (txn->proposal == TXN_COMMIT ? !is_unanimous(txn) : !has_quorum_of_no(txn)) {
             return false;
@@ -1024,9 +1055,9 @@ static void on_timeout(struct pending_request *pending)
         pending_set_deadline(env, pending, env->now.ns + OVERTIME_STEP_MS * NS_PER_MS);
         return;
     }
-    if (txn->phase == DECIDING) {
+    if (txn->phase == DECIDING || txn->phase == APPLYING) {
         txn_decision_detach(txn->decision);
-        end(txn, OUTCOME_UNCERTAIN);
+        end(txn, txn->phase == APPLYING ? OUTCOME_DONE : OUTCOME_UNCERTAIN);
     }
     pending_remove(env, pending);
     advance(txn);
@@ -1086,8 +1117,8 @@ static void describe(struct transaction *txn)
 
     header->only_reads = true;
     header->time_ms = MAX(protocol->env->now.wall_ms, txn->waiter.time_ms);
-    for (const struct txn_access *access = txn->accesses; access < txn->accesses + txn->count;
-         access++) {
+    for (uint32_t i = 0; i < txn->accesses.count; i++) {
+        const struct txn_access *access = access_at(txn, i);
         ASSERT(access->writes || !access->blind);
         ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
         if (may_upload(protocol->env, access)) {
@@ -1106,9 +1137,9 @@ static void describe(struct transaction *txn)
     header->publication = header->only_reads ? 0 : txn->waiter.publication;
     txn->is_bulk = txn_is_bulk(cost);
     protocol->bulk_count += txn->is_bulk;
-    txn->is_split = txn->is_bulk && txn->count > 1 && cost > txn_plan_window(protocol);
+    txn->is_split = txn->is_bulk && txn->accesses.count > 1 && cost > txn_plan_window(protocol);
     txn->awaits_time = txn->waiter.time_ms != 0;
-    txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses, txn->count);
+    txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses);
 }
 
 static enum outcome plan(struct transaction *txn)
@@ -1120,8 +1151,8 @@ static enum outcome plan(struct transaction *txn)
     if (env->now.ns >= env->drain_ns || (!header->only_reads && write_stall_refuses(env))) {
         return OUTCOME_BUSY;
     }
-    txn->groups = ARENA_ARRAY(&txn->arena, uint16_t, txn->count);
-    enum outcome outcome = txn_plan_voters(protocol, txn->accesses, txn->count, &txn->arena, header,
+    txn->groups = ARENA_ARRAY(&txn->arena, uint16_t, txn->accesses.count);
+    enum outcome outcome = txn_plan_voters(protocol, txn->accesses, &txn->arena, header,
                                            txn->groups, &txn->result.partition);
     txn->votes = arena_alloc_zero(&txn->arena, header->voters_count);
     if (outcome != OUTCOME_DONE || header->groups_count == 0) {
@@ -1145,8 +1176,8 @@ static enum outcome plan(struct transaction *txn)
     return OUTCOME_DONE;
 }
 
-void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
-                uint64_t deadline_ns, struct txn_commit_waiter waiter)
+void txn_commit(struct txn_protocol *protocol, struct txn_accesses accesses, uint64_t deadline_ns,
+                struct txn_commit_waiter waiter)
 {
     struct arena arena;
 
@@ -1156,20 +1187,35 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->arena = arena;
     txn->protocol = protocol;
     txn->waiter = waiter;
-    txn->accesses = arena_copy(&txn->arena, accesses, count * sizeof(accesses[0]));
-    txn->count = count;
+    txn->began_ns = protocol->env->now.ns;
+    txn->accesses = accesses;
     txn->result.blocker = QUORUM_MEMBER_NONE;
     list_push_back(&protocol->commits, &txn->link);
     pending_add(protocol->env, &txn->pending, &TRANSACTION, txn, deadline_ns);
-    txn->order = txn_plan_order(accesses, count, &txn->arena);
+    txn->order = txn_plan_order(accesses, &txn->arena);
     describe(txn);
     advance(txn);
 }
 
-/* The caller's array of accesses counts too. */
-size_t txn_commit_size_per_key(void)
+static const struct txn_access *array_at(void *array, uint32_t index)
 {
-    return 2 * sizeof(struct txn_access) + sizeof(struct entry_item);
+    return (const struct txn_access *)array + index;
+}
+
+struct txn_accesses txn_accesses_of(struct txn_access *array, uint32_t count)
+{
+    return (struct txn_accesses){array_at, array, count};
+}
+
+uint64_t txn_commit_memory(uint32_t keys_count, uint32_t written_count)
+{
+    /* A key's position and group, the numbers in its encoded item, and its slot among the locks. */
+    enum { KEY_OVERHEAD = 64 };
+
+    ASSERT(written_count <= keys_count);
+    return (uint64_t)keys_count * KEY_OVERHEAD +
+           (uint64_t)written_count * sizeof(struct entry_item) +
+           (uint64_t)(keys_count - written_count) * sizeof(struct entry_read);
 }
 
 void txn_commit_release(struct txn_protocol *protocol)

@@ -19,6 +19,10 @@ struct txn_protocol;
 /* A commit that is in its second round may outlast its deadline by this much. */
 enum { TXN_DECIDE_OVERTIME_MS = 5000 };
 
+/* A *long* commit has at least so many keys. Voting on them or applying them can take longer than
+ * the timeout of a request that meets their locks. */
+enum { TXN_LONG_COMMIT_KEYS = 4 * TXN_PART_ITEMS_MAX };
+
 /* How a key takes part in a commit (rules 7 and 8 of model/collection_model.py). */
 enum txn_role {
     TXN_ROLE_ORDINARY,
@@ -42,6 +46,14 @@ struct txn_access {
     uint32_t stored_size; /* For pacing: the size of the value that the voters load, if known. */
     struct txn_write write; /* If `writes`. */
     struct attempt_job job;
+};
+
+/* The keys of a transaction, which their owner can keep in a smaller form than an array. */
+struct txn_accesses {
+    /* Return access `index`, which is the same each time. It is valid until the next call. */
+    const struct txn_access *(*at)(void *context, uint32_t index);
+    void *context;
+    uint32_t count;
 };
 
 struct txn_refusal {
@@ -87,16 +99,19 @@ struct txn_commit_waiter {
 };
 
 /* Apply all writes atomically if all records that were read are still current. A set without
- * writes is validated, and an empty set commits at once. The array is copied, but the keys, values
- * and siblings are borrowed until the callback. After OUTCOME_DONE, txn_read on this node normally
+ * writes is validated, and an empty set commits at once. The accesses, with their keys, values
+ * and siblings, are borrowed until the callback. After OUTCOME_DONE, txn_read on this node normally
  * returns the new records.
  *
  * The deadline ends the voting, unless a bulk commit is still making progress. A second round is
  * awaited for as long as some partition has a quorum, up to TXN_DECIDE_OVERTIME_MS longer, and the
  * outcome is then OUTCOME_UNCERTAIN. A pause of this process extends both limits. */
-void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
-                uint64_t deadline_ns, struct txn_commit_waiter waiter);
-/* Return the bytes that a commit and this node's voter hold for each key, besides its value. */
-size_t txn_commit_size_per_key(void);
+void txn_commit(struct txn_protocol *protocol, struct txn_accesses accesses, uint64_t deadline_ns,
+                struct txn_commit_waiter waiter);
+/* Return the `count` accesses of an array, which they borrow. */
+struct txn_accesses txn_accesses_of(struct txn_access *array, uint32_t count);
+/* Return the bytes that a commit and this node's voter hold for `keys_count` keys, of which
+ * `written_count` are written, besides their names and values. */
+uint64_t txn_commit_memory(uint32_t keys_count, uint32_t written_count);
 /* Free the commits in flight, without a callback. */
 void txn_commit_release(struct txn_protocol *protocol);

@@ -295,6 +295,22 @@ static bool is_done(struct txn_decision *decision)
 
 /* -- Rule 10: the outcome. */
 
+/* Return true if txn_decisions_await_applied has no voter to wait for. */
+static bool is_applied(const struct txn_decision *decision)
+{
+    const struct env *env = decision->all->env;
+
+    for (unsigned i = 0; i < decision->header.voters_count; i++) {
+        const struct attempt_voter *voter = &decision->header.voters[i];
+        bool counts = voter->member == env->options.self || (decision->flags[i] & MAY_ISSUE) != 0;
+        if (counts && is_awaited(decision, i) && is_live(env, voter->member) &&
+            !is_gone(env, voter)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static struct message learn_message(const struct txn_decision *decision)
 {
     return (struct message){.type = MESSAGE_TXN_LEARN,
@@ -620,13 +636,16 @@ static void inquire(struct txn_decision *decision)
 }
 
 /* Return how long `member` may take to answer before a recovery begins. A two-round attempt may be
- * large, and a recovery aborts it unless commit was proposed, so it gets more time. */
+ * large, and a recovery aborts it unless commit was proposed, so it gets more time. That time
+ * grows with the parts that it would have to send again. */
 static uint64_t answer_time_ns(const struct txn_decision *decision, uint16_t member)
 {
-    enum { TWO_ROUND_TIMES = 4 };
+    enum { TWO_ROUND_TIMES = 4, PARTS_PER_TIME = 4, TIMES_MAX = 32 };
+    const struct entry *entry = entry_find(&decision->all->voter->entries, decision->header.id);
+    uint32_t times = TWO_ROUND_TIMES + (entry != NULL ? entry->parts_count / PARTS_PER_TIME : 0);
 
     return member_patience_ns(decision->all->env, member) *
-           (decision->header.is_two_round ? TWO_ROUND_TIMES : 1);
+           (decision->header.is_two_round ? MIN(times, (uint32_t)TIMES_MAX) : 1);
 }
 
 /* A recovery may abort an attempt that is merely slow, so a live coordinator is asked first. */
@@ -669,6 +688,12 @@ static void evaluate(struct txn_decision *decision)
 {
     if (decision->is_sending) {
         return;
+    }
+    if (decision->phase == SPREADING && decision->waiter.on_decided != NULL &&
+        (is_applied(decision) || is_done(decision))) {
+        const struct txn_decision_waiter waiter = decision->waiter;
+        decision->waiter.on_decided = NULL;
+        waiter.on_decided(waiter.context, decision->verdict);
     }
     if (decision->phase != SPREADING && decision->known != TXN_UNDECIDED) {
         on_outcome(decision, decision->known);
@@ -830,6 +855,20 @@ void txn_decision_conclude(struct txn_decision *decision, enum txn_verdict outco
     /* A recovery that finds no proposal aborts a two-round attempt, even if all have said yes. */
     ASSERT(outcome == TXN_ABORT || !decision->header.is_two_round || MUTANT(txn_quorum_is_fast));
     spread(decision, outcome);
+}
+
+struct txn_decision *txn_decisions_await_applied(struct txn_decisions *decisions,
+                                                 struct attempt_id id,
+                                                 struct txn_decision_waiter waiter)
+{
+    struct txn_decision *decision = map_get(&decisions->by_id, attempt_id_key(id));
+
+    if (decision == NULL || is_applied(decision)) {
+        return NULL;
+    }
+    ASSERT(decision->phase == SPREADING);
+    decision->waiter = waiter;
+    return decision;
 }
 
 void txn_decision_detach(struct txn_decision *decision)

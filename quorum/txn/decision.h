@@ -54,6 +54,12 @@ void txn_decision_propose(struct txn_decision *decision, enum txn_verdict propos
 /* Tell the voters an outcome that is certain without a further round. The waiter is not called, and
  * the decision must not be used afterwards. This node's own copies are normally updated at once. */
 void txn_decision_conclude(struct txn_decision *decision, enum txn_verdict outcome);
+/* Call `waiter` once the committed attempt `id` has been applied by this node, and by the live
+ * voters whose yes has decided it. Return its decision, for txn_decision_detach. If there is
+ * nothing to wait for, return NULL and do not call the waiter. */
+struct txn_decision *txn_decisions_await_applied(struct txn_decisions *decisions,
+                                                 struct attempt_id id,
+                                                 struct txn_decision_waiter waiter);
 /* Let a decision that has been proposed go on without its waiter. */
 void txn_decision_detach(struct txn_decision *decision);
 /* Free the decision of an attempt that no voter has locked a key for, or ever will. */

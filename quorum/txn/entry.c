@@ -164,6 +164,48 @@ void entry_log(struct entries *entries, struct entry *entry)
 
 /* -- Parts. */
 
+static size_t arrays_size(const struct entry_part *part)
+{
+    return part->written_count * sizeof(*part->items) +
+           (part->count - part->written_count) * sizeof(*part->reads);
+}
+
+/* Decode the items of a part. Return false if one is invalid. */
+static bool decode_items(struct env *env, const struct attempt_header *header,
+                         struct entry_part *part)
+{
+    struct attempt_item *written = ARENA_ARRAY(&env->step, struct attempt_item, part->count);
+    const uint8_t **reads = ARENA_ARRAY(&env->step, const uint8_t *, part->count);
+    int self = attempt_voter_index(header, env->options.self);
+    struct reader in = reader_of(part->encoded);
+    uint32_t previous = 0;
+
+    (void)reader_varint(&in);
+    for (uint32_t i = 0; i < part->count; i++) {
+        /* The item is put in both arrays. The next one replaces it where it does not belong. */
+        struct attempt_item *it = &written[part->written_count];
+        reads[i - part->written_count] = in.at;
+        if (!attempt_item_decode(&in, it) || it->group >= header->groups_count ||
+            !attempt_group_has(&header->groups[it->group], (unsigned)self) ||
+            header->groups[it->group].partition != partition_of_key(env, it->key) ||
+            (i > 0 && it->index <= previous) || (it->writes && header->only_reads)) {
+            return false;
+        }
+        previous = it->index;
+        part->written_count += it->writes;
+    }
+    part->items = mem_alloc(MAX(arrays_size(part), (size_t)1));
+    part->reads = (struct entry_read *)(part->items + part->written_count);
+    for (uint32_t i = 0; i < part->written_count; i++) {
+        part->items[i].it = written[i];
+        part->items[i].state = ITEM_AWAITS_DOT;
+    }
+    for (uint32_t i = 0; i < part->count - part->written_count; i++) {
+        part->reads[i].encoded = reads[i];
+    }
+    return reader_done(&in);
+}
+
 struct entry_part *entry_part_decode(const struct entries *entries,
                                      const struct attempt_header *header, struct bytes items)
 {
@@ -173,33 +215,42 @@ struct entry_part *entry_part_decode(const struct entries *entries,
     if (in.failed || count > reader_left(&in) || count > TXN_PART_ITEMS_MAX) {
         return NULL;
     }
-    struct entry_part *part =
-        mem_alloc(sizeof(*part) + count * sizeof(part->items[0]) + items.size);
+    struct entry_part *part = mem_alloc(sizeof(*part) + items.size);
     *part = (struct entry_part){.slot.write = write_part, .count = (uint32_t)count};
-    part->encoded = (struct bytes){memcpy(part->items + count, items.data, items.size), items.size};
-    in = reader_of(part->encoded);
-    (void)reader_varint(&in);
-    int self = attempt_voter_index(header, entries->env->options.self);
-    bool is_valid = true;
-    for (uint32_t i = 0; is_valid && i < count; i++) {
-        struct attempt_item *it = &part->items[i].it;
-        is_valid = attempt_item_decode(&in, it) && it->group < header->groups_count &&
-                   attempt_group_has(&header->groups[it->group], (unsigned)self) &&
-                   header->groups[it->group].partition == partition_of_key(entries->env, it->key) &&
-                   (i == 0 || it->index > part->items[i - 1].it.index) &&
-                   !(it->writes && header->only_reads);
-        part->items[i].state = it->writes ? ITEM_AWAITS_DOT : ITEM_FINISHED;
-    }
-    if (!is_valid || !reader_done(&in)) {
-        mem_free(part);
+    part->encoded = (struct bytes){memcpy(part + 1, items.data, items.size), items.size};
+    if (!decode_items(entries->env, header, part)) {
+        entry_part_free(part);
         return NULL;
     }
     return part;
 }
 
+void entry_part_free(struct entry_part *part)
+{
+    if (part != NULL) {
+        mem_free(part->items);
+        mem_free(part);
+    }
+}
+
+const struct attempt_item *entry_part_item(const struct entry_part *part, uint32_t position,
+                                           struct attempt_item *scratch)
+{
+    ASSERT(position < part->count);
+    if (position < part->written_count) {
+        return &part->items[position].it;
+    }
+    const uint8_t *start = part->reads[position - part->written_count].encoded;
+    size_t size = part->encoded.size - (size_t)(start - part->encoded.data);
+    struct reader in = reader_of((struct bytes){start, size});
+    bool is_valid = attempt_item_decode(&in, scratch);
+    ASSERT(is_valid); /* entry_part_decode has checked it. */
+    return scratch;
+}
+
 size_t entry_part_size(const struct entry_part *part)
 {
-    return sizeof(*part) + part->count * sizeof(part->items[0]) + part->encoded.size;
+    return sizeof(*part) + arrays_size(part) + part->encoded.size;
 }
 
 void entry_add_part(struct entries *entries, struct entry *entry, struct entry_part *part)
@@ -214,14 +265,12 @@ void entry_add_part(struct entries *entries, struct entry *entry, struct entry_p
     part->entry = entry;
     entries->size += entry_part_size(part);
     list_insert_before(next, &part->link);
-    for (uint32_t i = 0; i < part->count; i++) {
-        entry->unfinished_count += part->items[i].state != ITEM_FINISHED;
-    }
+    entry->unfinished_count += part->written_count;
 }
 
 struct entry_item *entry_part_find(struct entry_part *part, uint32_t index)
 {
-    uint32_t low = 0, high = part->count;
+    uint32_t low = 0, high = part->written_count;
 
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
@@ -231,7 +280,8 @@ struct entry_item *entry_part_find(struct entry_part *part, uint32_t index)
             high = middle;
         }
     }
-    return low < part->count && part->items[low].it.index == index ? &part->items[low] : NULL;
+    return low < part->written_count && part->items[low].it.index == index ? &part->items[low]
+                                                                           : NULL;
 }
 
 struct txn_log_slot *entry_add_value(struct entries *entries, struct entry *entry,
@@ -253,15 +303,19 @@ struct txn_log_slot *entry_add_value(struct entries *entries, struct entry *entr
     return &value->slot;
 }
 
-void entry_lock_item(struct entries *entries, struct entry *entry, struct entry_item *item)
+void entry_lock_item(struct entries *entries, struct entry_part *part, uint32_t position,
+                     const struct attempt_item *it)
 {
-    enum lock_mode mode = entry->only_reads       ? LOCK_WATCH
-                          : item->it.writes       ? LOCK_WRITE
-                          : item->it.is_exclusive ? LOCK_EXPIRING
-                                                  : LOCK_SHARED;
+    struct entry *entry = part->entry;
+    struct lock *lock = it->writes ? &part->items[position].lock
+                                   : &part->reads[position - part->written_count].lock;
+    enum lock_mode mode = entry->only_reads  ? LOCK_WATCH
+                          : it->writes       ? LOCK_WRITE
+                          : it->is_exclusive ? LOCK_EXPIRING
+                                             : LOCK_SHARED;
 
-    locks_take(&entries->layer->locks, &entry->holder, &item->lock, item->it.key, mode,
-               item->it.read_rank);
+    ASSERT(it->writes == (position < part->written_count));
+    locks_take(&entries->layer->locks, &entry->holder, lock, it->key, mode, it->read_rank);
 }
 
 void entry_drop_parts(struct entries *entries, struct entry *entry)
@@ -271,7 +325,7 @@ void entry_drop_parts(struct entries *entries, struct entry *entry)
         struct entry_part *part = CONTAINER_OF(link, struct entry_part, link);
         txn_log_drop(&entries->log, &part->slot);
         entries->size -= entry_part_size(part);
-        mem_free(part);
+        entry_part_free(part);
     }
     list_init(&entry->parts);
     LIST_FOR_SAFE (link, after, &entry->values) {
@@ -381,7 +435,8 @@ static bool restore_part(struct entries *entries, struct entry *entry, struct ea
     budget_force(&entry->claim, entry->claim.size + entry_part_size(part));
     entry_add_part(entries, entry, part);
     for (uint32_t i = 0; i < part->count && !MUTANT(txn_locks_not_recovered); i++) {
-        entry_lock_item(entries, entry, &part->items[i]);
+        struct attempt_item scratch;
+        entry_lock_item(entries, part, i, entry_part_item(part, i, &scratch));
     }
     return true;
 }

@@ -23,9 +23,16 @@ enum item_state {
     ITEM_AWAITS_DOT,
     ITEM_HAS_DOT,
     ITEM_NEEDS_OWN_DOT,
-    ITEM_FINISHED, /* It is applied or skipped, or is not written. */
+    ITEM_FINISHED, /* It is applied or skipped. */
 };
 
+/* An item that is only read. After the vote only its lock matters, so it is not kept decoded. */
+struct entry_read {
+    struct lock lock;
+    const uint8_t *encoded; /* Within the encoding of its part. */
+};
+
+/* An item that is written. */
 struct entry_item {
     struct attempt_item it;
     struct lock lock;
@@ -34,7 +41,7 @@ struct entry_item {
 
 enum part_vote { PART_OPEN, PART_YES, PART_NO };
 
-/* The items of one PREPARE. */
+/* The items of one PREPARE. Their *positions* count the written ones first, and then the others. */
 struct entry_part {
     struct list link;
     struct txn_log_slot slot;
@@ -47,16 +54,17 @@ struct entry_part {
     uint64_t sent_hlc;
     bool is_last, rechecks, ignores_fields; /* As in MESSAGE_TXN_PREPARE. */
     bool has_begun, has_prefetched;
-    uint32_t checked;           /* The items before this one have been checked. */
+    uint32_t checked;           /* The items before this position have been checked. */
     const struct lock *earlier; /* The newest lock of the earlier parts. */
     uint64_t sequence;          /* The batch that makes the compared records durable. */
     uint64_t span;
 
     uint32_t prefetched;  /* The loads for applying the items before this one have begun. */
     uint32_t ready_count; /* The items that can be applied now. */
-    struct bytes encoded; /* Follows the items. */
-    uint32_t count;
-    struct entry_item items[];
+    struct bytes encoded; /* Follows the struct. */
+    uint32_t count, written_count;
+    struct entry_item *items; /* Those that are written, by their index. */
+    struct entry_read *reads; /* The others, in the same allocation. */
 };
 
 /* The copy of a value that an item keeps. */
@@ -94,8 +102,9 @@ struct entry {
     struct list runnable;      /* In the voter's queue, or in no list. */
     uint64_t ack_request;      /* The LEARN that is answered when the outcome is applied, or 0. */
     uint16_t ack_member;
-    uint64_t news_ns;              /* When the attempt last made progress. */
-    uint64_t until_ns;             /* `only_reads`: when the coordinator gives up. */
+    uint64_t news_ns;  /* When the attempt last made progress. */
+    uint64_t until_ns; /* `only_reads`: when the coordinator gives up. */
+    int64_t expiry_ms; /* The first Unix ms at which a checked read expires; 0: never. */
     struct attempt_header decoded; /* Its arrays follow the struct, and then the encoding. */
     struct bytes header;
 };
@@ -137,21 +146,27 @@ void entry_log(struct entries *entries, struct entry *entry);
 
 /* Return a part with an open vote and a copy of `items`, which belongs to no entry yet. Return NULL
  * if an item is malformed, or is not in the partition of its group, or that group lacks this node.
- * Free it with mem_free. */
+ * Free it with entry_part_free. */
 struct entry_part *entry_part_decode(const struct entries *entries,
                                      const struct attempt_header *header, struct bytes items);
+/* Free a part that belongs to no entry, or do nothing for NULL. */
+void entry_part_free(struct entry_part *part);
+/* Return the item at a position below `part->count`. It may be decoded into `*scratch`. */
+const struct attempt_item *entry_part_item(const struct entry_part *part, uint32_t position,
+                                           struct attempt_item *scratch);
 /* Return the bytes of memory that a part takes. */
 size_t entry_part_size(const struct entry_part *part);
 /* Add a part to an entry, in the order of the numbers. The caller has claimed its memory. */
 void entry_add_part(struct entries *entries, struct entry *entry, struct entry_part *part);
-/* Return the item of a part that has this index, or NULL. */
+/* Return the written item of a part that has this index, or NULL. */
 struct entry_item *entry_part_find(struct entry_part *part, uint32_t index);
 /* Give an item whose payload is absent a copy of `payload`. Return the slot of that copy, which the
  * caller puts into the log. */
 struct txn_log_slot *entry_add_value(struct entries *entries, struct entry *entry,
                                      struct entry_item *item, struct bytes payload);
-/* Lock the key of an item, or watch it if the attempt only reads. */
-void entry_lock_item(struct entries *entries, struct entry *entry, struct entry_item *item);
+/* Lock the key of `it`, the item at `position`, or watch it if the attempt only reads. */
+void entry_lock_item(struct entries *entries, struct entry_part *part, uint32_t position,
+                     const struct attempt_item *it);
 /* Free all parts and values of an entry, release its locks, and drop them from the log. */
 void entry_drop_parts(struct entries *entries, struct entry *entry);
 

@@ -96,12 +96,12 @@ static enum outcome admit(const struct txn_protocol *protocol, const struct atte
     return tally_is_met(need, ready & prompt) ? OUTCOME_DISK_FULL : OUTCOME_SLOW_QUORUM;
 }
 
-enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_access *accesses,
-                             uint32_t count, struct arena *arena, struct attempt_header *header,
-                             uint16_t *groups, uint16_t *partition)
+enum outcome txn_plan_voters(struct txn_protocol *protocol, struct txn_accesses accesses,
+                             struct arena *arena, struct attempt_header *header, uint16_t *groups,
+                             uint16_t *partition)
 {
     struct env *env = protocol->env;
-    uint32_t groups_max = MIN(count, env->options.partitions_count);
+    uint32_t groups_max = MIN(accesses.count, env->options.partitions_count);
     bool has_values = false;
 
     ASSERT(header->voters_count == 0);
@@ -109,12 +109,12 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_acc
     header->groups = ARENA_ARRAY(arena, struct attempt_group, groups_max);
     header->voters = ARENA_ARRAY(arena, struct attempt_voter,
                                  MIN(groups_max * QUORUM_REPLICAS_MAX, env->options.members_count));
-    for (uint32_t i = 0; i < count; i++) {
-        if (accesses[i].role != TXN_ROLE_DIRECT) {
-            ASSERT(!accesses[i].writes || !header->only_reads);
-            groups[i] = group_of(protocol, header, partition_of_key(env, accesses[i].read.key));
-            has_values |=
-                accesses[i].writes && accesses[i].write.live && !key_is_job(accesses[i].read.key);
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        const struct txn_access *access = accesses.at(accesses.context, i);
+        if (access->role != TXN_ROLE_DIRECT) {
+            ASSERT(!access->writes || !header->only_reads);
+            groups[i] = group_of(protocol, header, partition_of_key(env, access->read.key));
+            has_values |= access->writes && access->write.live && !key_is_job(access->read.key);
         }
     }
     for (unsigned i = 0; i < header->voters_count; i++) {
@@ -193,17 +193,18 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
  * before the round, so all such values held when it began. That is not so for an absent key, which
  * may have existed in between, or for a plain version, which may have reached its quorum only
  * during the round. The same goes for the expiry of a field (model/field_expiry_model.py). */
-bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
+bool txn_plan_needs_recheck(struct txn_accesses accesses)
 {
     uint32_t reads_count = 0;
     bool are_committed = true;
 
-    for (uint32_t i = 0; i < count; i++) {
-        const struct txn_record *read = &accesses[i].read;
-        if (!accesses[i].blind) {
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        const struct txn_access *access = accesses.at(accesses.context, i);
+        const struct txn_record *read = &access->read;
+        if (!access->blind) {
             reads_count++;
             are_committed &= read->live && !rank_is_plain(read->rank) && read->stamp.others == 0 &&
-                             !accesses[i].has_expired_fields;
+                             !access->has_expired_fields;
         }
     }
     return reads_count > 1 && !are_committed && !MUTANT(txn_no_recheck);
@@ -234,22 +235,24 @@ static enum stage stage_of(const struct txn_access *access)
     return key_is_page(access->read.key) ? STAGE_PAGE : STAGE_REST;
 }
 
-struct txn_order txn_plan_order(const struct txn_access *accesses, uint32_t count,
-                                struct arena *arena)
+struct txn_order txn_plan_order(struct txn_accesses accesses, struct arena *arena)
 {
-    struct txn_order order = {.indexes = ARENA_ARRAY(arena, uint32_t, count)};
-    uint32_t at = 0;
+    struct txn_order order = {.indexes = ARENA_ARRAY(arena, uint32_t, accesses.count)};
+    uint8_t *stages = ARENA_ARRAY(arena, uint8_t, accesses.count);
+    uint32_t starts[STAGES + 1] = {0};
 
-    for (enum stage stage = STAGE_GUARD; stage < STAGES; stage++) {
-        for (uint32_t i = 0; i < count; i++) {
-            if (stage_of(&accesses[i]) == stage) {
-                order.indexes[at++] = i;
-            }
-        }
-        order.guards_end = stage == STAGE_GUARD ? at : order.guards_end;
-        order.direct_end = stage == STAGE_DIRECT ? at : order.direct_end;
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        stages[i] = (uint8_t)stage_of(accesses.at(accesses.context, i));
+        starts[stages[i] + 1]++;
     }
-    ASSERT(at == count);
+    for (unsigned stage = 1; stage < STAGES; stage++) {
+        starts[stage] += starts[stage - 1];
+    }
+    order.guards_end = starts[STAGE_GUARD + 1];
+    order.direct_end = starts[STAGE_DIRECT + 1];
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        order.indexes[starts[stages[i]]++] = i;
+    }
     return order;
 }
 

@@ -90,8 +90,7 @@ struct txn_record txn_record_at(struct env *env, struct bytes key, const struct 
     return record;
 }
 
-/* Return true if both stamps are equal. */
-static bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b)
+bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b)
 {
     return a->timestamp == b->timestamp && dot_equal(a->origin, b->origin) &&
            a->revision == b->revision && a->others == b->others;

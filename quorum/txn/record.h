@@ -16,6 +16,8 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
 /* As txn_record_of, but the record of a token expires by the clock that ignores a forward jump. */
 struct txn_record txn_record_at(struct env *env, struct bytes key, const struct object *object,
                                 int64_t wall_ms, struct arena *arena);
+/* Return true if both stamps are equal. */
+bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b);
 /* Return true if both records are absent, or if both are live and have the same stamp. */
 bool txn_record_same(const struct txn_record *a, const struct txn_record *b);
 /* Return true if `record`, which is absent, shows a later delete than `stamp`, an absent key's. */

@@ -290,10 +290,9 @@ static void check_record(struct check *check, const struct attempt_item *it,
 
 /* Return false if the item has to wait. After the first objection nothing waits, and the other
  * items are only checked so that the next attempt reads all that are stale. */
-static bool check_item(struct check *check, struct entry_item *item)
+static bool check_item(struct check *check, const struct attempt_item *it)
 {
     struct txn_voter *voter = check->voter;
-    const struct attempt_item *it = &item->it;
     bool may_wait = check->no.reason == OUTCOME_DONE;
     bool is_exclusive = it->is_exclusive && !check->entry->only_reads;
     const struct lock_holder *rival =
@@ -321,6 +320,13 @@ static bool check_item(struct check *check, struct entry_item *item)
     return true;
 }
 
+static void note_expiry(struct entry *entry, int64_t expiry_ms)
+{
+    if (expiry_ms != 0 && (entry->expiry_ms == 0 || expiry_ms < entry->expiry_ms)) {
+        entry->expiry_ms = expiry_ms;
+    }
+}
+
 /* Start to read the records of the items that follow the current one in this turn. */
 static void prefetch(struct check *check)
 {
@@ -331,7 +337,8 @@ static void prefetch(struct check *check)
     }
     part->has_prefetched = true;
     for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
-        voter_prefetch(check->voter, part->items[i].it.key);
+        struct attempt_item scratch;
+        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
     }
 }
 
@@ -343,12 +350,13 @@ static bool check_items(struct check *check)
     bool takes_locks = !check->entry->only_reads || !part->is_last;
 
     while (part->checked < part->count) {
-        struct entry_item *item = &part->items[part->checked];
-        if (!counts_in_group(check, &check->header.groups[item->it.group])) {
+        struct attempt_item scratch;
+        const struct attempt_item *it = entry_part_item(part, part->checked, &scratch);
+        if (!counts_in_group(check, &check->header.groups[it->group])) {
             note_objection(check, OUTCOME_NO_QUORUM); /* That has changed during a wait. */
             return true;
         }
-        if (!check_item(check, item)) {
+        if (!check_item(check, it)) {
             prefetch(check);
             return false;
         }
@@ -357,7 +365,9 @@ static bool check_items(struct check *check)
             continue;
         }
         if (takes_locks) {
-            entry_lock_item(&check->voter->entries, check->entry, item);
+            entry_lock_item(&check->voter->entries, part, part->checked - 1, it);
+            note_expiry(check->entry, it->expiry_ms);
+            note_expiry(check->entry, it->stale_ms);
         }
         if (part->checked % VOTER_ITEMS_PER_TURN == 0 && part->checked < part->count) {
             part->has_prefetched = false;
@@ -381,15 +391,15 @@ static void recheck(struct check *check)
     if (entry->holder.is_broken && !MUTANT(txn_no_watch)) {
         note_objection(check, OUTCOME_CONFLICT);
     }
+    if (entry->expiry_ms != 0 && entry->expiry_ms <= now_ms && !check->part->ignores_fields) {
+        note_objection(check, OUTCOME_CONFLICT);
+    }
     for (const struct lock *watch = entry->holder.first; watch != NULL; watch = watch->next_held) {
-        const struct attempt_item *it = &CONTAINER_OF(watch, const struct entry_item, lock)->it;
         const struct lock_holder *rival = locks_find_rival(
-            &check->voter->layer->locks, &entry->holder, it->key, LOCK_SHARED, it->read_rank);
-        bool has_expired = (it->expiry_ms != 0 && it->expiry_ms <= now_ms) ||
-                           (it->stale_ms != 0 && it->stale_ms <= now_ms);
-        if (rival != NULL || (has_expired && !check->part->ignores_fields)) {
+            &check->voter->layer->locks, &entry->holder, watch->key, LOCK_SHARED, watch->read);
+        if (rival != NULL) {
             note_objection(check, OUTCOME_CONFLICT);
-            check->no.blocker = rival != NULL ? rival->coordinator : check->no.blocker;
+            check->no.blocker = rival->coordinator;
         }
     }
 }
@@ -435,10 +445,10 @@ static struct message_txn_vote name_publications(struct txn_voter *voter,
     uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, part->count);
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < part->count && !MUTANT(message_follows_nothing); i++) {
+    for (uint32_t i = 0; i < part->written_count && !MUTANT(message_follows_nothing); i++) {
         const struct attempt_item *it = &part->items[i].it;
         ids[count] = recent_map_get(recent, hash_seeded(it->key, env->options.hash_seed));
-        count += it->writes && ids[count] != 0 && (count == 0 || ids[count] != ids[count - 1]);
+        count += ids[count] != 0 && (count == 0 || ids[count] != ids[count - 1]);
     }
     return (struct message_txn_vote){.follows = ids, .follows_count = count};
 }
@@ -598,7 +608,7 @@ static enum outcome claim_memory(const struct txn_voter *voter, struct entry *en
  * faulty peer sends that, and the version would outrank later writes. */
 static bool has_plausible_ranks(const struct env *env, const struct entry_part *part)
 {
-    for (uint32_t i = 0; i < part->count; i++) {
+    for (uint32_t i = 0; i < part->written_count; i++) {
         if (part->items[i].it.version.timestamp > env->hlc) {
             return false;
         }
@@ -623,7 +633,7 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
         part != NULL && has_plausible_ranks(env, part) ? entry_for(voter, &header, body) : NULL;
     enum outcome refusal = entry != NULL ? claim_memory(voter, entry, part) : OUTCOME_NO_QUORUM;
     if (refusal != OUTCOME_DONE) {
-        mem_free(part);
+        entry_part_free(part);
         if (entry != NULL) {
             entry->has_no = true;
             entry_check(entry);

@@ -138,16 +138,16 @@ static int64_t count_change(struct data_call *call, bool *is_known)
     for (uint32_t i = 0; i < txn_view_count(context->view); i++) {
         data_charge(call, 1);
         const struct txn_view_entry *entry = txn_view_entry(context->view, i);
-        if (!entry->written || key_database(entry->base.key) != context->database) {
+        if (!entry->written || key_database(entry->key) != context->database) {
             continue;
         }
-        change += entry->live - (!is_flushed && entry->base.live);
+        change += entry->live - (!is_flushed && entry->base->live);
         if (entry->failure != OUTCOME_DONE && !is_flushed) {
             txn_view_fail(context->view, entry->failure);
             data_suspend(context);
         } else if (!entry->loaded && !is_flushed) {
             *is_known = false;
-            txn_view_prefetch(context->view, entry->base.key);
+            txn_view_prefetch(context->view, entry->key);
         }
     }
     return change;

@@ -12,6 +12,9 @@
 enum {
     ACTIVE_MAX = 32, /* Commands that have an interpreter. Further commands wait. */
     IDLE_MAX = 4,
+    /* The time that a script gets back for each key. It covers loading the key and a few commands
+     * on it, even on a busy machine. A loop gains nothing from using the same keys again. */
+    TIME_PER_KEY_NS = 250 * NS_PER_US,
     /* What all scripts of a node may write with redis.log in one second. */
     LOG_LINES_MAX = 100,
     LOG_BYTES_MAX = 16 * 1024,
@@ -22,6 +25,7 @@ struct execution {
     struct scripts *scripts; /* NULL after scripts_free. */
     struct vm *vm;           /* NULL until the command has started. */
     struct buf output, call_output;
+    uint32_t keys_count; /* Those that the program had used before the latest time slice. */
     bool killable, killed;
 };
 
@@ -145,6 +149,7 @@ static struct execution *run_new(const struct data_call *call)
     run->shared.reply = (struct reply){.buf = &run->output, .resp = call->reply->resp};
     run->shared.call_reply = (struct reply){.buf = &run->call_output, .resp = 2};
     run->shared.read_only = !call->command->traits.access.writes;
+    (void)txn_view_used(call->context->view, &run->keys_count);
     arena_init(&run->shared.arena, 1024);
     buf_init(&run->output, SIZE_MAX / 2);
     buf_init(&run->call_output, SIZE_MAX / 2);
@@ -176,8 +181,11 @@ static bool run_start(struct execution *run, const struct data_call *call,
     struct scripts *scripts = call->context->host.scripts;
     const struct options *options = call->context->host.options;
 
-    if (!has_free_interpreter(call->context) ||
-        scripts->unyielded_ns >= slice_ns(&call->context->host)) {
+    if (!has_free_interpreter(call->context)) {
+        txn_view_await_others(call->context->view);
+        return false;
+    }
+    if (scripts->unyielded_ns >= slice_ns(&call->context->host)) {
         return false;
     }
     run->shared.argv = call->argv;
@@ -239,6 +247,9 @@ static enum vm_status run_slice(struct execution *run, struct data_call *call,
     if (run->vm == NULL && !run_start(run, call, task)) {
         return VM_WAITING;
     }
+    uint32_t earlier_count = run->keys_count;
+    (void)txn_view_used(context->view, &run->keys_count);
+    vm_allow_time(run->vm, (uint64_t)(run->keys_count - earlier_count) * TIME_PER_KEY_NS);
     uint64_t used_ns = vm_used_ns(run->vm);
     context->suspender = (struct data_suspender){vm_suspend, run->vm};
     enum vm_status status = vm_resume(run->vm, slice_ns(&context->host));

@@ -47,6 +47,7 @@ struct vm {
     volatile uint64_t check_work; /* The value of `work` at which the next check is due. */
     uint64_t slice_start_ns, slice_ns;
     uint64_t used_ns, used_max_ns; /* The duration of the task's earlier slices, and the limit. */
+    uint64_t allowed_ns;           /* What vm_allow_time has added to that limit. */
     uint32_t cache_count;
     volatile bool is_running; /* Control is on the fiber. */
     bool tainted;
@@ -221,10 +222,15 @@ void vm_start(struct vm *vm, const struct vm_task *task)
     vm->status = VM_WAITING;
     vm->heap_max = vm->heap_size + task->memory_max;
     vm->stack_max = MIN(MAX(task->memory_max / 2, STACK_LIMIT_MIN), STACK_LIMIT_MAX);
-    vm->used_ns = 0;
+    vm->used_ns = vm->allowed_ns = 0;
     vm->used_max_ns = task->time_max_ms * NS_PER_MS;
     prng_init(&vm->prng, task->seed);
     vm_allow_input(vm->lua, task->input_size);
+}
+
+void vm_allow_time(struct vm *vm, uint64_t time_ns)
+{
+    vm->allowed_ns = MIN(vm->allowed_ns + time_ns, vm->used_ns);
 }
 
 void vm_allow_input(lua_State *lua, size_t size)
@@ -255,7 +261,7 @@ enum vm_status vm_resume(struct vm *vm, uint64_t slice_ns)
     vm->used_ns += now_ns(vm) - vm->slice_start_ns;
     if (vm->status == VM_FINISHED) {
         buf_clear_shrink(&vm->scratch, SCRATCH_KEEP_MAX);
-    } else if (vm->status <= VM_WAITING && vm->used_ns > vm->used_max_ns) {
+    } else if (vm->status <= VM_WAITING && vm->used_ns > vm->used_max_ns + vm->allowed_ns) {
         vm->status = VM_OUT_OF_TIME;
     }
     return vm->status;

@@ -62,6 +62,8 @@ bool vm_free_some(struct vm *vm);
 void vm_free(struct vm *vm);
 /* Give a task to a new or finished interpreter. The task starts in vm_resume. */
 void vm_start(struct vm *vm, const struct vm_task *task);
+/* Give the task back up to `time_ns` of the time that it has used. It cannot save up time. */
+void vm_allow_time(struct vm *vm, uint64_t time_ns);
 /* Run the task for at most about `slice_ns`, which is VM_SLICE_NS or less. */
 enum vm_status vm_resume(struct vm *vm, uint64_t slice_ns);
 /* Return true if the last task has finished and has left nothing that could affect the next. */

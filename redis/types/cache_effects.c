@@ -17,7 +17,7 @@ int64_t cache_effects_expiry_ms(const struct txn_value *value, int64_t now_ms)
 static void report(struct data_context *context, const struct txn_view_entry *entry,
                    enum cache_use use)
 {
-    const struct txn_record *base = &entry->base;
+    const struct txn_record *base = entry->base;
     const struct txn_stamp *stamp = &base->stamp;
     const struct txn_value value = {
         .type = base->type, .bytes = base->value, .expiry_ms = base->expiry_ms};
@@ -30,7 +30,7 @@ static void report(struct data_context *context, const struct txn_view_entry *en
             .kind = EFFECT_TRACKED,
             .tag = (uint8_t)use,
             .number = base->live ? (uint64_t)cache_effects_expiry_ms(&value, context->now_ms) : 0,
-            .first = base->key,
+            .first = entry->key,
             .second = {rank, !base->live          ? 0
                              : stamp->others == 0 ? RANK_SIZE
                                                   : 1},
@@ -79,7 +79,7 @@ void cache_effects_report_writes(struct data_context *context)
 
     for (uint32_t i = 0; i < count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(context->view, used[i]);
-        if (entry->written && !key_is_internal(entry->base.key)) {
+        if (entry->written && !key_is_internal(entry->key)) {
             report(context, entry, entry->read ? CACHE_USE_CHANGED : CACHE_USE_OVERWRITTEN);
         }
     }

@@ -240,16 +240,16 @@ static uint64_t freed_bytes_of(const struct txn_view *view)
 
     for (uint32_t i = 0; i < count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(view, used[i]);
-        const struct txn_record *base = &entry->base;
-        if (!entry->written || key_is_internal(base->key)) {
+        const struct txn_record *base = entry->base;
+        if (!entry->written || key_is_internal(entry->key)) {
             continue;
         }
         uint64_t after =
-            entry->live ? value_logical_size(base->key, entry->value.type, entry->value.bytes) +
-                              entry->value.omitted_size
+            entry->live ? value_logical_size(entry->key, entry->value->type, entry->value->bytes) +
+                              entry->value->omitted_size
                         : 0;
         uint64_t before = !entry->loaded ? (entry->live ? 0 : UINT32_MAX)
-                          : base->live   ? value_logical_size(base->key, base->type, base->value) +
+                          : base->live   ? value_logical_size(entry->key, base->type, base->value) +
                                              base->omitted_size
                                        : 0;
         freed_bytes += before - MIN(after, before);
@@ -359,6 +359,7 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
     if (execution->runner == NULL) {
         execution->runner = runner_acquire(host->runners, run_program, execution);
         if (execution->runner == NULL) {
+            txn_view_await_others(view);
             return TXN_EXECUTION_YIELD;
         }
         context->scratch = runner_arena(execution->runner);

@@ -204,8 +204,8 @@ static const struct records *valid_records(unsigned mode)
         const struct txn_view_entry *entry = txn_view_entry(world->view, i);
         if (entry->written && entry->live) {
             ASSERT(records->count < RECORDS_MAX);
-            records->keys[records->count] = entry->base.key;
-            records->values[records->count++] = entry->value;
+            records->keys[records->count] = entry->key;
+            records->values[records->count++] = *entry->value;
         }
     }
     ASSERT(!key_is_page(records->keys[0]));

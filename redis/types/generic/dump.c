@@ -287,7 +287,7 @@ bool dump_build_head(struct data_context *context, struct prng *prng, uint8_t ty
     bool is_built = try_build(&call, type_byte, &body) && txn_view_count(view) == 1 &&
                     txn_view_entry(view, 0)->live;
     if (is_built) {
-        *value = arena_copy_bytes(context->arena, txn_view_entry(view, 0)->value.bytes);
+        *value = arena_copy_bytes(context->arena, txn_view_entry(view, 0)->value->bytes);
     }
     context->view = NULL;
     context->suspender = (struct data_suspender){0};

@@ -452,7 +452,7 @@ static inline enum outcome fake_refuse_wait(void *context, enum txn_wait_event e
 static inline enum outcome fake_txn_outcome(const struct fake *fake, const struct txn_view *view)
 {
     for (uint32_t i = 0; i < txn_view_count(view); i++) {
-        if (fake_fails(fake, &(struct op){.key = txn_view_entry(view, i)->base.key})) {
+        if (fake_fails(fake, &(struct op){.key = txn_view_entry(view, i)->key})) {
             return fake->outcome;
         }
     }
@@ -487,11 +487,11 @@ static inline enum outcome fake_execute(struct fake *fake, struct bytes program,
         const struct txn_view_entry *entry = txn_view_entry(txn.view, i);
         if (entry->written && outcome == OUTCOME_DONE && end == TXN_EXECUTION_DONE) {
             struct op op = {.kind = entry->live ? OP_SET : OP_DEL,
-                            .key = entry->base.key,
-                            .value = entry->value.bytes,
-                            .expiry_ms = entry->value.expiry_ms};
+                            .key = entry->key,
+                            .value = entry->value->bytes,
+                            .expiry_ms = entry->value->expiry_ms};
             fake_write(fake, &op, fake_find(fake, op.key));
-            fake_find(fake, op.key)->type = entry->value.type;
+            fake_find(fake, op.key)->type = entry->value->type;
         }
     }
     txn_view_free(txn.view);

@@ -74,7 +74,7 @@ static inline void world_wait(struct world *world, int64_t ms)
 
     for (uint32_t i = 0; i < txn_view_count(world->view); i++) {
         const struct txn_view_entry *entry = txn_view_entry(world->view, i);
-        ck_assert(!entry->live || txn_view_put(later, entry->base.key, &entry->value));
+        ck_assert(!entry->live || txn_view_put(later, entry->key, entry->value));
     }
     txn_view_free(world->view);
     world->view = later;

@@ -650,7 +650,8 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
         copies[i].write.value = arena_copy_bytes(&cluster->arena, accesses[i].write.value);
     }
     env_enter(&quorum->env, now_of(&cluster->nodes[node]));
-    txn_commit(&quorum->txn, copies, count, cluster->now_ns + cluster->timeout_ms * NS_PER_MS,
+    txn_commit(&quorum->txn, txn_accesses_of(copies, count),
+               cluster->now_ns + cluster->timeout_ms * NS_PER_MS,
                (struct txn_commit_waiter){
                    .on_done = on_txn_done, .context = cluster, .token = (uintptr_t)outcome});
     env_leave(&quorum->env);

@@ -10,6 +10,8 @@
  *     i  increment the keys, and output the last value     g  read the keys
  *     a  increment the keys, then abort                    w  read the stamps of the keys
  *     y  yield for ever                                    m  read WIDE_KEYS numbered keys
+ *     d  read WIDE_KEYS numbered keys in turn, and then increment the keys
+ *     o  increment the keys, once `lacks_fibers` is false
  *
  * Each output is followed by `output_padding` zero bytes. */
 #pragma once
@@ -89,7 +91,8 @@ static struct {
     size_t key_padding;            /* The zero bytes that follow the letter of a key. */
     size_t output_padding;
     struct bytes letter_keys[256];
-    bool slow_reads, loses_results;
+    bool slow_reads, loses_results, lacks_fibers;
+    unsigned read_ms;     /* What a slow read takes beyond one tick. */
     enum outcome failure; /* Of every commit that touches `failing_key`. */
     char failing_key;
     void (*on_result)(unsigned node);
@@ -168,7 +171,7 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
         answer_read(key, waiter);
         return;
     }
-    struct event *event = add_event(self_of(protocol), TICK_NS);
+    struct event *event = add_event(self_of(protocol), TICK_NS + world.read_ms * NS_PER_MS);
     event->key = arena_copy_bytes(&world.arena, key);
     event->reader = waiter;
 }
@@ -186,14 +189,19 @@ void txn_read_range(struct txn_protocol *protocol, struct bytes key, struct txn_
     ck_abort_msg("no record of this world has an omitted value");
 }
 
-void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
-                uint64_t deadline_ns, struct txn_commit_waiter waiter)
+void txn_commit(struct txn_protocol *protocol, struct txn_accesses source, uint64_t deadline_ns,
+                struct txn_commit_waiter waiter)
 {
     struct event *event = add_event(self_of(protocol), (uint64_t)world.commit_ms * NS_PER_MS);
 
     (void)deadline_ns;
     world.commits_in_flight++;
-    event->accesses = arena_copy(&world.arena, accesses, count * sizeof(*accesses));
+    uint32_t count = source.count;
+    struct txn_access *accesses = ARENA_ARRAY(&world.arena, struct txn_access, count);
+    for (uint32_t i = 0; i < count; i++) {
+        accesses[i] = *source.at(source.context, i);
+    }
+    event->accesses = accesses;
     event->count = count;
     event->committer = waiter;
     event->blocker = QUORUM_MEMBER_NONE;
@@ -246,9 +254,10 @@ static inline void end_commit(const struct event *event)
     event->committer.on_done(event->committer.context, event->committer.token, &result);
 }
 
-size_t txn_commit_size_per_key(void)
+uint64_t txn_commit_memory(uint32_t keys_count, uint32_t written_count)
 {
-    return sizeof(struct txn_access);
+    (void)written_count;
+    return keys_count * sizeof(struct txn_access);
 }
 
 /* A plain write changes the key's version at once. */
@@ -265,6 +274,23 @@ static inline struct bytes wide_key(struct arena *arena, uint32_t index)
     return key_encode(arena, 0, (struct bytes){(const uint8_t *)&index, sizeof(index)});
 }
 
+/* Read the numbered keys, and go on where the previous call has stopped. Return true at the end. */
+static inline bool read_in_turn(struct txn_view *view)
+{
+    uint32_t *next = txn_view_continuation(view);
+    struct txn_value value;
+
+    if (next == NULL) {
+        next = arena_alloc_zero(txn_view_arena(view), sizeof(*next));
+        txn_view_set_continuation(view, (struct txn_continuation){.state = next});
+    }
+    while (*next < world.wide_keys &&
+           txn_view_get(view, wide_key(txn_view_arena(view), *next), &value) == TXN_GET_ABSENT) {
+        ++*next;
+    }
+    return *next == world.wide_keys;
+}
+
 static inline enum txn_execution execute(void *context, struct bytes program, struct txn_view *view,
                                          struct buf *output)
 {
@@ -273,6 +299,13 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
 
     (void)context;
     world.executions++;
+    if (verb == 'o' && world.lacks_fibers) {
+        txn_view_await_others(view);
+        return TXN_EXECUTION_YIELD;
+    }
+    if (verb == 'd' && !read_in_turn(view)) {
+        return TXN_EXECUTION_YIELD;
+    }
     /* The first pass only reads, so that the program can begin again after it has yielded. */
     uint32_t count = verb == 'm' ? world.wide_keys : (uint32_t)program.size - 1;
     for (uint32_t step = 0; step < 2 * count; step++) {
@@ -287,7 +320,7 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
             return TXN_EXECUTION_YIELD;
         }
         be64_set(number, verb == 'w' ? stamp.timestamp : counter_in(value.bytes));
-        if (step >= count && (verb == 'i' || verb == 'a' || verb == 'y')) {
+        if (step >= count && strchr("iaydo", verb) != NULL) {
             be64_set(number, be64_at(number) + 1);
             txn_view_put(view, key, &(struct txn_value){.bytes = {number, 8}});
         }

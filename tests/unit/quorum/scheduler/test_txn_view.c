@@ -235,6 +235,49 @@ static enum outcome write_records(struct txn_view *view, uint32_t count, size_t 
     return txn_view_outcome(view);
 }
 
+static void supply_absence(struct txn_view *view, uint32_t number, struct txn_record record)
+{
+    struct txn_value value;
+    struct arena arena;
+
+    arena_init(&arena, 64);
+    record.key = key_encode(&arena, 0, (struct bytes){(const uint8_t *)&number, sizeof(number)});
+    txn_view_supply(view, &record);
+    ck_assert_int_eq(txn_view_get(view, record.key, &value), TXN_GET_ABSENT);
+    arena_release(&arena);
+}
+
+TEST(an_absent_key_needs_less_than_400_bytes_with_its_commit)
+{
+    enum { KEYS = 1000 };
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){.now_ms = NOW_MS});
+
+    for (uint32_t i = 0; i < KEYS; i++) {
+        supply_absence(view, i, (struct txn_record){.collected_ms = i});
+    }
+    ck_assert_uint_lt(txn_view_memory(view), KEYS * 400);
+    ck_assert_int_eq(txn_view_entry(view, 7)->collected_ms, 7);
+    txn_view_free(view);
+}
+
+TEST(absent_keys_that_differ_share_no_record)
+{
+    static const struct txn_record OTHERS[] = {
+        {.stamp.timestamp = 1},    {.stamp.others = 1}, {.rank.revision = 1}, {.dot.counter = 1},
+        {.needs_tombstone = true}, {.latest_hlc = 1},   {.expiry_ms = 1},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(OTHERS); i++) {
+        struct txn_view *view = txn_view_new(&(struct txn_view_options){.now_ms = NOW_MS});
+        supply_absence(view, 0, (struct txn_record){0});
+        supply_absence(view, 1, OTHERS[i]);
+        supply_absence(view, 2, (struct txn_record){0});
+        ck_assert_ptr_ne(txn_view_entry(view, 1)->base, txn_view_entry(view, 0)->base);
+        ck_assert_ptr_ne(txn_view_entry(view, 1)->base, txn_view_entry(view, 2)->base);
+        txn_view_free(view);
+    }
+}
+
 TEST(the_same_bytes_need_more_memory_as_one_record_than_as_many)
 {
     struct txn_view *view;
@@ -275,6 +318,8 @@ END_TEST
 UNIT_MAIN(the_copies_of_long_keys_are_claimed_before_they_are_read,
           the_same_bytes_need_more_memory_as_one_record_than_as_many,
           a_flush_hides_the_keys_of_its_database_from_its_own_program,
+          an_absent_key_needs_less_than_400_bytes_with_its_commit,
+          absent_keys_that_differ_share_no_record,
           a_rollback_restores_the_writes_of_earlier_programs,
           an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them,
           a_record_is_requested_once_and_a_blind_write_requests_none,

@@ -200,6 +200,35 @@ TEST(a_replica_that_missed_many_keys_needs_one_more_attempt)
     txn_cluster_free(cluster);
 }
 
+FILTER(hide_outcomes,
+       e->message->type == MESSAGE_TXN_LEARN || e->message->type == MESSAGE_TXN_INQUIRE, FATE_PARK)
+
+TEST(a_long_commit_ends_when_it_is_applied_or_its_voters_are_overdue)
+{
+    for (unsigned is_applied = 0; is_applied < 2; is_applied++) {
+        struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+        struct txn_access *accesses = write_many(cluster, TXN_LONG_COMMIT_KEYS);
+        for (uint32_t i = 1; i < TXN_LONG_COMMIT_KEYS; i++) {
+            accesses[i].writes = false;
+        }
+        txn_cluster_filter(cluster, hide_outcomes);
+        const struct outcome_of *txn =
+            txn_cluster_commit(cluster, A, accesses, TXN_LONG_COMMIT_KEYS);
+        txn_cluster_run(cluster, 500);
+        ck_assert(shows(peek(cluster, A, "0"), "value"));
+        ck_assert(!txn->done);
+        if (is_applied) {
+            txn_cluster_filter(cluster, NULL);
+        }
+        txn_cluster_run(cluster, is_applied ? 500 : 5000);
+        ck_assert(txn->ok);
+        txn_cluster_filter(cluster, NULL);
+        txn_cluster_run(cluster, 5000);
+        ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+        txn_cluster_free(cluster);
+    }
+}
+
 /* -- Slow and dead coordinators. */
 
 FILTER(park_a, e->from == A || e->to == A, FATE_PARK)
@@ -742,6 +771,7 @@ UNIT_MAIN(a_transaction_commits_through_any_node_and_leaves_nothing_behind,
           a_transaction_that_only_reads_writes_nothing,
           a_slow_or_dead_replica_costs_a_second_round_and_no_timeout,
           a_replica_that_missed_many_keys_needs_one_more_attempt,
+          a_long_commit_ends_when_it_is_applied_or_its_voters_are_overdue,
           the_keys_of_a_dead_coordinator_are_usable_within_a_second,
           a_slow_coordinator_is_not_aborted, a_second_round_may_end_after_the_deadline,
           a_coordinator_that_was_suspected_learns_the_outcome,

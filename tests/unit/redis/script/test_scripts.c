@@ -66,7 +66,7 @@ static const char *finish(struct fixture *f, struct started *s)
             const struct txn_view_entry *entry =
                 f->stored != NULL ? txn_view_find(f->stored, f->wanted) : NULL;
             struct txn_record record = {.key = f->wanted, .live = entry != NULL && entry->live};
-            record.value = record.live ? entry->value.bytes : record.value;
+            record.value = record.live ? entry->value->bytes : record.value;
             txn_view_supply(f->host.context.view, &record);
             f->wanted.size = 0;
         }
@@ -292,6 +292,7 @@ TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
     };
     struct fixture *f = fixture_new(false);
 
+    f->host.options.script_max_time_ms = 19; /* With the time for its keys, that is ten slices. */
     for (size_t i = 0; i < ARRAY_COUNT(ENDLESS); i++) {
         const char *source =
             arena_printf(&f->host.arena, "redis.call('set', 'k', 1) %s", ENDLESS[i]);
@@ -542,6 +543,20 @@ TEST(a_sort_by_long_weights_runs_in_slices)
             "for i = 1, 64 do redis.call('rpush', 'l', 'w') end");
     ck_assert_str_eq(RUN(f, "SORT", "l", "BY", "*", "ALPHA", "LIMIT", "0", "1"), "*1 $1 w");
     ck_assert_uint_ge(f->yields_count, 13);
+    fixture_free(f);
+}
+
+TEST(each_distinct_key_adds_time_and_an_endless_script_is_still_stopped)
+{
+    static const char *const ROWS[][2] = {
+        {"for i = 1, 1e4 do redis.call('GET', i) end return 1", ":1"},
+        {"for i = 1, 1e4 do redis.call('GET', 1) end return 1", "~script-max-time-ms"},
+        {"while true do for i = 1, 100 do redis.call('GET', i) end end", "~script-max-time-ms"},
+        {"for i = 1, 1e4 do redis.call('GET', i) end for i = 1, 5e6 do end", "~script-max-time-ms"},
+    };
+    struct fixture *f = fixture_new(false);
+
+    expect_rows(f, ROWS, ARRAY_COUNT(ROWS));
     fixture_free(f);
 }
 
@@ -911,6 +926,7 @@ UNIT_MAIN(the_list_of_functions_has_a_size_limit,
           an_interrupt_ends_the_slice_at_the_next_call_of_a_c_function,
           the_buffer_of_a_library_counts_as_memory_of_the_script,
           a_reply_of_few_large_elements_is_built_in_slices, a_sort_by_long_weights_runs_in_slices,
+          each_distinct_key_adds_time_and_an_endless_script_is_still_stopped,
           no_error_handler_runs_inside_the_parser, a_large_heap_is_freed_in_slices,
           a_large_reply_of_short_elements_raises_the_memory_limit,
           the_log_of_scripts_is_limited_in_lines_and_bytes,

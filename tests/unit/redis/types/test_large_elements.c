@@ -44,8 +44,8 @@ static size_t stored_size(const struct world *world)
 
     for (uint32_t i = 0; i < txn_view_count(world->view); i++) {
         const struct txn_view_entry *entry = txn_view_entry(world->view, i);
-        ck_assert_uint_le(entry->value.bytes.size, TREE_INLINE_MAX);
-        size += entry->value.bytes.size;
+        ck_assert_uint_le(entry->value->bytes.size, TREE_INLINE_MAX);
+        size += entry->value->bytes.size;
     }
     return size;
 }

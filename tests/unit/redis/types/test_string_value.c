@@ -54,7 +54,7 @@ static size_t used_size(const struct world *world)
     size_t size = 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        size += txn_view_entry(world->view, used[i])->value.bytes.size;
+        size += txn_view_entry(world->view, used[i])->value->bytes.size;
     }
     return size;
 }
