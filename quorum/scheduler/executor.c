@@ -811,7 +811,8 @@ static void end_as_conflict(struct txn_executor *executor)
                                           .partition = partition_of_key(executor->env, key)});
 }
 
-static void commit(struct txn_executor *executor)
+/* Find the entries that the commit must validate or write. */
+static void collect_accesses(struct txn_executor *executor)
 {
     uint32_t entries_count = txn_view_count(executor->view), count = 0;
     uint64_t written_size = 0;
@@ -829,8 +830,13 @@ static void commit(struct txn_executor *executor)
     executor->written_size = written_size;
     executor->access_index = UINT32_MAX;
     executor->accessed_count = count;
+    executor->hooks.before_commit(executor->hooks.context);
+}
+
+static void commit(struct txn_executor *executor)
+{
     uint64_t publication = chain_publications(executor);
-    count += add_ids(executor);
+    uint32_t count = executor->accessed_count + add_ids(executor);
     int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
     if (count == 0 && time_ms == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;
@@ -839,9 +845,8 @@ static void commit(struct txn_executor *executor)
     }
     executor->phase = TXN_EXECUTOR_COMMITTING;
     stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
-    executor->hooks.before_commit(executor->hooks.context);
     /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
-    uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / NS_PER_MS * NS_PER_MS;
+    uint64_t transfer_ns = executor->written_size * ALLOWANCE_PER_BYTE_NS / NS_PER_MS * NS_PER_MS;
     uint64_t until_ns = deadline_ns(executor, txn_allowance_ns(count) + transfer_ns);
     executor->commit_from_ns = executor->env->now.ns;
     executor->commit_timeout_ns = until_ns - MIN(until_ns, executor->env->now.ns);
@@ -997,6 +1002,12 @@ static enum txn_executor_progress run(struct txn_executor *executor)
         }
         if (env->now.ns < executor->commit_from_ns && !list_empty(executor->jobs)) {
             return TXN_EXECUTOR_EARLY;
+        }
+        if (executor->changed == 0 && executor->accessed == NULL) {
+            collect_accesses(executor);
+            if (executor->accessed_count >= TXN_LONG_COMMIT_KEYS) {
+                return TXN_EXECUTOR_YIELDED; /* Reserving the keys has filled this turn. */
+            }
         }
         (executor->changed != 0 ? end_as_conflict : commit)(executor);
     }
