@@ -5,6 +5,7 @@ counts from the time at which they were due.
 """
 
 import os
+import re
 import signal
 import sys
 import time
@@ -44,9 +45,14 @@ class Trial:
             if cpu_seconds(node.pid for node in self.cluster) - before < POLL_S / 5:
                 return
 
+    def sets_count(self):
+        with self.cluster[0].connect(LIMIT_S) as connection:
+            return int(re.match(r"calls=(\d+)", connection.info("commandstats")["cmdstat_set"])[1])
+
     def beside(self, work, not_before=0):
         """Call work(), and return the figures of the small SETs that were due meanwhile."""
         log, output = (os.path.join(self.cluster.root, name) for name in ("latency.csv", "bench.log"))
+        sets_before, spawned = self.sets_count(), time.time()
         load = spawn(self.bench("--keys", self.keys, "--reads", 0, "--rate", RATE, "--duration", 10 * LIMIT_S,
                                 "--connections", CONNECTIONS, "--latency-log", log), output)
         try:
@@ -56,12 +62,13 @@ class Trial:
             began = time.time()
             work()
             ended = time.time()
+            # The signal discards the requests that are overdue, which would be the slowest.
+            wait_until(lambda: self.sets_count() - sets_before > RATE * (ended - spawned) + CONNECTIONS, "the clients have caught up", LIMIT_S)
             load.send_signal(signal.SIGINT)
             load.wait(LIMIT_S)
         finally:
             stop(load)
-        requests = [line.split(",") for line in read_text(log).splitlines()[1:]]
-        requests = [request for request in requests if began <= float(request[0]) <= ended]
+        requests = [request for request in read_requests(log) if began <= float(request[0]) <= ended]
         check(requests, f"no request was sent: {read_text(output)}")
         waits = sorted(float(request[1]) for request in requests)
         return {"requests": len(waits), "failed": sum(request[2] != "ok" for request in requests), "seconds": round(ended - began, 2),
@@ -110,6 +117,11 @@ class Trial:
                     return int(info["partitions"]) > 0 and info["partitions_moving"] == "0"
                 poll(has_joined, "the node has joined")
         return self.beside(work)
+
+
+def read_requests(log):
+    """Return the due time, latency, operation and outcome from each line of a latency log."""
+    return [line.split(",") for line in read_text(log).split("\n")[1:-1]]
 
 
 def poll(condition, what):
