@@ -71,7 +71,7 @@ class Trial:
         requests = [request for request in read_requests(log) if began <= float(request[0]) <= ended]
         check(requests, f"no request was sent: {read_text(output)}")
         waits = sorted(float(request[1]) for request in requests)
-        return {"requests": len(waits), "failed": sum(request[2] != "ok" for request in requests), "seconds": round(ended - began, 2),
+        return {"requests": len(waits), "failed": sum(request[3] != "ok" for request in requests), "seconds": round(ended - began, 2),
                 **{f"p{percent:g}": waits[int(len(waits) * percent / 100)] for percent in (50, 99, 99.9)}}
 
     def nothing(self):
