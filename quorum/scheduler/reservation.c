@@ -350,12 +350,20 @@ bool txn_reservations_block(const struct txn_reservations *reservations, const s
     return false;
 }
 
+/* A transaction with few keys is large too if its values need long to cross a link. */
+static bool is_of_large_transaction(const struct env *env,
+                                    const struct txn_reservation *reservation)
+{
+    return txn_reservation_is_bulk(reservation) ||
+           reservation->hold_ms > env->config->request_timeout_ms;
+}
+
 bool txn_reservations_block_in_bulk(const struct txn_reservations *reservations,
                                     const struct txn_key *keys, uint32_t count, int64_t started_ms)
 {
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
-        if (txn_reservation_is_bulk(&active->reservation) &&
+        if (is_of_large_transaction(reservations->env, &active->reservation) &&
             has_priority(reservations, &active->reservation, started_ms) &&
             covers_any(active, keys, count)) {
             return true;

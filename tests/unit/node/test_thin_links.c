@@ -328,6 +328,15 @@ TEST(transactions_send_their_values_ahead)
     world_free(world);
 }
 
+TEST(concurrent_transactions_of_one_key_succeed)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_together(world, 8, "RPUSH list ~1500000");
+    run_together(world, 8, "LPOP list =1500000");
+    world_free(world);
+}
+
 TEST(siblings_and_quorum_databases_have_large_records)
 {
     struct world *world = world_new(QUORUM_DATABASE);
@@ -437,7 +446,7 @@ TEST(a_cluster_of_release_2_1_uses_pages)
 UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
           a_large_value_is_read_while_it_is_replaced, many_medium_values_share_the_window,
           pages_take_as_long_as_they_need, transactions_send_their_values_ahead,
-
+          concurrent_transactions_of_one_key_succeed,
           siblings_and_quorum_databases_have_large_records, a_read_waits_for_its_repair,
           hints_and_pulls_are_not_repeated, one_thin_node_does_not_delay_the_writes_of_others,
           the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
