@@ -23,6 +23,7 @@ static void inbox_flush(struct node *node, uint16_t member)
         message->sent_after_ns = MAX(opened_ns, peer->acked_ns);
         quorum_observe_hlc(env->quorum, message->hlc);
         if (node->identity.phase >= PHASE_STORED && env->state >= NODE_BOOTSTRAPPING) {
+            step_profile_enter(env->profile, "peer message", message_row(message->type)->name);
             clock_skew_on_message(&node->clock_skew, message);
             quorum_on_message(env->quorum, env->now, member, message);
         }
@@ -106,6 +107,27 @@ static void on_pong(struct node *node, struct connection *connection, const stru
     }
 }
 
+/* The fragments together must be exactly one frame with a data message. */
+static void on_fragment(struct node *node, struct connection *connection,
+                        const struct control *control)
+{
+    struct buf *fragments = &connection->fragments;
+    struct frame frame;
+    size_t size = 0;
+
+    buf_put_bytes(fragments, control->fragment.data);
+    enum err err = wire_next(buf_bytes(fragments), connection->in.size_max, &frame, &size);
+    if (err == ERR_INCOMPLETE) {
+        return;
+    }
+    if (err != OK || size != fragments->size || !inbox_add(node, connection->member, &frame)) {
+        link_close_malformed(&node->links, connection, control->type);
+        return;
+    }
+    inbox_flush(node, connection->member);
+    buf_release(fragments);
+}
+
 /* The frame is one of a newer version, or belongs to the handshake. */
 static void on_unsupported(struct node *node, struct connection *connection,
                            const struct control *control)
@@ -120,6 +142,7 @@ static void dispatch(struct node *node, struct connection *connection,
     switch (control->type) {
 #define CONTROL_OF(number, NAME, name, tag, handler, module)                                       \
     case WIRE_##NAME:                                                                              \
+        step_profile_enter(node->env.profile, "peer message", #NAME);                              \
         handler(module, connection, control);                                                      \
         return;
 #include "node/peer/control_table.h"

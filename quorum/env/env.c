@@ -58,6 +58,7 @@ void env_init(struct env *env, const struct options *config, const struct quorum
         timers_join(env->timers, options->timers);
     }
     pending_init(env);
+    map_init(&env->uploads);
     hedge_init(&env->hedges);
     throttle_init(env);
     range_scans_init(env);
@@ -68,7 +69,6 @@ void env_release(struct env *env)
 {
     tracer_release(&env->tracer);
     range_scans_release(env);
-    throttle_release(env);
     pending_release(env);
     timers_free(env->background);
     timers_free(env->timers);

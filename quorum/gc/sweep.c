@@ -29,9 +29,10 @@ enum {
 enum {
     KEYS_SHARE =
         256, /* The keys of a batch beyond its credit. Each may cause a read and a write. */
-    CREDIT_MAX = 2048, /* Of each lane. */
-    KEYS_FEW = 32,     /* The loads of sweep_key, and the least credit that is worth a batch. */
-    BUSY_MS = 200,     /* Clients count as active for this long after a request. */
+    KEYS_SHARE_BESIDE_CLIENTS = 64, /* These take less time than the pause that follows them. */
+    CREDIT_MAX = 2048,              /* Of each lane. */
+    KEYS_FEW = 32, /* The loads of sweep_key, and the least credit that is worth a batch. */
+    BUSY_MS = 200, /* Clients count as active for this long after a request. */
 };
 
 enum {
@@ -393,7 +394,7 @@ static uint32_t unpaid(const struct sweep *sweep, uint32_t count)
     return count - MIN(count, sweep->credit[sweep->batch.lane]);
 }
 
-/* The reads of clients wait behind those of a batch. If the clients are slow, they then have the
+/* The reads of clients wait behind those of a batch. If there are clients, they then have the
  * disk to themselves for as long as the batch has had it. */
 static uint64_t pause_after_batch_ns(struct sweep *sweep)
 {
@@ -421,8 +422,9 @@ static void on_batch_end(void *context, enum err err)
 
     sweep->resume_ns = now_ns + pause_after_batch_ns(sweep);
     if (is_throttled(sweep, batch->lane) && unpaid(sweep, batch->visits) > 0) {
-        throttle_begin(sweep->env, &sweep->stream);
+        throttle_charge(sweep->env, batch->began_ns);
         throttle_end(&sweep->stream, unpaid(sweep, batch->visits) * THROTTLE_LOOKUP_UNITS);
+        throttle_begin(sweep->env, &sweep->stream);
     }
     sweep->credit[batch->lane] -= MIN(sweep->credit[batch->lane], batch->visits);
     if (err != OK) {
@@ -458,7 +460,8 @@ static void earn_credit(struct sweep *sweep)
 static uint32_t allowed_keys(struct sweep *sweep, enum sweep_lane lane)
 {
     struct env *env = sweep->env;
-    uint32_t credit = sweep->credit[lane], keys = credit + KEYS_SHARE;
+    uint32_t share = sweep_has_clients(sweep) ? KEYS_SHARE_BESIDE_CLIENTS : KEYS_SHARE;
+    uint32_t credit = sweep->credit[lane], keys = credit + share;
     uint64_t retry_ns;
 
     if (is_throttled(sweep, lane) && throttle_permits(env, &sweep->stream, &retry_ns)) {

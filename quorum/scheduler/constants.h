@@ -49,6 +49,8 @@ enum {
     RESERVATION_PATIENCE_MS = 250,
     /* Each plain write searches all reservations, so further ones are ignored. */
     RESERVATIONS_MAX = 256,
+    /* The jobs behind a large transaction get their time back so often in each txn-max-time-ms. */
+    EXTENSIONS_PER_TIME_LIMIT = 8,
     /* A single key or field that expires needs only a second attempt. */
     LEAD_AFTER_EXPIRIES = 2,
     /* Expiry times and clocks are rounded to milliseconds. */
@@ -84,6 +86,6 @@ enum {
     YIELDS_PER_TURN = 4,    /* Batches that use up their share. */
     RESUMED_PER_TURN = 2,   /* Fewer than that, so that long programs leave room for new ones. */
     PROGRAMS_PER_RUN = 512, /* The share of one batch: so many programs, */
-    LOADS_PER_RUN = 2048,   /* and so many loads, */
-    LOAD_BYTES = 512,       /* each of which counts once more for so many bytes. */
+    LOADS_PER_RUN = 1024,   /* and so many loads, */
+    LOAD_BYTES = 1024,      /* each of which counts once more for so many bytes. */
 };

@@ -96,12 +96,12 @@ static enum outcome admit(const struct txn_protocol *protocol, const struct atte
     return tally_is_met(need, ready & prompt) ? OUTCOME_DISK_FULL : OUTCOME_SLOW_QUORUM;
 }
 
-enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_access *accesses,
-                             uint32_t count, struct arena *arena, struct attempt_header *header,
-                             uint16_t *groups, uint16_t *partition)
+enum outcome txn_plan_voters(struct txn_protocol *protocol, struct txn_accesses accesses,
+                             struct arena *arena, struct attempt_header *header, uint16_t *groups,
+                             uint16_t *partition)
 {
     struct env *env = protocol->env;
-    uint32_t groups_max = MIN(count, env->options.partitions_count);
+    uint32_t groups_max = MIN(accesses.count, env->options.partitions_count);
     bool has_values = false;
 
     ASSERT(header->voters_count == 0);
@@ -109,12 +109,12 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_acc
     header->groups = ARENA_ARRAY(arena, struct attempt_group, groups_max);
     header->voters = ARENA_ARRAY(arena, struct attempt_voter,
                                  MIN(groups_max * QUORUM_REPLICAS_MAX, env->options.members_count));
-    for (uint32_t i = 0; i < count; i++) {
-        if (accesses[i].role != TXN_ROLE_DIRECT) {
-            ASSERT(!accesses[i].writes || !header->only_reads);
-            groups[i] = group_of(protocol, header, partition_of_key(env, accesses[i].read.key));
-            has_values |=
-                accesses[i].writes && accesses[i].write.live && !key_is_job(accesses[i].read.key);
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        const struct txn_access *access = accesses.at(accesses.context, i);
+        if (access->role != TXN_ROLE_DIRECT) {
+            ASSERT(!access->writes || !header->only_reads);
+            groups[i] = group_of(protocol, header, partition_of_key(env, access->read.key));
+            has_values |= access->writes && access->write.live && !key_is_job(access->read.key);
         }
     }
     for (unsigned i = 0; i < header->voters_count; i++) {
@@ -193,17 +193,18 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
  * before the round, so all such values held when it began. That is not so for an absent key, which
  * may have existed in between, or for a plain version, which may have reached its quorum only
  * during the round. The same goes for the expiry of a field (model/field_expiry_model.py). */
-bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
+bool txn_plan_needs_recheck(struct txn_accesses accesses)
 {
     uint32_t reads_count = 0;
     bool are_committed = true;
 
-    for (uint32_t i = 0; i < count; i++) {
-        const struct txn_record *read = &accesses[i].read;
-        if (!accesses[i].blind) {
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        const struct txn_access *access = accesses.at(accesses.context, i);
+        const struct txn_record *read = &access->read;
+        if (!access->blind) {
             reads_count++;
             are_committed &= read->live && !rank_is_plain(read->rank) && read->stamp.others == 0 &&
-                             !accesses[i].has_expired_fields;
+                             !access->has_expired_fields;
         }
     }
     return reads_count > 1 && !are_committed && !MUTANT(txn_no_recheck);
@@ -214,6 +215,7 @@ bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
 enum {
     WINDOW_QUEUE_DIVISOR = 64, /* Of the queue of a link. */
     WINDOW_YIELD_DIVISOR = 8,
+    WINDOW_YIELD_US = 5000, /* The round trip that the shrunken window is meant for. */
     WINDOW_COST_MIN = 128 * 1024,
     /* Each part carries the whole header, so smaller parts would be mostly overhead. */
     SHARE_COST_MIN = 16 * 1024,
@@ -233,22 +235,24 @@ static enum stage stage_of(const struct txn_access *access)
     return key_is_page(access->read.key) ? STAGE_PAGE : STAGE_REST;
 }
 
-struct txn_order txn_plan_order(const struct txn_access *accesses, uint32_t count,
-                                struct arena *arena)
+struct txn_order txn_plan_order(struct txn_accesses accesses, struct arena *arena)
 {
-    struct txn_order order = {.indexes = ARENA_ARRAY(arena, uint32_t, count)};
-    uint32_t at = 0;
+    struct txn_order order = {.indexes = ARENA_ARRAY(arena, uint32_t, accesses.count)};
+    uint8_t *stages = ARENA_ARRAY(arena, uint8_t, accesses.count);
+    uint32_t starts[STAGES + 1] = {0};
 
-    for (enum stage stage = STAGE_GUARD; stage < STAGES; stage++) {
-        for (uint32_t i = 0; i < count; i++) {
-            if (stage_of(&accesses[i]) == stage) {
-                order.indexes[at++] = i;
-            }
-        }
-        order.guards_end = stage == STAGE_GUARD ? at : order.guards_end;
-        order.direct_end = stage == STAGE_DIRECT ? at : order.direct_end;
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        stages[i] = (uint8_t)stage_of(accesses.at(accesses.context, i));
+        starts[stages[i] + 1]++;
     }
-    ASSERT(at == count);
+    for (unsigned stage = 1; stage < STAGES; stage++) {
+        starts[stage] += starts[stage - 1];
+    }
+    order.guards_end = starts[STAGE_GUARD + 1];
+    order.direct_end = starts[STAGE_DIRECT + 1];
+    for (uint32_t i = 0; i < accesses.count; i++) {
+        order.indexes[starts[stages[i]]++] = i;
+    }
     return order;
 }
 
@@ -258,8 +262,25 @@ uint64_t txn_plan_cost(const struct txn_access *access)
                            MAX(access->write.value.size, (size_t)access->stored_size));
 }
 
+/* Return the round trip to the most distant live member, without the delay of queues. */
+static uint64_t longest_round_trip_us(const struct env *env)
+{
+    uint64_t longest_us = 0;
+
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        const struct member *member = &env->members[i];
+        uint64_t best_us = MIN(member->best_ping_us[0], member->best_ping_us[1]);
+        if (member->live) {
+            longest_us = MAX(longest_us, best_us);
+        }
+    }
+    return longest_us;
+}
+
 /* A small request waits behind the window in the links and in the storage batch, so the window
- * shrinks while any member has slow clients. All bulk commits of this node share it. */
+ * shrinks while any member has such requests. It shrinks less if round trips are long: the commit
+ * would then crawl, and the wait is a small part of a request. All bulk commits of this node share
+ * it. */
 uint64_t txn_plan_window(const struct txn_protocol *protocol)
 {
     struct env *env = protocol->env;
@@ -267,7 +288,10 @@ uint64_t txn_plan_window(const struct txn_protocol *protocol)
                         txn_cost(TXN_PART_ITEMS_MAX, 0));
 
     ASSERT(protocol->bulk_count > 0);
-    cost /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
+    if (throttle_delays_clients(env)) {
+        uint64_t times = 1 + longest_round_trip_us(env) / WINDOW_YIELD_US;
+        cost = MIN(cost, cost / WINDOW_YIELD_DIVISOR * times);
+    }
     return MAX(MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count,
                (uint64_t)SHARE_COST_MIN);
 }

@@ -68,9 +68,20 @@ static bool names_current_stores(const struct env *env, const struct attempt_hea
     return true;
 }
 
-/* Return OUTCOME_DONE if this node counts toward the quorums that the header names. In another
- * epoch, a move may have copied the partition without this attempt's locks. During a rebuild, this
- * node may lack the version that makes a read stale. */
+/* Return true if this node counts toward the quorum of a group that names it. In another epoch, a
+ * move may have copied the partition without this attempt's locks. During a rebuild, this node may
+ * lack the version that makes a read stale. */
+static bool counts_in_group(const struct check *check, const struct attempt_group *group)
+{
+    const struct replica_list *replicas = &check->voter->env->replicas[group->partition];
+
+    return (replicas->epoch == group->epoch || MUTANT(txn_vote_in_any_epoch)) &&
+           replicas->self >= 0 &&
+           (!vnode_is_excluded(&check->voter->layer->vnodes, group->partition) ||
+            MUTANT(txn_rebuilding_votes));
+}
+
+/* Return OUTCOME_DONE if this node counts toward the quorums that the header names. */
 static enum outcome check_groups(const struct check *check)
 {
     struct env *env = check->voter->env;
@@ -86,20 +97,16 @@ static enum outcome check_groups(const struct check *check)
         if (epoch < group->epoch && header->id.coordinator != env->options.self) {
             report_newer_epoch(env, header->id.coordinator, group->partition, group->epoch);
         }
-        if ((epoch != group->epoch && !MUTANT(txn_vote_in_any_epoch)) ||
-            env->replicas[group->partition].self < 0 ||
-            (vnode_is_excluded(&check->voter->layer->vnodes, group->partition) &&
-             !MUTANT(txn_rebuilding_votes))) {
+        if (!counts_in_group(check, group)) {
             return OUTCOME_NO_QUORUM;
         }
     }
     return self >= 0 ? OUTCOME_DONE : OUTCOME_NO_QUORUM;
 }
 
-/* Return why no item of the attempt can get a yes, or OUTCOME_DONE. That can change while the part
- * waits, so it is checked on each turn. A PREPARE from below the horizon is refused, because its
- * versions could rank below a tombstone that this node has collected and another replica still
- * holds. */
+/* Return why no item of the attempt can get a yes, or OUTCOME_DONE. A PREPARE from below the
+ * horizon is refused, because its versions could rank below a tombstone that this node has
+ * collected and another replica still holds. */
 static enum outcome check_attempt(const struct check *check)
 {
     struct env *env = check->voter->env;
@@ -283,10 +290,9 @@ static void check_record(struct check *check, const struct attempt_item *it,
 
 /* Return false if the item has to wait. After the first objection nothing waits, and the other
  * items are only checked so that the next attempt reads all that are stale. */
-static bool check_item(struct check *check, struct entry_item *item)
+static bool check_item(struct check *check, const struct attempt_item *it)
 {
     struct txn_voter *voter = check->voter;
-    const struct attempt_item *it = &item->it;
     bool may_wait = check->no.reason == OUTCOME_DONE;
     bool is_exclusive = it->is_exclusive && !check->entry->only_reads;
     const struct lock_holder *rival =
@@ -314,23 +320,60 @@ static bool check_item(struct check *check, struct entry_item *item)
     return true;
 }
 
-/* Return false if the part has to wait. */
+static void note_expiry(struct entry *entry, int64_t expiry_ms)
+{
+    if (expiry_ms != 0 && (entry->expiry_ms == 0 || expiry_ms < entry->expiry_ms)) {
+        entry->expiry_ms = expiry_ms;
+    }
+}
+
+/* Start to read the records of the items that follow the current one in this turn. */
+static void prefetch(struct check *check)
+{
+    struct entry_part *part = check->part;
+
+    if (part->has_prefetched) {
+        return;
+    }
+    part->has_prefetched = true;
+    for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
+        struct attempt_item scratch;
+        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
+    }
+}
+
+/* Return false if the part has to wait. A turn ends at a fixed position and not after a count,
+ * because a record that the store has in memory arrives without any other event in between. */
 static bool check_items(struct check *check)
 {
     struct entry_part *part = check->part;
     bool takes_locks = !check->entry->only_reads || !part->is_last;
 
-    for (; part->checked < part->count; part->checked++) {
-        struct entry_item *item = &part->items[part->checked];
-        if (!check_item(check, item)) {
-            for (uint32_t i = part->checked + 1; !part->has_prefetched && i < part->count; i++) {
-                voter_prefetch(check->voter, part->items[i].it.key);
-            }
-            part->has_prefetched = true;
+    while (part->checked < part->count) {
+        struct attempt_item scratch;
+        const struct attempt_item *it = entry_part_item(part, part->checked, &scratch);
+        if (!counts_in_group(check, &check->header.groups[it->group])) {
+            note_objection(check, OUTCOME_NO_QUORUM); /* That has changed during a wait. */
+            return true;
+        }
+        if (!check_item(check, it)) {
+            prefetch(check);
             return false;
         }
-        if (check->no.reason == OUTCOME_DONE && takes_locks) {
-            entry_lock_item(&check->voter->entries, check->entry, item);
+        part->checked++;
+        if (check->no.reason != OUTCOME_DONE) {
+            continue;
+        }
+        if (takes_locks) {
+            entry_lock_item(&check->voter->entries, part, part->checked - 1, it);
+            note_expiry(check->entry, it->expiry_ms);
+            note_expiry(check->entry, it->stale_ms);
+        }
+        if (part->checked % VOTER_ITEMS_PER_TURN == 0 && part->checked < part->count) {
+            part->has_prefetched = false;
+            check->entry->news_ns = check->voter->env->now.ns;
+            voter_run_later(check->voter, check->entry);
+            return false;
         }
     }
     return true;
@@ -348,15 +391,15 @@ static void recheck(struct check *check)
     if (entry->holder.is_broken && !MUTANT(txn_no_watch)) {
         note_objection(check, OUTCOME_CONFLICT);
     }
+    if (entry->expiry_ms != 0 && entry->expiry_ms <= now_ms && !check->part->ignores_fields) {
+        note_objection(check, OUTCOME_CONFLICT);
+    }
     for (const struct lock *watch = entry->holder.first; watch != NULL; watch = watch->next_held) {
-        const struct attempt_item *it = &CONTAINER_OF(watch, const struct entry_item, lock)->it;
         const struct lock_holder *rival = locks_find_rival(
-            &check->voter->layer->locks, &entry->holder, it->key, LOCK_SHARED, it->read_rank);
-        bool has_expired = (it->expiry_ms != 0 && it->expiry_ms <= now_ms) ||
-                           (it->stale_ms != 0 && it->stale_ms <= now_ms);
-        if (rival != NULL || (has_expired && !check->part->ignores_fields)) {
+            &check->voter->layer->locks, &entry->holder, watch->key, LOCK_SHARED, watch->read);
+        if (rival != NULL) {
             note_objection(check, OUTCOME_CONFLICT);
-            check->no.blocker = rival != NULL ? rival->coordinator : check->no.blocker;
+            check->no.blocker = rival->coordinator;
         }
     }
 }
@@ -402,10 +445,10 @@ static struct message_txn_vote name_publications(struct txn_voter *voter,
     uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, part->count);
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < part->count && !MUTANT(message_follows_nothing); i++) {
+    for (uint32_t i = 0; i < part->written_count && !MUTANT(message_follows_nothing); i++) {
         const struct attempt_item *it = &part->items[i].it;
         ids[count] = recent_map_get(recent, hash_seeded(it->key, env->options.hash_seed));
-        count += it->writes && ids[count] != 0 && (count == 0 || ids[count] != ids[count - 1]);
+        count += ids[count] != 0 && (count == 0 || ids[count] != ids[count - 1]);
     }
     return (struct message_txn_vote){.follows = ids, .follows_count = count};
 }
@@ -446,20 +489,28 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     }
 }
 
-/* Return false if the part has to wait. An answer to this node may free the entry. */
+/* Return false if the part has to wait. An answer to this node may free the entry.
+ *
+ * The attempt as a whole is checked before the first item, and again before the vote if the part
+ * has waited. That check walks all partitions, so it is not repeated after each loaded key. */
 static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
 {
     struct check check = {.voter = voter, .entry = entry, .part = part, .header = entry->decoded};
+    bool has_waited = part->has_begun;
 
-    if (!part->has_begun) {
+    check.no = no_for(has_waited ? OUTCOME_DONE : check_attempt(&check));
+    if (!has_waited) {
         part->has_begun = true;
         part->earlier = entry->holder.first;
     }
-    check.no = no_for(check_attempt(&check));
     if (check.no.reason == OUTCOME_DONE && part->rechecks) {
         recheck(&check);
     } else if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
         return false;
+    }
+    enum outcome refusal = has_waited ? check_attempt(&check) : OUTCOME_DONE;
+    if (refusal != OUTCOME_DONE) {
+        check.no = no_for(refusal);
     }
     check.no.stale = check.stale;
     check.no.refused = check.refused;
@@ -478,7 +529,7 @@ void vote_continue(struct txn_voter *voter, struct entry *entry)
     struct tracer *tracer = &voter->env->tracer;
 
     for (struct entry_part *part;
-         entry != NULL && !entry->is_waiting && (part = first_open_part(entry)) != NULL;) {
+         entry != NULL && voter_may_run(entry) && (part = first_open_part(entry)) != NULL;) {
         bool is_last = entry->only_reads && part->is_last;
         uint64_t outer = part->span != 0 ? tracer_resume(tracer, part->span) : tracer->current;
         part->span = 0;
@@ -557,7 +608,7 @@ static enum outcome claim_memory(const struct txn_voter *voter, struct entry *en
  * faulty peer sends that, and the version would outrank later writes. */
 static bool has_plausible_ranks(const struct env *env, const struct entry_part *part)
 {
-    for (uint32_t i = 0; i < part->count; i++) {
+    for (uint32_t i = 0; i < part->written_count; i++) {
         if (part->items[i].it.version.timestamp > env->hlc) {
             return false;
         }
@@ -582,7 +633,7 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
         part != NULL && has_plausible_ranks(env, part) ? entry_for(voter, &header, body) : NULL;
     enum outcome refusal = entry != NULL ? claim_memory(voter, entry, part) : OUTCOME_NO_QUORUM;
     if (refusal != OUTCOME_DONE) {
-        mem_free(part);
+        entry_part_free(part);
         if (entry != NULL) {
             entry->has_no = true;
             entry_check(entry);

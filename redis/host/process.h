@@ -39,6 +39,7 @@ struct shell_stats {
     uint64_t disk_wait_ms; /* For how long the oldest unfinished sync or read has been running. */
     uint64_t traces_written, traces_dropped; /* Lines of the trace file. */
     struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
+    struct duration_histogram steps;  /* The durations of the steps of the event loop. */
     struct storage_stats storage;
     struct compaction_report compaction;
 };

@@ -173,6 +173,16 @@ TEST(a_slow_or_dead_replica_costs_a_second_round_and_no_timeout)
     }
 }
 
+/* Commit more keys than a voter handles in one turn. */
+static const struct outcome_of *commit_in_turns(struct txn_cluster *cluster, uint16_t node,
+                                                const struct txn_access *accesses, uint32_t count)
+{
+    const struct outcome_of *outcome = txn_cluster_commit(cluster, node, accesses, count);
+
+    txn_cluster_run(cluster, 5);
+    return outcome;
+}
+
 TEST(a_replica_that_missed_many_keys_needs_one_more_attempt)
 {
     enum { KEYS = 300 };
@@ -180,14 +190,43 @@ TEST(a_replica_that_missed_many_keys_needs_one_more_attempt)
     struct txn_access *accesses = write_many(cluster, KEYS);
 
     txn_cluster_kill(cluster, A, true /* noticed */);
-    ck_assert(txn_cluster_commit(cluster, B, accesses, KEYS)->ok);
+    ck_assert(commit_in_turns(cluster, B, accesses, KEYS)->ok);
     txn_cluster_restart(cluster, A);
-    ck_assert_uint_eq(txn_cluster_commit(cluster, A, accesses, KEYS)->stale_count, KEYS);
+    ck_assert_uint_eq(commit_in_turns(cluster, A, accesses, KEYS)->stale_count, KEYS);
     for (unsigned i = 0; i < KEYS; i++) {
         accesses[i].read = txn_cluster_read_latest(cluster, A, accesses[i].read.key)->record;
     }
-    ck_assert(txn_cluster_commit(cluster, A, accesses, KEYS)->ok);
+    ck_assert(commit_in_turns(cluster, A, accesses, KEYS)->ok);
     txn_cluster_free(cluster);
+}
+
+FILTER(hide_outcomes,
+       e->message->type == MESSAGE_TXN_LEARN || e->message->type == MESSAGE_TXN_INQUIRE, FATE_PARK)
+
+TEST(a_long_commit_ends_when_it_is_applied_or_its_voters_are_overdue)
+{
+    for (unsigned is_applied = 0; is_applied < 2; is_applied++) {
+        struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+        struct txn_access *accesses = write_many(cluster, TXN_LONG_COMMIT_KEYS);
+        for (uint32_t i = 1; i < TXN_LONG_COMMIT_KEYS; i++) {
+            accesses[i].writes = false;
+        }
+        txn_cluster_filter(cluster, hide_outcomes);
+        const struct outcome_of *txn =
+            txn_cluster_commit(cluster, A, accesses, TXN_LONG_COMMIT_KEYS);
+        txn_cluster_run(cluster, 500);
+        ck_assert(shows(peek(cluster, A, "0"), "value"));
+        ck_assert(!txn->done);
+        if (is_applied) {
+            txn_cluster_filter(cluster, NULL);
+        }
+        txn_cluster_run(cluster, is_applied ? 500 : 5000);
+        ck_assert(txn->ok);
+        txn_cluster_filter(cluster, NULL);
+        txn_cluster_run(cluster, 5000);
+        ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+        txn_cluster_free(cluster);
+    }
 }
 
 /* -- Slow and dead coordinators. */
@@ -339,13 +378,14 @@ TEST(recovery_ends_although_every_round_is_slow)
 /* -- Large commits. */
 
 /* Each message takes 50 ms, so the commit takes many times its timeout. After the first part,
- * another member reports slow clients. */
+ * another member reports clients. Later, a member is distant for one part. */
 TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
 {
     enum { PAGES = 40, SIZE = 64 * 1024, WINDOW_PAGES = 15 };
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
     struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, PAGES);
     const struct bytes value = {arena_alloc_zero(&cluster->arena, SIZE), SIZE};
+    unsigned large_count = 0;
     size_t sent_size = 0;
 
     for (unsigned i = 0; i < PAGES; i++) {
@@ -374,12 +414,15 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
                 &cluster->nodes[A].quorum->env, B,
                 &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = true});
         } else {
-            ck_assert_uint_le(size, 3 * SIZE);
+            large_count += size > 3 * SIZE;
         }
+        uint64_t *ping_us = cluster->nodes[A].quorum->env.members[C].best_ping_us;
+        ping_us[0] = ping_us[1] = round == 2 || round == 3 ? 50000 : 100;
         sent_size += size;
         txn_cluster_deliver_parked(cluster);
     }
     ck_assert(outcome->ok);
+    ck_assert_uint_eq(large_count, 1);
     ck_assert_uint_eq(sent_size / SIZE, PAGES); /* Each value is sent once. */
     txn_cluster_free(cluster);
 }
@@ -728,6 +771,7 @@ UNIT_MAIN(a_transaction_commits_through_any_node_and_leaves_nothing_behind,
           a_transaction_that_only_reads_writes_nothing,
           a_slow_or_dead_replica_costs_a_second_round_and_no_timeout,
           a_replica_that_missed_many_keys_needs_one_more_attempt,
+          a_long_commit_ends_when_it_is_applied_or_its_voters_are_overdue,
           the_keys_of_a_dead_coordinator_are_usable_within_a_second,
           a_slow_coordinator_is_not_aborted, a_second_round_may_end_after_the_deadline,
           a_coordinator_that_was_suspected_learns_the_outcome,
