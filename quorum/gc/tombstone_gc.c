@@ -39,26 +39,59 @@ static bool may_collect(struct sweep *sweep, uint16_t index)
     struct vnode *partition = &sweep->vnodes->partitions[index];
     const struct replica_list *replicas = &sweep->env->replicas[index];
 
-    return replicas->self >= 0 && partition->tombstones_due &&
-           !handoff_keeps_tombstones(sweep->vnodes, index) &&
+    return replicas->self >= 0 && !handoff_keeps_tombstones(sweep->vnodes, index) &&
            vnode_may_collect_tombstones(partition, replicas->count, (unsigned)replicas->self);
 }
 
-/* Move on to a partition with keys to examine. Return false at the end of the pass. */
+/* Move on to the next partition with keys to examine. Return false at the end of the pass. */
 static bool find_partition(struct tombstone_pass *pass)
 {
     struct sweep *sweep = pass->sweep;
 
-    while (pass->partition_keys_left == 0 || !may_collect(sweep, pass->partition)) {
-        pass->partition_keys_left = 0;
-        if (pass->partitions_left == 0) {
-            return false;
-        }
+    while (pass->partitions_left > 0) {
         pass->partitions_left--;
         pass->partition = (uint16_t)((pass->partition + 1U) % sweep->env->options.partitions_count);
-        pass->partition_keys_left = sweep->vnodes->partitions[pass->partition].tombstones_count;
+        const struct vnode *partition = &sweep->vnodes->partitions[pass->partition];
+        if (partition->tombstones_count > 0 && partition->tombstones_due &&
+            may_collect(sweep, pass->partition)) {
+            pass->partition_keys_left = partition->tombstones_count;
+            return true;
+        }
     }
-    return true;
+    return false;
+}
+
+/* Examine up to `keys_max` keys of the current partition, and return their number. */
+static uint32_t examine(struct tombstone_pass *pass, uint32_t keys_max)
+{
+    uint32_t budget = MIN(keys_max, MIN(pass->keys_left, pass->partition_keys_left));
+    uint32_t count = tombstone_gc(pass->sweep, pass->partition, budget);
+
+    pass->keys_left -= count;
+    pass->partition_keys_left -= count;
+    if (count < budget) { /* The other tombstones are too recent. */
+        pass->partition_keys_left = 0;
+    }
+    return count;
+}
+
+/* Continue with the partition in which the previous turn has ended, and return the number of keys
+ * examined. If a report has arrived during the pause, the earlier keys need another pass. */
+static uint32_t resume_partition(struct tombstone_pass *pass)
+{
+    struct vnode *partition = &pass->sweep->vnodes->partitions[pass->partition];
+    bool was_due = partition->tombstones_due;
+
+    if (!may_collect(pass->sweep, pass->partition)) {
+        pass->partition_keys_left = 0;
+        vnode_recheck_tombstones(partition);
+        return 0;
+    }
+    uint32_t count = examine(pass, KEYS_PER_TURN);
+    if (was_due) {
+        vnode_recheck_tombstones(partition);
+    }
+    return count;
 }
 
 static void run_turn(void *context, struct timer *timer)
@@ -67,19 +100,14 @@ static void run_turn(void *context, struct timer *timer)
     struct env *env = pass->sweep->env;
     uint32_t turn_left = KEYS_PER_TURN;
 
-    while (pass->keys_left > 0 && find_partition(pass)) {
-        if (turn_left == 0) {
-            timer_set(env->background, timer, env->now.ns + PAUSE_MS * NS_PER_MS);
-            return;
-        }
-        uint32_t budget = MIN(turn_left, MIN(pass->keys_left, pass->partition_keys_left));
-        uint32_t count = tombstone_gc(pass->sweep, pass->partition, budget);
-        turn_left -= count;
-        pass->keys_left -= count;
-        pass->partition_keys_left -= count;
-        if (count < budget) { /* The other tombstones are too recent. */
-            pass->partition_keys_left = 0;
-        }
+    if (pass->partition_keys_left > 0) {
+        turn_left -= resume_partition(pass);
+    }
+    while (turn_left > 0 && pass->keys_left > 0 && find_partition(pass)) {
+        turn_left -= examine(pass, turn_left);
+    }
+    if (turn_left == 0 && pass->keys_left > 0) {
+        timer_set(env->background, timer, env->now.ns + PAUSE_MS * NS_PER_MS);
     }
 }
 

@@ -581,7 +581,8 @@ struct bytes vnode_take_tombstones(struct vnode *vnode, uint32_t budget, uint64_
     struct bytes taken = arena_copy_bytes(arena, (struct bytes){queued.data, size});
     buf_consume(&vnode->tombstones, size);
     vnode->tombstones_count -= *count;
-    vnode->tombstones_due = vnode->tombstones_count > 0;
+    /* A recent tombstone needs only time. If the budget has ended instead, the caller goes on. */
+    vnode->tombstones_due = *count < budget && vnode->tombstones_count > 0;
     ASSERT((vnode->tombstones_count == 0) == (vnode->tombstones.size == 0));
     return taken;
 }

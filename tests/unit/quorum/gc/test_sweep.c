@@ -392,6 +392,30 @@ TEST(a_flush_reads_its_own_database_once)
     txn_cluster_free(cluster);
 }
 
+TEST(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round)
+{
+    enum { KEYS = 300 }; /* They need several turns of a pass. */
+    struct txn_cluster *cluster = cluster_of(3);
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 0, 0));
+    const struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
+
+    set_keys(cluster, 0, KEYS, 0);
+    txn_cluster_run(cluster, SETTLE_MS);
+    txn_cluster_filter(cluster, cut_off_c);
+    txn_cluster_set_reach(cluster, C, REACH_DOWN);
+    delete_keys(cluster, 0, KEYS);
+    txn_cluster_run(cluster, 5 * SETTLE_MS);
+    ck_assert_uint_eq(partition->tombstones_count, KEYS);
+    ck_assert(!partition->tombstones_due);
+
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_set_reach(cluster, C, REACH_LIVE);
+    txn_cluster_run(cluster, 10 * SETTLE_MS);
+    ck_assert_uint_eq(env_of(cluster)->stats.tombstones_collected, KEYS);
+    txn_cluster_free(cluster);
+}
+
 TEST(the_tombstone_queue_shrinks_once_it_is_empty)
 {
     struct txn_cluster *cluster = cluster_of(1);
@@ -429,7 +453,8 @@ TEST(queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once)
     txn_cluster_free(cluster);
 }
 
-UNIT_MAIN(an_expired_key_costs_a_bounded_number_of_reads,
+UNIT_MAIN(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round,
+          an_expired_key_costs_a_bounded_number_of_reads,
           queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once,
           the_index_has_one_entry_for_each_key_with_a_ttl,
           a_key_expires_although_the_cursor_had_passed_its_time,
