@@ -6,6 +6,7 @@ enum {
     DELAY_DIVISOR = 16, /* Of request-timeout-ms. A small request can meet several windows. */
     DELAY_MIN_MS = 50,  /* A busy process causes shorter delays on any link. */
     ROOM_WINDOWS = 4,
+    UNMEASURED_ROOM_MAX = 256 * 1024, /* A quarter of a second at 8 Mbit/s. */
     /* The window begins at large-value-bytes, and stays between these multiples of that size. The
      * upper one limits the delay on a link that suddenly becomes slow, but admits a value of 1 MB.
      */
@@ -145,10 +146,19 @@ static bool is_fast(const struct window *window)
            window->round_trip_ns / NS_PER_US < delay_us(window);
 }
 
+/* Until an echo changes it, the size is a guess, which is several times too high on a thin link. */
+static bool has_initial_size(const struct window *window)
+{
+    return window->size == window->options->large_value_bytes;
+}
+
 uint64_t window_room(const struct window *window)
 {
     uint64_t room = ROOM_WINDOWS * window->size;
 
+    if (has_initial_size(window)) {
+        room = MIN(room, (uint64_t)UNMEASURED_ROOM_MAX);
+    }
     if (!is_fast(window)) {
         room -= MIN(room, in_flight(window) + window->queued_size);
     }
