@@ -77,7 +77,7 @@ struct forward_plan txn_route_plan(const struct env *env, const struct txn_job *
     };
 }
 
-uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job *job)
+static uint16_t best_coordinator(const struct txn_routes *routes, const struct txn_job *job)
 {
     const struct env *env = routes->env;
     uint16_t self = env->options.self, target = self;
@@ -99,4 +99,23 @@ uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job
     }
     target = forward_choose(routes->vnodes, &plan);
     return target != QUORUM_MEMBER_NONE ? target : self;
+}
+
+/* A TXN_FORWARD cannot wait for the window of its link, so small requests would wait behind it. */
+static bool would_delay_link(const struct env *env, const struct txn_job *job, uint16_t member)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    return message_size_is_large(job->size, env->config->large_value_bytes) &&
+           io->link_room != NULL && job->size > io->link_room(io->context, member);
+}
+
+uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job *job)
+{
+    uint16_t self = routes->env->options.self, target = best_coordinator(routes, job);
+
+    if (target != self && would_delay_link(routes->env, job, target)) {
+        return self;
+    }
+    return target;
 }

@@ -408,6 +408,14 @@ TEST(a_new_link_is_not_assumed_to_be_fast)
     world_free(world);
 }
 
+TEST(forwarded_transactions_do_not_fill_a_link)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_together(world, 60, "RPUSH l ~200000");
+    world_free(world);
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -457,5 +465,6 @@ UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
           concurrent_transactions_of_one_key_succeed,
           siblings_and_quorum_databases_have_large_records, a_read_waits_for_its_repair,
           hints_and_pulls_are_not_repeated, one_thin_node_does_not_delay_the_writes_of_others,
-          a_new_link_is_not_assumed_to_be_fast, the_window_follows_the_link,
-          a_write_is_invisible_until_its_value_has_arrived, a_cluster_of_release_2_1_uses_pages)
+          a_new_link_is_not_assumed_to_be_fast, forwarded_transactions_do_not_fill_a_link,
+          the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
+          a_cluster_of_release_2_1_uses_pages)
