@@ -77,6 +77,7 @@ struct transaction {
     struct upload **uploads; /* NULL, or by access: NULL if its value travels in its part. */
     uint32_t next_upload;    /* The first access that has not been considered for an upload. */
     uint64_t uploading_size; /* Of the uploads that are awaited. */
+    bool needs_all_voters;   /* An upload waits for every live replica, and not only a quorum. */
 
     struct attempt_header header; /* Has no voters if there are only direct writes. */
     struct bytes encoded;
@@ -302,6 +303,26 @@ static void on_uploaded(void *context, uint64_t index, const void *answer)
     advance(txn);
 }
 
+/* Return true if a replica of any key is known to be unable to vote for a write. */
+static bool lacks_replica(const struct transaction *txn)
+{
+    const struct env *env = txn->protocol->env;
+
+    for (uint32_t i = 0; i < txn->accesses.count; i++) {
+        uint16_t partition = partition_of_key(env, access_at(txn, i)->read.key);
+        const struct replica_list *list = &env->replicas[partition];
+        for (unsigned replica = 0; replica < list->count; replica++) {
+            uint16_t member = list->members[replica];
+            if (!replica_is_ready(txn->protocol->vnodes, partition, replica) ||
+                env->members[member].is_withdrawn ||
+                !disk_space_at(env, member, false /* deletes */)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Upload a value if a part of `part_size` bytes would delay the link to one of its replicas. */
 static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t part_size)
 {
@@ -326,6 +347,11 @@ static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t par
     }
     if (txn->uploads == NULL) {
         txn->uploads = arena_alloc_zero(&txn->arena, txn->accesses.count * sizeof(txn->uploads[0]));
+        txn->needs_all_voters = lacks_replica(txn);
+    }
+    /* A voter that lacks this value votes on no key, and the quorum of another key may need it. */
+    if (txn->needs_all_voters) {
+        options.need = tally_of_count(options.need, list->count);
     }
     txn->uploads[index] = ARENA_ARRAY(&txn->arena, struct upload, 1);
     txn->uploading_size += value.size;

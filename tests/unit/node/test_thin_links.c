@@ -416,6 +416,21 @@ TEST(forwarded_transactions_do_not_fill_a_link)
     world_free(world);
 }
 
+/* While a disk hangs, some quorums need the thin node, and others do not. */
+TEST(a_transaction_waits_for_a_thin_node_that_it_needs)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    world->thin_host = 0;
+    cluster_hang_disk(&world->cluster, 1, world->cluster.now_ns + 600 * NS_PER_SECOND);
+    for (unsigned i = 0; i < 8; i++) { /* The node notices the hang only when it writes. */
+        (void)send_command(world, 2, "SET small# 1");
+    }
+    cluster_run(&world->cluster, 10 * NS_PER_SECOND);
+    run_on_each(world, "MSET k# ~2500000 j 1");
+    world_free(world);
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -466,5 +481,5 @@ UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
           siblings_and_quorum_databases_have_large_records, a_read_waits_for_its_repair,
           hints_and_pulls_are_not_repeated, one_thin_node_does_not_delay_the_writes_of_others,
           a_new_link_is_not_assumed_to_be_fast, forwarded_transactions_do_not_fill_a_link,
-          the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
-          a_cluster_of_release_2_1_uses_pages)
+          a_transaction_waits_for_a_thin_node_that_it_needs, the_window_follows_the_link,
+          a_write_is_invisible_until_its_value_has_arrived, a_cluster_of_release_2_1_uses_pages)
