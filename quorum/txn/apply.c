@@ -286,6 +286,10 @@ static bool has_caught_up_with_reads(struct txn_voter *voter, const struct entry
 static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
 {
     const struct attempt_header header = entry->decoded;
+    /* An attempt of ordinary size is applied before its client has the reply. Client-side
+     * caching relies on that order to recognise the client's own writes (NOLOOP). */
+    bool is_sliced =
+        entry->parts_count > 1 || txn_is_bulk(txn_cost(part_at(entry->parts.next)->count, 0));
     uint64_t size = 0;
     uint32_t count = 0;
 
@@ -296,8 +300,9 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
             if (!is_ready(item)) {
                 continue;
             }
-            if (count == VOTER_ITEMS_PER_TURN || size >= TURN_SIZE_MAX ||
-                (count > 0 && has_caught_up_with_reads(voter, part, i))) {
+            bool ends_slice = count == VOTER_ITEMS_PER_TURN ||
+                              (count > 0 && has_caught_up_with_reads(voter, part, i));
+            if ((is_sliced && ends_slice) || size >= TURN_SIZE_MAX) {
                 voter_run_later(voter, entry);
                 return;
             }
@@ -312,7 +317,7 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
         }
     }
     /* Several messages with further dots can arrive together, and must not each get a turn. */
-    if (count > 0 && entry->unfinished_count >= VOTER_ITEMS_PER_TURN) {
+    if (is_sliced && count > 0 && entry->unfinished_count >= VOTER_ITEMS_PER_TURN) {
         voter_run_later(voter, entry);
     }
 }
