@@ -213,7 +213,8 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
     }
 }
 
-void log_limited(struct log *log, struct log_limit *limit, const char *format, ...)
+void log_limited(struct log *log, struct log_limit *limit, enum log_level level, const char *format,
+                 ...)
 {
     enum { LINES_MAX = 10, PERIOD_MS = 60000 };
     uint64_t time_ms = now_ms();
@@ -227,9 +228,8 @@ void log_limited(struct log *log, struct log_limit *limit, const char *format, .
     va_start(arguments, format);
     format_text(text, format, arguments);
     va_end(arguments);
-    log_line(log, limit->count <= LINES_MAX ? LOG_WARNING : LOG_DEBUG, "%s%s", text,
-             limit->count == LINES_MAX ? "; more such warnings are omitted for up to a minute"
-                                       : "");
+    log_line(log, limit->count <= LINES_MAX ? level : LOG_DEBUG, "%s%s", text,
+             limit->count == LINES_MAX ? "; more such lines are omitted for up to a minute" : "");
 }
 
 void log_change(struct log *log, enum log_level level, const char *format, ...)

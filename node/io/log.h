@@ -30,7 +30,7 @@ struct log {
     struct log_recent recent[LOG_RECENT_COUNT];
 };
 
-/* A limit of ten lines per minute, for warnings that anybody on the network can cause. A zeroed
+/* A limit of ten lines per minute, for events that anybody on the network can cause. A zeroed
  * struct is ready for use. */
 struct log_limit {
     uint64_t until_ms; /* The end of the current minute. */
@@ -45,9 +45,9 @@ void log_line(struct log *log, enum log_level level, const char *format, ...) PR
 /* Write a line like log_line(), but never suppress it as a repetition. Use this for changes of
  * state, whose order matters. */
 void log_change(struct log *log, enum log_level level, const char *format, ...) PRINTF_LIKE(3, 4);
-/* Write a warning like log_line(). Beyond `limit`, the line has the level LOG_DEBUG. */
-void log_limited(struct log *log, struct log_limit *limit, const char *format, ...)
-    PRINTF_LIKE(3, 4);
+/* Write a line like log_line(). Beyond `limit`, the line has the level LOG_DEBUG. */
+void log_limited(struct log *log, struct log_limit *limit, enum log_level level, const char *format,
+                 ...) PRINTF_LIKE(4, 5);
 /* Write the waiting audit lines, and the counts of suppressed lines whose second has passed. Call
  * about once a second, and with `all` before exiting: that writes every count, and waits for an
  * output that is being read slowly. */

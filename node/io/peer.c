@@ -59,7 +59,7 @@ static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
     struct event event = {.type = EVENT_PEER_BYTES, .peer_bytes = {.id = peer->id, .bytes = bytes}};
 
     if (!peer->has_input && stream->tls == NULL && tls_is_record(bytes)) {
-        log_limited(peer->set->log, &peer->set->handshakes.failures,
+        log_limited(peer->set->log, &peer->set->handshakes.failures, LOG_WARNING,
                     "refused peer %s: it uses TLS, but this node has no secret-file",
                     peer->address);
     }
@@ -73,10 +73,10 @@ static void on_broken(struct tcp_stream *stream, const char *reason)
     struct peer_set *set = peer->set;
 
     if (stream->tls != NULL && tls_session_error(stream->tls) != NULL) {
-        log_limited(set->log, &set->tls_failures, "closed the TLS connection with peer %s: %s",
-                    peer->address, reason);
+        log_limited(set->log, &set->tls_failures, LOG_WARNING,
+                    "closed the TLS connection with peer %s: %s", peer->address, reason);
     } else if (stream->tls != NULL && !tls_session_is_established(stream->tls)) {
-        log_limited(set->log, &set->tls_failures,
+        log_limited(set->log, &set->tls_failures, LOG_WARNING,
                     "peer %s ended the TLS handshake (%s): check that it has a secret-file",
                     peer->address, reason);
     } else {

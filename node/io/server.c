@@ -596,7 +596,7 @@ static void on_slice_end(void *context)
     duration_histogram_add(&server->steps, summary.ns / NS_PER_US);
     if (summary.ns >= LONG_STEP_MS * NS_PER_MS) {
         const struct step_cause *cause = &summary.largest.cause;
-        log_limited(&server->log, &server->long_steps,
+        log_limited(&server->log, &server->long_steps, LOG_INFO,
                     "long step: the event loop was busy for %llu ms, of which %llu ms for %s%s%s",
                     (unsigned long long)(summary.ns / NS_PER_MS),
                     (unsigned long long)(summary.largest.ns / NS_PER_MS), cause->kind,

@@ -31,8 +31,9 @@ static void entry_fail(struct entry *entry, const char *reason)
 
     /* A connection that has sent nothing is usually a health check. */
     if (tls_session_has_input(entry->stream->tls)) {
-        log_limited(queue->log, &queue->failures, "refused %s %s in the TLS handshake: %s",
-                    queue->options.kind, entry->address, reason);
+        log_limited(queue->log, &queue->failures, LOG_WARNING,
+                    "refused %s %s in the TLS handshake: %s", queue->options.kind, entry->address,
+                    reason);
     }
     tcp_stream_close(entry->stream);
     entry_free(entry);

@@ -103,8 +103,9 @@ static void on_written(uv_work_t *work, int status)
     ASSERT(status == 0); /* Nothing is ever cancelled. */
     *(file->error == 0 ? &file->written_count : &file->dropped_count) += file->writing.count;
     if (file->error != 0) {
-        log_limited(file->log, &file->log_limit, "traces are dropped: cannot write the file %s: %s",
-                    file->path, strerror(file->error));
+        log_limited(file->log, &file->log_limit, LOG_WARNING,
+                    "traces are dropped: cannot write the file %s: %s", file->path,
+                    strerror(file->error));
     }
     buf_release(&file->writing.text);
     file->writing.count = 0;

@@ -349,7 +349,7 @@ def body():
         run_claims([slowlog_blames_a_slow_disk, slowlog_blames_paused_replicas, slowlog_blames_a_busy_script,
                     redis_py_parses_the_entries], cluster, keys_without(cluster[0], cluster[3]))
         run_claims([partitions_reflect_frozen_nodes, partitions_reflect_a_dead_and_then_rebuilding_node], cluster)
-    # At this level, the limit on the rate of the warnings hides none of them.
+    # At this level, the limit on the rate of these lines hides none of them.
     with Cluster(given.ringfort, 1, {"log-level": "debug"}) as cluster:
         run_claims([a_long_step_is_counted_and_logged_with_its_cause], cluster)
 
