@@ -10,7 +10,9 @@ by FACTOR, and a pass over the members or partitions for each member grows by it
 A function fails if its own instructions grow by more than GROWTH_MAX, and each call of it becomes
 longer too. The second condition spares the functions that are merely called more often, because the
 node has another role in the larger cluster. A phase fails if the messages of its busiest node grow by
-more than GROWTH_MAX. The planner (change_target) works in slices, and is not counted.
+more than GROWTH_MAX. The planner (change_target) works in slices, and is not counted. Neither is the
+decoding of stored records (object_decode_metadata): a call costs what the record's size dictates, and
+whether the node has a large record to examine depends on the placement.
 
 The messages of an idle node may grow only with its partners.
 """
@@ -50,6 +52,7 @@ def measure(program, members, partitions):
         run.check_returncode()
         subprocess.run(["valgrind", "--quiet", "--tool=callgrind", "--vgdb=no", "--compress-strings=no",
                         "--toggle-collect=node_step", "--toggle-collect=change_target", f"--toggle-collect={CONTROL}",
+                        "--toggle-collect=object_decode_metadata",
                         "--separate-recs=1", f"--callgrind-out-file={directory}/profile", program, events], check=True)
         rows = re.findall(r"^\| (.*?) +\| +[\d.]+ \| +(\d+) \|", run.stdout, re.MULTILINE)
         partners, frames = (int(re.search(rf"^  {name} +(\d+)", run.stdout, re.MULTILINE)[1]) for name in ("partners", "idle TCP sent"))
