@@ -6,7 +6,7 @@
 
 /* When a member comes up or goes down, the others need this long to notice and report it. */
 enum { SETTLE_MS = 3000 };
-/* The same for a member that reports only lasting losses to this node. */
+/* The time to allow instead if the reporting member tells this node only of lasting cuts. */
 enum { LASTING_MS = 15000 };
 
 static bool stores_data(const struct view_member *member)
