@@ -2,7 +2,7 @@
 
 #include "base/hash.h"
 #include "config/options.h"
-#include "ring/change_request.h"
+#include "ring/membership/change_request.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Exhaustive model of actor GC: removing retired actors from version vectors (ring/generation.h).
+"""Exhaustive model of actor GC: removing retired actors from version vectors (ring/membership/generation.h).
 
 A node that cannot prove that it remembers all its dots continues under a new actor, and the old actor stays in the
 version vector of every partition that it wrote to. The model follows one write d of such an actor x at three

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The adoption of a feature level (ring/feature_level.h), checked exhaustively.
+"""The adoption of a feature level (ring/membership/feature_level.h), checked exhaustively.
 
 Paxos is taken for granted: there is one sequence of configurations, and a node learns them in order, from anywhere.
 Two nodes are members, and a third may join. At any time a node can restart with the old or the new program, which loses

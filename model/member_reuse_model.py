@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Exhaustive model of a member index and name that pass from one node to the next (ring/configuration.h).
+"""Exhaustive model of a member index and name that pass from one node to the next (ring/membership/configuration.h).
 
 The configurations form one sequence, in which the entry alternates between a current member and a former one. A member
 is identified by `admitted`, the number of the configuration that added it. Two observers learn the configurations late,

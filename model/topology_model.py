@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Model of how the cluster agrees on its configuration (ring/paxos.h).
+"""Model of how the cluster agrees on its configuration (ring/membership/paxos.h).
 
 The voters of configuration e choose configuration e + 1 by Paxos. Rules, with the mutants that break them:
   - A promise or acceptance is durable before it is sent (unsynced_vote).

@@ -1,6 +1,6 @@
 /* quorum/maintenance.h - scrubs, rebuilds and snapshots for an operator, and the steps of actor GC.
  *
- * ring/generation.h describes actor GC, and scrub/actor_gc.h its precondition. */
+ * ring/membership/generation.h describes actor GC, and scrub/actor_gc.h its precondition. */
 #pragma once
 
 #include "quorum/env/io.h"

@@ -2,7 +2,8 @@
  *
  * Each member has tokens on a ring of 2^64 positions, in proportion to its weight (Karger et al.
  * 1997; Dynamo, section 4.2). Tokens depend only on names and weights, so every node computes the
- * same ring. The ring gives the initial placement, which ring/place.h then balances. Pure. */
+ * same ring. The ring gives the initial placement, which ring/placement/place.h then balances.
+ * Pure. */
 #pragma once
 
 #include "base/bytes.h"

@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "cli/backup/frame.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "ring/slot.h"
 
 #define HEADER "ringfort-backup 2\n"

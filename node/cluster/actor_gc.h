@@ -1,7 +1,7 @@
 /* node/cluster/actor_gc.h - this node's part in removing dead actors from version vectors.
  *
- * ring/generation.h describes the protocol. Once all dots of the old actor generation have reached
- * every replica, each member promises to accept no more of them. The promise names its
+ * ring/membership/generation.h describes the protocol. Once all dots of the old actor generation
+ * have reached every replica, each member promises to accept no more of them. The promise names its
  * configuration and is durable before a PING reports it, so it survives a restart. A promise binds
  * until the configuration changes, so a member makes it only after all members have reported being
  * ready. */
@@ -9,7 +9,7 @@
 
 #include "node/cluster/topology.h"
 #include "node/identity/actor.h"
-#include "ring/generation.h"
+#include "ring/membership/generation.h"
 
 /* The name of the meta record that holds the promise. */
 #define ACTOR_GC_RECORD "promise"

@@ -1,8 +1,8 @@
 /* node/cluster/capacity.h - estimates whether incoming partitions fit on each member's disk.
  *
  * Every PING reports how much data its sender holds and how much more it can accept. The proposer
- * of a configuration assigns no member more partitions than fit (ring/change.h). A node with a
- * small disk therefore takes what it can, and the other nodes keep the rest.
+ * of a configuration assigns no member more partitions than fit (ring/membership/change.h). A node
+ * with a small disk therefore takes what it can, and the other nodes keep the rest.
  *
  *     free space:   |<- disk-reserve ->|<- a quarter of it ->|<- available for partitions ->
  *
@@ -10,7 +10,7 @@
 #pragma once
 
 #include "node/cluster/topology.h"
-#include "ring/change.h"
+#include "ring/membership/change.h"
 
 /* Whether this node's incoming partitions fit on its disk: all, some, or not one more. */
 enum capacity_fit { CAPACITY_ALL, CAPACITY_SOME, CAPACITY_NONE };

@@ -2,8 +2,8 @@
 
 #include "base/size_text.h"
 #include "quorum/stats.h"
-#include "ring/change_target.h"
-#include "ring/redundancy.h"
+#include "ring/membership/change_target.h"
+#include "ring/membership/redundancy.h"
 
 #include <string.h>
 

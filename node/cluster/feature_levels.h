@@ -1,9 +1,9 @@
 /* node/cluster/feature_levels.h - keeps programs that lack the cluster's feature level out of it.
  *
- * ring/feature_level.h describes how a level is adopted. This module holds the level that each
- * member has announced in its HELLO, and the level that this node requires. That level never falls,
- * not even in a forced reconfiguration. It is part of the meta record "format", which every release
- * reads first (node/io/datadir.h). */
+ * ring/membership/feature_level.h describes how a level is adopted. This module holds the level
+ * that each member has announced in its HELLO, and the level that this node requires. That level
+ * never falls, not even in a forced reconfiguration. It is part of the meta record "format", which
+ * every release reads first (node/io/datadir.h). */
 #pragma once
 
 #include "node/peer/link.h"

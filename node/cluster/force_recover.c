@@ -1,7 +1,7 @@
 #include "node/cluster/force_recover.h"
 
 #include "quorum/membership.h"
-#include "ring/forced_reconfig.h"
+#include "ring/membership/forced_reconfig.h"
 
 struct losses {
     bool lost[CONFIGURATION_MEMBERS_MAX];

@@ -1,14 +1,14 @@
 /* node/cluster/force_recover.h - forced reconfiguration after the permanent loss of members.
  *
- * ring/forced_reconfig.h builds the configuration, which bypasses Paxos. The node treats every
- * member that it cannot reach as lost, and cannot know whether such a member is still running
+ * ring/membership/forced_reconfig.h builds the configuration, which bypasses Paxos. The node treats
+ * every member that it cannot reach as lost, and cannot know whether such a member is still running
  * elsewhere. The operation therefore requires an operator's confirmation, and is refused whenever
  * an ordinary removal would work. */
 #pragma once
 
 #include "node/cluster/topology.h"
 #include "node/identity/durability_check.h"
-#include "ring/change.h"
+#include "ring/membership/change.h"
 
 /* The module has no state of its own. */
 struct force_recover {

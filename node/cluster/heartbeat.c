@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 #include "quorum/membership.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 /* A busy connection needs no PING to prove liveness, but the state that PINGs carry must not age.
  */

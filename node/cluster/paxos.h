@@ -1,14 +1,14 @@
 /* node/cluster/paxos.h - runs single-decree Paxos between the nodes to choose a configuration.
  *
- * ring/paxos.h has the algorithm (Lamport, "Paxos Made Simple", 2001). This module encodes its
- * messages as WIRE_PAXOS, stores the acceptor's state in the meta record "ballot", and holds each
- * reply back until that record is durable. One instance runs at a time: the one for the successor
- * of the latest configuration. proposer.h decides what to propose. */
+ * ring/membership/paxos.h has the algorithm (Lamport, "Paxos Made Simple", 2001). This module
+ * encodes its messages as WIRE_PAXOS, stores the acceptor's state in the meta record "ballot", and
+ * holds each reply back until that record is durable. One instance runs at a time: the one for the
+ * successor of the latest configuration. proposer.h decides what to propose. */
 #pragma once
 
 #include "node/cluster/topology.h"
 #include "node/identity/durability_check.h"
-#include "ring/paxos.h"
+#include "ring/membership/paxos.h"
 
 /* The name of the meta record that holds the acceptor's state. */
 #define PAXOS_RECORD "ballot"

@@ -3,7 +3,7 @@
 #include "base/eta.h"
 #include "base/time_units.h"
 #include "quorum/membership.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 #include <string.h>
 

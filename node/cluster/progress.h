@@ -10,7 +10,7 @@
 #include "node/cluster/capacity.h"
 #include "node/cluster/removed.h"
 #include "redis/host/member_counts.h"
-#include "ring/change.h"
+#include "ring/membership/change.h"
 
 struct progress_tracker {
     struct node_env *env;

@@ -1,8 +1,9 @@
 /* node/cluster/proposer.h - decides when this node proposes the next configuration, and which.
  *
- * The live active member with the lowest index computes the next step of a change (ring/change.h)
- * whenever the members' reports have changed. A node that holds an operator's request proposes too.
- * Concurrent proposers can only delay each other, because Paxos chooses one value. */
+ * The live active member with the lowest index computes the next step of a change
+ * (ring/membership/change.h) whenever the members' reports have changed. A node that holds an
+ * operator's request proposes too. Concurrent proposers can only delay each other, because Paxos
+ * chooses one value. */
 #pragma once
 
 #include "node/cluster/actor_gc.h"

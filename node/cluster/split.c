@@ -1,7 +1,7 @@
 #include "node/cluster/split.h"
 
 #include "base/mutant.h"
-#include "ring/forced_reconfig.h"
+#include "ring/membership/forced_reconfig.h"
 
 #include <stdio.h>
 

@@ -3,8 +3,8 @@
 #include "base/coverage.h"
 #include "base/mutant.h"
 #include "quorum/membership.h"
-#include "ring/fallbacks.h"
-#include "ring/forced_reconfig.h"
+#include "ring/membership/fallbacks.h"
+#include "ring/membership/forced_reconfig.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* node/cluster/topology.h - the cluster configuration that this node knows and applies.
  *
- * A configuration (ring/configuration.h) passes through these stages on each node. The model in
- * model/topology_model.py checks them.
+ * A configuration (ring/membership/configuration.h) passes through these stages on each node. The
+ * model in model/topology_model.py checks them.
  *
  *     latest      Paxos has chosen it, here or elsewhere.
  *     stored      It is durable on this node, and every PING reports its number.
@@ -18,7 +18,7 @@
 #include "node/cluster/feature_levels.h"
 #include "node/identity/identity.h"
 #include "node/peer/link.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 /* The name of the meta record that holds the feature level of configuration 1, unless that is 0.
  * The level decides the table, so the name sorts before the records of the partitions. */

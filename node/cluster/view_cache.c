@@ -4,7 +4,7 @@
 #include "config/address.h"
 #include "quorum/membership.h"
 #include "redis/host/master.h"
-#include "ring/change_target.h"
+#include "ring/membership/change_target.h"
 
 #include <stdio.h>
 #include <stdlib.h>

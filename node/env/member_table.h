@@ -7,7 +7,7 @@
 #pragma once
 
 #include "config/options.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 enum { NODE_ID_SIZE = 16 };
 

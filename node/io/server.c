@@ -23,7 +23,7 @@
 #include "node/io/trace_file.h"
 #include "node/io/udp.h"
 #include "node/node.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 enum { CHECK_MS = 1000 };
 

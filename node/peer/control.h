@@ -9,7 +9,7 @@
 #include "node/env/member_table.h"
 #include "quorum/record/key.h"
 #include "redis/host/cluster_view.h"
-#include "ring/paxos.h"
+#include "ring/membership/paxos.h"
 
 enum { HELLO_NONCE_SIZE = 16 };
 

@@ -6,8 +6,8 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/record/key.h"
-#include "ring/configuration.h"
-#include "ring/feature_level.h"
+#include "ring/membership/configuration.h"
+#include "ring/membership/feature_level.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/record/rank.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 #include <stdlib.h>
 

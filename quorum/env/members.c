@@ -4,7 +4,7 @@
 
 #include "base/time_units.h"
 #include "quorum/env/env.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 #include <string.h>
 

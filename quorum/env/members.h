@@ -17,7 +17,8 @@ struct clock_offset {
 };
 
 struct member {
-    uint64_t admitted; /* Tells apart the successive members of an index (ring/configuration.h). */
+    /* Tells apart the successive members of an index (ring/membership/configuration.h). */
+    uint64_t admitted;
     uint32_t store_epoch;  /* The highest one learned from any node: transfer/store_epoch.h. */
     bool is_removed;       /* The operator has given up the member's data. */
     bool is_gone;          /* The member has left, and its connections are refused. */

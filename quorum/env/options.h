@@ -5,7 +5,7 @@
 #include "base/budget.h"
 #include "base/timers.h"
 #include "quorum/env/io.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 struct quorum_options {
     uint16_t self; /* This node's member index. */

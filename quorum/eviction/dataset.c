@@ -7,7 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/vnode/layer.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 enum {
     CHANGED_MS = 100,  /* Without a limit, only INFO shows the sizes, so changes can wait. */

@@ -12,7 +12,7 @@
 #include "quorum/notify/feeds.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 enum {
     LOCAL_SIZE_MAX = 32 * 1024 * 1024, /* A further local message is dropped, as on a link. */

@@ -11,7 +11,7 @@
 #include "quorum/record/key.h"
 #include "quorum/vnode/locks.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 enum {
     RECENT_COUNT = 32768,

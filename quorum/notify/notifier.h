@@ -13,7 +13,7 @@
 #include "base/map.h"
 #include "quorum/notify/feeds.h"
 #include "quorum/record/message.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 struct env;
 struct vnodes;

@@ -3,7 +3,7 @@
 
 #include "base/mutant.h"
 #include "quorum/record/key.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 enum {
     HEADER_TWO_ROUND = 1,

@@ -39,7 +39,7 @@ struct dotset {
 };
 
 /* Return the member that issued a dot, numbered from 1. An actor consists of that number (20 bits),
- * its generation (12 bits, ring/generation.h) and 32 random bits. */
+ * its generation (12 bits, ring/membership/generation.h) and 32 random bits. */
 static inline uint64_t dot_issuer(struct dot dot)
 {
     return dot.actor >> 44;

@@ -12,7 +12,7 @@
 #include "quorum/record/rank.h"
 #include "quorum/record/txn_request.h"
 #include "quorum/record/txn_step.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 enum message_type {
 #define MESSAGE_OF(number, NAME, ...) MESSAGE_##NAME = number,

@@ -36,8 +36,8 @@ struct replica_sets {
      * the list, without a new epoch, once it is drained or removed for good. */
     uint8_t leaving_count;
     uint16_t leaving[REPLICAS_LEAVING_MAX];
-    /* The members that store hints for replicas that are down (ring/fallbacks.h). None is a
-     * replica. The list changes without a new epoch. */
+    /* The members that store hints for replicas that are down (ring/membership/fallbacks.h). None
+     * is a replica. The list changes without a new epoch. */
     uint8_t fallbacks_count;
     uint16_t fallbacks[REPLICAS_FALLBACKS_MAX];
     /* Bit i: member i of the authoritative set was removed for good and serves no reads. The mask
@@ -70,8 +70,9 @@ bool replica_sets_are_valid(const struct replica_sets *sets, unsigned members_co
 /* Return true if `member` is in the `leaving` list. */
 bool replica_sets_is_leaving(const struct replica_sets *sets, uint16_t member);
 
-/* Return true in the joint epoch that follows a forced reconfiguration (ring/forced_reconfig.h), in
- * which an acknowledged write may remain on only one replica. */
+/* Return true in the joint epoch that follows a forced reconfiguration
+ * (ring/membership/forced_reconfig.h), in which an acknowledged write may remain on only one
+ * replica. */
 static inline bool replica_sets_are_recovering(const struct replica_sets *sets)
 {
     return sets->old.w == 1 && sets->old.r == sets->old.count;

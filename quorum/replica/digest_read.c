@@ -11,7 +11,7 @@
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 /* Return the digest of the key's slot, or 0 if it may not describe what a read would find. A range
  * tombstone changes records without changing the digest. */

@@ -1,9 +1,9 @@
 /* quorum/round/sloppy.h - sloppy quorum: stores hints on fallbacks in place of unreachable
  * replicas.
  *
- * Dynamo, section 4.6. A hint goes to the first live fallback (ring/fallbacks.h). A replica counts
- * towards W once, by its own acknowledgement or by that of its fallback. Only writes that are not
- * linearizable use a sloppy quorum.
+ * Dynamo, section 4.6. A hint goes to the first live fallback (ring/membership/fallbacks.h). A
+ * replica counts towards W once, by its own acknowledgement or by that of its fallback. Only writes
+ * that are not linearizable use a sloppy quorum.
  *
  * A hint is sent only after the write is durable locally. The coordinator's dot set then contains
  * the write, so tombstone GC waits for it, and a late hint cannot restore a deleted key

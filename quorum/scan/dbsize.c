@@ -10,7 +10,7 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 #include <string.h>
 

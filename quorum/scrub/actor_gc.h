@@ -1,8 +1,8 @@
 /* quorum/scrub/actor_gc.h - actor GC: decides whether all replicas have every dot of the old
  * actors.
  *
- * ring/generation.h describes actor GC, and model/actor_gc_model.py shows why each condition is
- * needed. A member sets its actor fence once these hold for all its partitions:
+ * ring/membership/generation.h describes actor GC, and model/actor_gc_model.py shows why each
+ * condition is needed. A member sets its actor fence once these hold for all its partitions:
  *
  * - All replicas have reported the same dots of the old generations, since the new one began.
  * - A comparison since then has found the same data on all replicas. Values with a TTL are exempt,

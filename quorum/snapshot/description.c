@@ -7,7 +7,7 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "ring/slot.h"
 
 enum {

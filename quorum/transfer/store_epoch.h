@@ -16,7 +16,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 struct group_commit;
 struct rounds;

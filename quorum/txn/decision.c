@@ -20,7 +20,7 @@
 #include "quorum/env/snitch.h"
 #include "quorum/record/message.h"
 #include "quorum/txn/voter.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 enum {
     /* A round that has no result begins again. The wait doubles, so that slow disks get through. */

@@ -5,7 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/round/round.h"
 #include "quorum/vnode/layer.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 
 void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds,
                        struct coordinator *coordinator)

@@ -11,7 +11,7 @@
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
 #include "redis/types/key_uses.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 /* ---- Publishing ---- */
 

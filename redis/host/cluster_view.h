@@ -14,9 +14,9 @@
 #include "quorum/stats.h"
 #include "redis/host/member_counts.h"
 #include "redis/host/process.h"
-#include "ring/change.h"
 #include "ring/host.h"
-#include "ring/place.h"
+#include "ring/membership/change.h"
+#include "ring/placement/place.h"
 
 struct vm;
 

@@ -1,6 +1,6 @@
 #include "redis/host/master.h"
 
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 bool master_is_eligible(const struct cluster_view *view, const struct view_member *member)
 {

@@ -5,9 +5,9 @@
 #include "redis/info/format.h"
 #include "redis/info/reachability.h"
 #include "redis/session/admission.h"
-#include "ring/change_request.h"
-#include "ring/change_target.h"
-#include "ring/redundancy.h"
+#include "ring/membership/change_request.h"
+#include "ring/membership/change_target.h"
+#include "ring/membership/redundancy.h"
 #include "ring/slot.h"
 
 #include <stdio.h>

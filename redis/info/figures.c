@@ -5,7 +5,7 @@
 #include "redis/session/admission.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/session.h"
-#include "ring/redundancy.h"
+#include "ring/membership/redundancy.h"
 
 #include <string.h>
 

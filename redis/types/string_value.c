@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "quorum/record/page.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 enum {
     /* An aligned block of zeros is a hole, so a lone bit costs one block. */

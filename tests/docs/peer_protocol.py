@@ -6,7 +6,7 @@ import re
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The folders whose headers define the enums of the fields.
-ENUM_FOLDERS = ("quorum/record", "node/env", "redis/host", "ring")
+ENUM_FOLDERS = ("quorum/record", "node/env", "redis/host", "ring", "ring/placement", "ring/membership")
 
 # `shape` is the end of a FIELD macro's name, and `limits` maps min, max and the like to C expressions.
 Field = collections.namedtuple("Field", "number shape type name limits comment")

@@ -6,7 +6,7 @@
 #include "redis/session/call.h"
 #include "redis/session/invocation.h"
 #include "redis/session/survey.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 #include <stdlib.h>
 

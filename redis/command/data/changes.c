@@ -11,7 +11,7 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/generic/type_table.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "ring/slot.h"
 
 enum {

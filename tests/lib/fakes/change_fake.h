@@ -2,8 +2,8 @@
  * ring/. */
 #pragma once
 
-#include "ring/change.h"
-#include "ring/place.h"
+#include "ring/membership/change.h"
+#include "ring/placement/place.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -15,7 +15,7 @@
 #include "redis/command/clients.h"
 #include "redis/host/event_log.h"
 #include "redis/session/env.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 #include "ring/slot.h"
 #include "tests/lib/unit.h"
 

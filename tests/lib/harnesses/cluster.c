@@ -3,7 +3,7 @@
 
 #include "base/prng.h"
 #include "base/time_units.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/lib/harnesses/resp_client.h"

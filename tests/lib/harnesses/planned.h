@@ -1,7 +1,7 @@
 /* tests/lib/harnesses/planned.h - runs the planner to its end, for the checks of a test. */
 #pragma once
 
-#include "ring/change.h"
+#include "ring/membership/change.h"
 
 /* Return the vnodes that `configuration` must still copy to reach its target. */
 static inline uint32_t planned_copies_left(const struct configuration *configuration)

@@ -3,7 +3,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/record/key.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"
 

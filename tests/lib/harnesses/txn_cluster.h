@@ -8,7 +8,7 @@
 #include "base/arena.h"
 #include "quorum/modules.h"
 #include "quorum/txn/commit.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 enum { TXN_CLUSTER_MAX = 7, TXN_CLUSTER_PARTITIONS = 4, TXN_CLUSTER_QUEUE_MAX = 1 << 16 };
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "ring/paxos.h"
+#include "ring/membership/paxos.h"
 
 enum { VOTERS_MAX = 5, PROPOSERS_MAX = 3, POST_MAX = 48, STEPS = 250, NUMBER = 2, ROUNDS = 8 };
 

@@ -1,4 +1,4 @@
-/* tests/sim/check/consensus.h - randomised test of ring/paxos.h without nodes.
+/* tests/sim/check/consensus.h - randomised test of ring/membership/paxos.h without nodes.
  *
  * Proposals rarely compete in a full cluster, but here they always do. Messages are lost,
  * duplicated and reordered, acceptors restart from their durable state, and proposers restart with

@@ -4,7 +4,7 @@
 
 #include "node/wiring.h"
 #include "quorum/membership.h"
-#include "ring/fallbacks.h"
+#include "ring/membership/fallbacks.h"
 #include "tests/sim/sim.h"
 
 void fallbacks_check(struct sim *sim, unsigned node)

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "ring/change.h"
-#include "ring/place.h"
+#include "ring/membership/change.h"
+#include "ring/placement/place.h"
 
 enum { PARTITIONS = 8, BEGIN_MAX = 4, MEMBERS_MAX = 12, STEPS = 30 };
 

@@ -1,4 +1,4 @@
-/* tests/sim/check/reconfiguration.h - randomised test of ring/change.h without nodes.
+/* tests/sim/check/reconfiguration.h - randomised test of ring/membership/change.h without nodes.
  *
  * Members join, leave and fail at random. A node must not become a sole replica before it has
  * copied the partition, and must not be released before it has handed off its data. In a full

@@ -8,7 +8,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "ring/region.h"
 #include "tests/lib/harnesses/planned.h"
 #include "tests/sim/check/tombstones.h"

@@ -1,7 +1,7 @@
 #include "tests/sim/faults/swarm.h"
 
 #include "base/time_units.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 #include <string.h>
 

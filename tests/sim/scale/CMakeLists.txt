@@ -1,13 +1,13 @@
 # The model of throughput: `./dev sim --capacity`.
-add_executable(ringfort-capacity capacity.c place_cache.c ${CMAKE_SOURCE_DIR}/ring/place.c)
+add_executable(ringfort-capacity capacity.c place_cache.c ${CMAKE_SOURCE_DIR}/ring/placement/place.c)
 target_link_libraries(ringfort-capacity PRIVATE rf_testlib)
 add_test(NAME sim_capacity COMMAND ringfort-capacity --capacity 12 --least 90)
 set_tests_properties(sim_capacity PROPERTIES TIMEOUT 600)
 
 # Clusters that are too large, long-lived or loaded for the main simulator: `./dev sim --scale`, `--churn` and `--bursts`.
-set_source_files_properties(${CMAKE_SOURCE_DIR}/ring/place.c PROPERTIES
+set_source_files_properties(${CMAKE_SOURCE_DIR}/ring/placement/place.c PROPERTIES
                             COMPILE_DEFINITIONS place_init_regions=place_compute) # See place_cache.c.
-set(sizing_files load.c place_cache.c recording.c sizing.c ${CMAKE_SOURCE_DIR}/ring/place.c)
+set(sizing_files load.c place_cache.c recording.c sizing.c ${CMAKE_SOURCE_DIR}/ring/placement/place.c)
 add_executable(ringfort-scale bursts.c churn.c main.c ${sizing_files})
 target_link_libraries(ringfort-scale PRIVATE rf_mutants)
 add_test(NAME sim_bursts COMMAND ringfort-scale --bursts)

@@ -5,7 +5,7 @@
  * clients connect to the observed host only. */
 #pragma once
 
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 #include "tests/lib/harnesses/cluster.h"
 
 /* The observed host is a voter. The first host is the proposer and the Sentinel master, and dies.

@@ -1,7 +1,7 @@
 /* tests/sim/scale/main.c - the command line of `./dev sim --scale`, `--churn` and `--bursts`. */
 #include "base/mutant.h"
 #include "base/time_units.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 #include "ring/slot.h"
 #include "tests/mutants/list.h"
 #include "tests/sim/scale/bursts.h"

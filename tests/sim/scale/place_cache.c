@@ -1,9 +1,9 @@
 /* tests/sim/scale/place_cache.c - computes the first placement table once for all nodes.
  *
  * Every node of a new cluster computes the same table, which takes a fraction of a second for 1,000
- * members. This program therefore compiles ring/place.c with place_init_regions renamed to
- * place_compute, and this file's place_init_regions returns copies. */
-#include "ring/place.h"
+ * members. This program therefore compiles ring/placement/place.c with place_init_regions renamed
+ * to place_compute, and this file's place_init_regions returns copies. */
+#include "ring/placement/place.h"
 
 #include "tests/sim/scale/scale.h"
 

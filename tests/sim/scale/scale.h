@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/time_units.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 

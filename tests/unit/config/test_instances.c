@@ -1,7 +1,7 @@
 /* tests/unit/config/test_instances.c - the options that the members of a host derive. */
 #include "config/instances.h"
 
-#include "ring/change_target.h"
+#include "ring/membership/change_target.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>

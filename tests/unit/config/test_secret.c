@@ -2,7 +2,7 @@
 #include "config/secret.h"
 
 #include "config/options.h"
-#include "ring/change_request.h"
+#include "ring/membership/change_request.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>

@@ -6,7 +6,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/stats.h"
-#include "ring/change.h"
+#include "ring/membership/change.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

@@ -1,7 +1,7 @@
 /* tests/unit/node/test_message_counts.c - the messages that commands cost among many members. */
 #include "base/time_units.h"
 #include "node/peer/wire.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

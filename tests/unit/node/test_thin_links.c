@@ -7,7 +7,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/stats.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

@@ -3,7 +3,7 @@
 #include "ring/host.h"
 
 #include "base/prng.h"
-#include "ring/fallbacks.h"
+#include "ring/membership/fallbacks.h"
 #include "tests/lib/fakes/change_fake.h"
 #include "tests/lib/unit.h"
 

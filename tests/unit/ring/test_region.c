@@ -2,8 +2,8 @@
  */
 #include "ring/region.h"
 
-#include "ring/change_target.h"
-#include "ring/forced_reconfig.h"
+#include "ring/membership/change_target.h"
+#include "ring/membership/forced_reconfig.h"
 #include "tests/lib/fakes/change_fake.h"
 #include "tests/lib/harnesses/planned.h"
 #include "tests/lib/unit.h"

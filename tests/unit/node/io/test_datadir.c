@@ -11,7 +11,7 @@
 
 #include "config/options.h"
 #include "node/node.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "storage/rocks_blobs.h"
 #include "tests/lib/unit.h"
 

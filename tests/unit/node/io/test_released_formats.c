@@ -18,9 +18,9 @@
 #include "redis/types/effects.h"
 #include "redis/types/key_uses.h"
 #include "redis/types/program.h"
-#include "ring/configuration.h"
-#include "ring/paxos.h"
-#include "ring/place.h"
+#include "ring/membership/configuration.h"
+#include "ring/membership/paxos.h"
+#include "ring/placement/place.h"
 #include "tests/lib/fakes/wire_fake.h"
 #include "tests/lib/unit.h"
 

@@ -4,7 +4,7 @@
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/recovery.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 #include <string.h>
 

@@ -8,7 +8,7 @@
 #include "quorum/record/message.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/vnode/layer.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 #include "tests/lib/unit.h"
 

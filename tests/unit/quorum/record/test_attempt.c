@@ -2,7 +2,7 @@
 #include "quorum/record/attempt.h"
 
 #include "quorum/record/key.h"
-#include "ring/configuration.h"
+#include "ring/membership/configuration.h"
 #include "tests/lib/unit.h"
 
 enum { PARTITIONS = 8 };

@@ -2,7 +2,7 @@
 #include "quorum/replica/digest_read.h"
 
 #include "quorum/replica/replica.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 
 #include "tests/unit/quorum/vnode/fixture.h"
 

@@ -6,7 +6,7 @@
 #include "quorum/record/message.h"
 #include "quorum/record/multikey_op.h"
 #include "quorum/vnode/layer.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 #include "tests/lib/unit.h"
 

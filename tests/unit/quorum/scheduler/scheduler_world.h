@@ -29,7 +29,7 @@
 #include "quorum/txn/commit.h"
 #include "quorum/txn/read.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 #include "tests/lib/unit.h"
 

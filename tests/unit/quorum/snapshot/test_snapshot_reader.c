@@ -4,7 +4,7 @@
 
 #include "quorum/record/counter.h"
 #include "quorum/record/page.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "ring/slot.h"
 #include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"

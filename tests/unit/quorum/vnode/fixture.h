@@ -7,7 +7,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/layer.h"
-#include "ring/place.h"
+#include "ring/placement/place.h"
 
 #include "tests/lib/unit.h"
 

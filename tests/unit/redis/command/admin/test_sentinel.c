@@ -1,7 +1,7 @@
 /* tests/unit/redis/command/admin/test_sentinel.c - the choice of the master, and what
  * sentinel-listen reveals. */
 #include "redis/session/pubsub.h"
-#include "ring/feature_level.h"
+#include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 #define ADDRESS(port) "*2\r\n$9\r\n127.0.0.1\r\n$4\r\n" #port "\r\n"

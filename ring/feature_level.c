@@ -1,6 +1,0 @@
-#include "ring/feature_level.h"
-
-uint8_t feature_level_supported(void)
-{
-    return FEATURE_LEVEL_2_2;
-}
