@@ -12,10 +12,10 @@
 #include "base/prefix_filter.h"
 #include "base/time_units.h"
 #include "storage/rocks_blobs.h"
-#include "storage/rocks_compaction.h"
 #include "storage/rocks_db.h"
 #include "storage/rocks_failure.h"
 #include "storage/rocks_filters.h"
+#include "storage/rocks_property.h"
 
 enum {
     BLOCK_CACHE_TIER = 1,      /* rocksdb::ReadTier::kBlockCacheTier. */
@@ -28,7 +28,7 @@ struct rocks_counters {
     atomic_uint_least64_t gets, gets_missed_memory, puts, commits, syncs, scans;
     atomic_uint_least64_t deletes[STORAGE_FAMILIES_COUNT];
     atomic_uint_least64_t commit_bytes;
-    atomic_uint_least64_t failed_writes; /* Of rocks_on_failed_write. */
+    atomic_uint_least64_t failed_writes; /* Of rocks_configure_blobs. */
 };
 
 struct rocks {
@@ -234,7 +234,7 @@ static enum err commit(struct storage *storage)
 
 static uint64_t property(struct rocks *rocks, enum storage_family family, const char *name)
 {
-    return rocks_db_property(&rocks->db, family, name);
+    return rocks_property(&rocks->db, family, name);
 }
 
 /* Check for failed flushes and compactions, which the C API only counts. After most such failures
@@ -783,38 +783,28 @@ enum err rocks_set_compaction(struct storage *storage, bool on)
     return set_option(storage, "disable_auto_compactions", on ? "false" : "true");
 }
 
+enum err rocks_configure_blobs(struct storage *storage, uint64_t moved_count)
+{
+    struct rocks *rocks = rocks_of(storage);
+    char *status = rocks_blobs_configure(&rocks->db, moved_count);
+
+    if (status == NULL) {
+        return OK;
+    }
+    /* RocksDB also appends to its MANIFEST here, and does not count a failure of that write. */
+    if (on_rejected_write(rocks, "change of options", status) == ERR_IO) {
+        atomic_fetch_add(&rocks->counters.failed_writes, 1);
+    }
+    return ERR_IO;
+}
+
 void rocks_allow_blobs(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
 
     if (rocks->has_large_values && !rocks->writes_blobs) {
-        rocks->writes_blobs = rocks_blobs_configure(storage, 0 /* moved_count */) == OK;
+        rocks->writes_blobs = rocks_configure_blobs(storage, 0 /* moved_count */) == OK;
     }
-}
-
-void rocks_reclaim_space(struct storage *storage)
-{
-    struct rocks *rocks = rocks_of(storage);
-
-    /* A flush could block behind a running compaction. */
-    if (property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
-        return;
-    }
-    rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
-    rocksdb_flushoptions_set_wait(options, 0);
-    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
-        char *flush_status = NULL, *status = NULL;
-        if (property(rocks, (enum storage_family)i, "rocksdb.compaction-pending") > 0) {
-            continue;
-        }
-        rocksdb_suggest_compact_range_cf(rocks->db.handle, rocks->db.families[i], NULL, 0, NULL, 0,
-                                         &status);
-        rocksdb_flush_cf(rocks->db.handle, options, rocks->db.families[i], &flush_status);
-        rocksdb_free(status);
-        rocksdb_free(flush_status);
-    }
-    rocksdb_flushoptions_destroy(options);
-    rocks_compaction_wake(storage);
 }
 
 /* Wait until a flush that is due has started, because it would cancel a request for another (see
@@ -852,17 +842,6 @@ enum err rocks_flush(struct storage *storage)
     return OK;
 }
 
-enum err rocks_compact(struct storage *storage)
-{
-    enum err err = rocks_flush(storage);
-
-    for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT && err == OK; family++) {
-        err = rocks_compaction_run(storage,
-                                   &(struct rocks_step){.family = family, .rewrites_all = true});
-    }
-    return err;
-}
-
 uint64_t rocks_count_bytes(struct storage *storage, enum storage_family family)
 {
     ASSERT(storage->functions == &rocks_functions);
@@ -874,16 +853,6 @@ uint64_t rocks_count_deletes(struct storage *storage, enum storage_family family
 {
     ASSERT(storage->functions == &rocks_functions);
     return atomic_load(&rocks_of(storage)->counters.deletes[family]);
-}
-
-enum err rocks_on_failed_write(struct storage *storage, const char *what, char *status)
-{
-    struct rocks *rocks = rocks_of(storage);
-
-    if (on_rejected_write(rocks, what, status) == ERR_IO) {
-        atomic_fetch_add(&rocks->counters.failed_writes, 1);
-    }
-    return ERR_IO;
 }
 
 const struct rocks_db *rocks_db_of(struct storage *storage)

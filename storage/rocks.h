@@ -89,21 +89,14 @@ MUST_CHECK enum err rocks_set_compaction(struct storage *storage, bool on);
  * commits, so it is made only once a large value has been put. Call this periodically from the
  * event loop. The next sync reports a failure. */
 void rocks_allow_blobs(struct storage *storage);
-/* Start compactions that reclaim the space of deleted keys, one level per call. RocksDB postpones
- * that work while writes are few, so call this periodically when disk space is low. The call does
- * not wait; the next sync reports any failure. */
-void rocks_reclaim_space(struct storage *storage);
 /* Flush all memtables to table files and wait. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_flush(struct storage *storage);
-/* Flush, then rewrite all table files to remove deleted and overwritten data. The time is
- * proportional to the size of the store. Return OK or ERR_IO. */
-MUST_CHECK enum err rocks_compact(struct storage *storage);
 /* Return the size of a family's table and blob files, excluding its memtables and the WAL. */
 uint64_t rocks_count_bytes(struct storage *storage, enum storage_family family);
 /* Return the number of deletes in a family since the store was opened. */
 uint64_t rocks_count_deletes(struct storage *storage, enum storage_family family);
-/* For the modules of storage/: count the RocksDB `status` of operation `what` as a background
- * error, after which all commits and syncs fail. Free `status`, and return ERR_IO. */
-enum err rocks_on_failed_write(struct storage *storage, const char *what, char *status);
+/* For the modules of storage/: call rocks_blobs_configure. Return OK or ERR_IO. A failure counts as
+ * a background error, after which all commits and syncs fail. */
+MUST_CHECK enum err rocks_configure_blobs(struct storage *storage, uint64_t moved_count);
 /* Return the database behind a store (rocks_db.h). Only the modules of storage/ use it. */
 const struct rocks_db *rocks_db_of(struct storage *storage);

@@ -1,5 +1,7 @@
 #include "storage/rocks_blobs.h"
 
+#include "storage/rocks_property.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -14,12 +16,12 @@ enum { NUMBER_TEXT_SIZE = 32 };
 
 struct rocks_blob_totals rocks_blobs_totals(const struct rocks_db *db)
 {
-    uint64_t garbage = rocks_db_property(db, STORAGE_DATA, "rocksdb.live-blob-file-garbage-size");
-    uint64_t bytes = rocks_db_property(db, STORAGE_DATA, "rocksdb.live-blob-file-size");
+    uint64_t garbage = rocks_property(db, STORAGE_DATA, "rocksdb.live-blob-file-garbage-size");
+    uint64_t bytes = rocks_property(db, STORAGE_DATA, "rocksdb.live-blob-file-size");
 
     garbage = MIN(garbage, bytes); /* A compaction may have ended between the two calls. */
     return (struct rocks_blob_totals){
-        .files_count = rocks_db_property(db, STORAGE_DATA, "rocksdb.num-blob-files"),
+        .files_count = rocks_property(db, STORAGE_DATA, "rocksdb.num-blob-files"),
         .live_bytes = bytes - garbage,
         .garbage_bytes = garbage,
     };
@@ -83,11 +85,10 @@ enum err rocks_blobs_find(const struct rocks_db *db, struct rocks_blob_files lim
     return err;
 }
 
-enum err rocks_blobs_configure(struct storage *storage, uint64_t moved_count)
+char *rocks_blobs_configure(const struct rocks_db *db, uint64_t moved_count)
 {
     static const char *const NAMES[] = {"enable_blob_files", "blob_garbage_collection_age_cutoff"};
-    const struct rocks_db *db = rocks_db_of(storage);
-    uint64_t count = rocks_db_property(db, STORAGE_DATA, "rocksdb.num-blob-files");
+    uint64_t count = rocks_property(db, STORAGE_DATA, "rocksdb.num-blob-files");
     /* RocksDB multiplies this fraction by the number of files, and rounds down. */
     double fraction = moved_count == 0 ? 0 : ((double)moved_count + 0.5) / (double)MAX(count, 1);
     char cutoff[NUMBER_TEXT_SIZE], *status = NULL;
@@ -95,8 +96,7 @@ enum err rocks_blobs_configure(struct storage *storage, uint64_t moved_count)
     (void)snprintf(cutoff, sizeof(cutoff), "%f", MIN(fraction, 1.0));
     rocksdb_set_options_cf(db->handle, db->families[STORAGE_DATA], ARRAY_COUNT(NAMES), NAMES,
                            (const char *[]){"true", cutoff}, &status);
-    /* RocksDB also appends to its MANIFEST here, and does not count a failure of that write. */
-    return status == NULL ? OK : rocks_on_failed_write(storage, "change of options", status);
+    return status;
 }
 
 bool rocks_blobs_are_incomplete(const struct rocks_db *db)
@@ -118,7 +118,7 @@ bool rocks_blobs_are_incomplete(const struct rocks_db *db)
     bool is_listed = errno == 0;
     closedir(dir);
     /* A compaction may be deleting files, but nothing adds one, so RocksDB's sum is read last. */
-    return is_listed && bytes < rocks_db_property(db, STORAGE_DATA, "rocksdb.live-blob-file-size");
+    return is_listed && bytes < rocks_property(db, STORAGE_DATA, "rocksdb.live-blob-file-size");
 }
 
 bool rocks_blobs_have_wrong_compression(const struct rocks_db *db)

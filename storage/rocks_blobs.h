@@ -40,8 +40,9 @@ MUST_CHECK enum err rocks_blobs_find(const struct rocks_db *db, struct rocks_blo
                                      struct rocks_blob_files *out);
 /* Make the flushes and compactions that start from now on write blob files, and make compactions
  * move the values that they meet in the oldest `moved_count` files. Commits wait while RocksDB
- * syncs its file of options. Return OK, or ERR_IO, which counts as a failed commit. */
-MUST_CHECK enum err rocks_blobs_configure(struct storage *storage, uint64_t moved_count);
+ * syncs its file of options. Return NULL, or RocksDB's status of a failure, which the caller frees.
+ */
+MUST_CHECK char *rocks_blobs_configure(const struct rocks_db *db, uint64_t moved_count);
 /* Return true if a blob file is missing or truncated, which RocksDB checks only for table files.
  * Call this after opening the store, and before rocks_blobs_configure. */
 bool rocks_blobs_are_incomplete(const struct rocks_db *db);

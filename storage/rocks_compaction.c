@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "storage/rocks_db.h"
+#include "storage/rocks_property.h"
 
 enum {
     BOTTOMMOST_SKIP = 0, /* rocksdb::BottommostLevelCompaction. */
@@ -203,9 +204,8 @@ static void plan_data(struct rocks_plan *plan, const struct rocks_db *db,
     bool is_shrinking = sum > planner->shrinkage + sum / SHRINKING_PACE;
     uint64_t divisor = is_shrinking ? SHRINKING_DIVISOR : SHRUNK_DIVISOR;
     uint64_t blob_bytes = rocks_blobs_totals(db).live_bytes;
-    uint64_t size = blob_bytes +
-                    rocks_db_property(db, STORAGE_DATA, "rocksdb.live-sst-files-size") +
-                    rocks_db_property(db, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables");
+    uint64_t size = blob_bytes + rocks_property(db, STORAGE_DATA, "rocksdb.live-sst-files-size") +
+                    rocks_property(db, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables");
     uint64_t least = MIN(size, UPPER_BUFFERS * db->write_buffer_bytes) / divisor;
     bool is_unchanged = planner->is_settled && sum == planner->shrinkage;
 
@@ -242,7 +242,7 @@ void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
         planner->deletes_seen[family] = deletes;
         if (has_paused && rocks_count_bytes(storage, family) >= db->write_buffer_bytes &&
             deletes - planner->deletes_planned[family] >
-                rocks_db_property(db, family, "rocksdb.estimate-num-keys") / DELETED_DIVISOR) {
+                rocks_property(db, family, "rocksdb.estimate-num-keys") / DELETED_DIVISOR) {
             planner->deletes_planned[family] = deletes;
             plan_family(plan, db, family, STEPS_MIN);
         }
@@ -296,7 +296,7 @@ bool rocks_plan_garbage(struct storage *storage, struct rocks_planner *planner,
 static uint64_t sweep_files_max(const struct rocks_db *db, struct rocks_blob_totals blobs,
                                 uint64_t spare_bytes)
 {
-    uint64_t tables = rocks_db_property(db, STORAGE_DATA, "rocksdb.live-sst-files-size");
+    uint64_t tables = rocks_property(db, STORAGE_DATA, "rocksdb.live-sst-files-size");
     uint64_t total = blobs.live_bytes + blobs.garbage_bytes;
     uint64_t bytes = MIN(SWEEP_TABLES_FACTOR * tables, MIN(tables + total, spare_bytes) / 2);
     uint64_t file_size = MAX(rocks_blobs_file_size(db), total / blobs.files_count);
@@ -339,7 +339,7 @@ enum err rocks_plan_sweep(struct storage *storage, struct rocks_gc *gc, uint64_t
 
 static enum err compact_range(const struct rocks_db *db, const struct rocks_step *step)
 {
-    uint64_t errors = rocks_db_property(db, STORAGE_DATA, "rocksdb.background-errors");
+    uint64_t errors = rocks_property(db, STORAGE_DATA, "rocksdb.background-errors");
     rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
 
     rocksdb_compactoptions_set_bottommost_level_compaction(
@@ -350,7 +350,7 @@ static enum err compact_range(const struct rocks_db *db, const struct rocks_step
                                  (const char *)step->last.data, step->last.size);
     rocksdb_compactoptions_destroy(options);
     /* The C function returns no status, so only the error counter reveals a failure. */
-    return rocks_db_property(db, STORAGE_DATA, "rocksdb.background-errors") == errors ? OK : ERR_IO;
+    return rocks_property(db, STORAGE_DATA, "rocksdb.background-errors") == errors ? OK : ERR_IO;
 }
 
 enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *step)
@@ -364,7 +364,7 @@ enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *
         if (err != OK || files.count == 0) {
             return err;
         }
-        if (rocks_blobs_configure(storage, files.count) != OK) {
+        if (rocks_configure_blobs(storage, files.count) != OK) {
             return ERR_IO;
         }
     }
@@ -373,7 +373,7 @@ enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *
 
 enum err rocks_compaction_end_sweep(struct storage *storage)
 {
-    return rocks_blobs_configure(storage, 0 /* moved_count */);
+    return rocks_configure_blobs(storage, 0 /* moved_count */);
 }
 
 void rocks_compaction_abort(struct storage *storage)
@@ -395,9 +395,9 @@ void rocks_compaction_resume_flush(struct storage *storage)
     char *status = NULL;
 
     /* Only the data family lets full memtables wait for each other. */
-    if (rocks_db_property(db, STORAGE_DATA, "rocksdb.num-immutable-mem-table") == 0 ||
-        rocks_db_property(db, STORAGE_DATA, "rocksdb.num-running-flushes") > 0 ||
-        rocks_db_property(db, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
+    if (rocks_property(db, STORAGE_DATA, "rocksdb.num-immutable-mem-table") == 0 ||
+        rocks_property(db, STORAGE_DATA, "rocksdb.num-running-flushes") > 0 ||
+        rocks_property(db, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
         return;
     }
     rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
@@ -405,4 +405,39 @@ void rocks_compaction_resume_flush(struct storage *storage)
     rocksdb_flush_cf(db->handle, options, db->families[STORAGE_DATA], &status);
     rocksdb_flushoptions_destroy(options);
     rocksdb_free(status); /* The next sync reports a failure. */
+}
+
+void rocks_reclaim_space(struct storage *storage)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+
+    /* A flush could block behind a running compaction. */
+    if (rocks_property(db, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
+        return;
+    }
+    rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
+    rocksdb_flushoptions_set_wait(options, 0);
+    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
+        char *flush_status = NULL, *status = NULL;
+        if (rocks_property(db, (enum storage_family)i, "rocksdb.compaction-pending") > 0) {
+            continue;
+        }
+        rocksdb_suggest_compact_range_cf(db->handle, db->families[i], NULL, 0, NULL, 0, &status);
+        rocksdb_flush_cf(db->handle, options, db->families[i], &flush_status);
+        rocksdb_free(status);
+        rocksdb_free(flush_status);
+    }
+    rocksdb_flushoptions_destroy(options);
+    rocks_compaction_wake(storage);
+}
+
+enum err rocks_compact(struct storage *storage)
+{
+    enum err err = rocks_flush(storage);
+
+    for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT && err == OK; family++) {
+        err = rocks_compaction_run(storage,
+                                   &(struct rocks_step){.family = family, .rewrites_all = true});
+    }
+    return err;
 }

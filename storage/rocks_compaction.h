@@ -98,3 +98,10 @@ void rocks_compaction_wake(struct storage *storage);
  * periodically while another thread is in those functions. RocksDB 7.8.3 forgets a requested flush
  * if an earlier one starts just afterwards, and then waits until more memtables are full. */
 void rocks_compaction_resume_flush(struct storage *storage);
+/* Start compactions that reclaim the space of deleted keys, one level per call. RocksDB postpones
+ * that work while writes are few, so call this periodically when disk space is low. The call does
+ * not wait; the next sync reports any failure. */
+void rocks_reclaim_space(struct storage *storage);
+/* Flush, then rewrite all table files to remove deleted and overwritten data. The time is
+ * proportional to the size of the store. Return OK or ERR_IO. */
+MUST_CHECK enum err rocks_compact(struct storage *storage);

@@ -564,14 +564,6 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
     return rocks_db_reopen(db, holds ? ROCKS_FILTERS_REWRITING : ROCKS_FILTERS_HELD, message);
 }
 
-uint64_t rocks_db_property(const struct rocks_db *db, enum storage_family family, const char *name)
-{
-    uint64_t value = 0;
-
-    (void)rocksdb_property_int_cf(db->handle, db->families[family], name, &value);
-    return value;
-}
-
 int rocks_db_peek_meta(const char *directory, struct bytes name)
 {
     enum { COUNT = 2, FILES_MAX = 32 }; /* RocksDB always requires the default family. */

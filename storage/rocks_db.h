@@ -35,7 +35,5 @@ MUST_CHECK enum err rocks_db_reopen(struct rocks_db *db, enum rocks_filters filt
  * is changed, but the WAL is replayed into memory. Return -1 if the record is empty, or if it or
  * the store is missing or unreadable. */
 int rocks_db_peek_meta(const char *directory, struct bytes name);
-/* Return the integer property `name` of a family, or 0 if RocksDB does not have it. */
-uint64_t rocks_db_property(const struct rocks_db *db, enum storage_family family, const char *name);
 /* Wait for background work to stop, then close the database and free its handles. */
 void rocks_db_close(struct rocks_db *db);

@@ -5,6 +5,7 @@
  * The program compacts the store to drop deleted and replaced entries. It then prints one line per
  * column family: the name, the number of entries, and the number that contain TEXT in the key or
  * value. The exit status is 0 unless the store cannot be read. */
+#include "storage/rocks_compaction.h"
 #include "tests/e2e/lib/store_open.h"
 
 #include <string.h>

@@ -2,6 +2,7 @@
  * failures and kills. Each test gets its own empty directory under $TMPDIR. The in-memory store is
  * the reference model. */
 #include "storage/rocks.h"
+#include "storage/rocks_compaction.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,4 +1,5 @@
 /* tests/unit/storage/test_rocks_compaction.c - the space that compaction frees, and its cost. */
+#include "storage/rocks_compaction.h"
 #include "storage/rocks_pass.h"
 
 #include <ftw.h>

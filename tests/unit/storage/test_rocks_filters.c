@@ -1,4 +1,5 @@
 /* tests/unit/storage/test_rocks_filters.c - the memory and the reads of filters and indexes. */
+#include "storage/rocks_compaction.h"
 #include "storage/rocks_filters.h"
 
 #include <glob.h>
