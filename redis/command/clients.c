@@ -19,6 +19,7 @@
 #include "redis/command/data/purge.h"
 #include "redis/command/data/stored_code.h"
 #include "redis/command/dispatch.h"
+#include "redis/command/feature_hooks.h"
 #include "redis/command/incoming.h"
 #include "redis/command/table.h"
 #include "redis/command/trace_output.h"
@@ -45,6 +46,7 @@
 #include "redis/session/routing.h"
 #include "redis/session/sentinel.h"
 #include "redis/session/session.h"
+#include "redis/session/tracking.h"
 #include "redis/types/runner.h"
 
 enum { ARENA_BLOCK_SIZE = 64 * 1024, SAMPLE_NS = NS_PER_SECOND };
@@ -94,9 +96,11 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->hooks = (struct session_hooks){.execute = incoming_execute,
                                             .resume = dispatch_resume,
                                             .on_done = dispatch_on_done,
+                                            .on_last_reply = lifecycle_close_after_replies,
                                             .on_blocked_close = blocked_on_close,
                                             .on_result = on_result,
                                             .on_trace = on_trace};
+    feature_hooks_install(&clients->hooks);
     clients->commands = &COMMAND_TABLE;
     clients->now = now;
     clients->started_ns = now.ns;

@@ -5,6 +5,7 @@
 #include "redis/session/keyspace_events.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
+#include "redis/session/pubsub.h"
 #include "redis/types/generic/convergent.h"
 
 /* Initialize `program` with the command of `call`. */

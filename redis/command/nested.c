@@ -4,6 +4,7 @@
 #include "redis/info/audit.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
+#include "redis/session/lifecycle.h"
 #include "redis/types/effects.h"
 
 /* The state of the nested calls of one execution. At most one is in flight. */
@@ -28,8 +29,8 @@ static struct nested *nested_of(struct data_context *context)
     if (context->nested.state == NULL) {
         struct nested *nested = mem_alloc_zero(1, sizeof(*nested));
         nested->shared.overlay.view = context->view;
-        session_init_nested(&nested->session, context->host.context, &nested->shared,
-                            context->cluster_mode ? LISTENER_CLUSTER : LISTENER_STANDALONE);
+        lifecycle_open_nested(&nested->session, context->host.context, &nested->shared,
+                              context->cluster_mode ? LISTENER_CLUSTER : LISTENER_STANDALONE);
         context->nested = (struct txn_continuation){nested, release};
     }
     return context->nested.state;

@@ -8,6 +8,8 @@
 #include "redis/session/maxmemory.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
+#include "redis/session/pubsub.h"
+#include "redis/session/tracking.h"
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
 #include "redis/types/key_uses.h"

@@ -7,8 +7,10 @@
 #include "redis/script/scripts.h"
 #include "redis/session/hold.h"
 #include "redis/session/limits.h"
+#include "redis/session/pubsub.h"
 #include "redis/session/sentinel.h"
 #include "redis/session/session.h"
+#include "redis/session/tracking.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>

@@ -61,10 +61,25 @@ struct accounts *accounts_new(struct clients *clients)
     return accounts;
 }
 
+static struct account *account_new(uint64_t id, const struct acl_user *user)
+{
+    struct account *account = mem_alloc_zero(1, sizeof(*account));
+
+    account->id = id;
+    account->user = user;
+    list_init(&account->admission.link);
+    for (size_t i = 0; i < ADMISSION_QUEUES_COUNT; i++) {
+        list_init(&account->admission.queues[i].sessions);
+        list_init(&account->admission.queues[i].postponed);
+    }
+    return account;
+}
+
 static void account_free(struct account *account)
 {
+    ASSERT(account->admission.queued_count == 0);
     list_remove(&account->link);
-    admission_release_account(account);
+    mem_free(account->admission.learned_us);
     mem_free(account);
 }
 
@@ -89,10 +104,7 @@ struct account *accounts_open(struct clients *clients, const struct acl_user *us
     struct account *account = map_get(&accounts->by_id, id);
 
     if (account == NULL) {
-        account = mem_alloc_zero(1, sizeof(*account));
-        account->id = id;
-        account->user = user;
-        admission_init_account(account);
+        account = account_new(id, user);
         list_push_back(&accounts->all, &account->link);
         (void)map_set(&accounts->by_id, id, account);
     }

@@ -70,21 +70,6 @@ void admission_free(struct clients *clients)
     mem_free(clients->admission);
 }
 
-void admission_init_account(struct account *account)
-{
-    list_init(&account->admission.link);
-    for (size_t i = 0; i < ADMISSION_QUEUES_COUNT; i++) {
-        list_init(&account->admission.queues[i].sessions);
-        list_init(&account->admission.queues[i].postponed);
-    }
-}
-
-void admission_release_account(struct account *account)
-{
-    ASSERT(account->admission.queued_count == 0);
-    mem_free(account->admission.learned_us);
-}
-
 void admission_attach(struct session *session)
 {
     list_init(&session->admission.link);

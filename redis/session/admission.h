@@ -89,6 +89,7 @@ struct admission_ticket {
     uint64_t reply_size;
 };
 
+/* This struct is created empty with its account, and freed with it. */
 struct account_admission {
     struct list link; /* Among the users with queued sessions. */
     struct admission_queue queues[ADMISSION_QUEUES_COUNT];
@@ -121,10 +122,6 @@ struct session_admission {
 struct admission *admission_new(struct clients *clients);
 /* Free clients->admission. */
 void admission_free(struct clients *clients);
-/* Initialize account->admission, which is zeroed. */
-void admission_init_account(struct account *account);
-/* Free the contents of account->admission. */
-void admission_release_account(struct account *account);
 /* Initialize session->admission. */
 void admission_attach(struct session *session);
 /* Remove the session from its queue, if it is in one. */

@@ -4,7 +4,6 @@
 #include "base/time_units.h"
 #include "redis/session/hold.h"
 #include "redis/session/key_order.h"
-#include "redis/session/lifecycle.h"
 #include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
@@ -194,8 +193,8 @@ struct call *call_new(struct session *session, const struct command *command)
     if (session->admission.ticket.turns != NULL) {
         admission_on_call(call);
     }
-    if (session->tracking.client != NULL) {
-        tracking_on_call(call);
+    if (session_is_observed(session)) {
+        clients->hooks.on_call(call);
     }
     return call;
 }
@@ -403,8 +402,8 @@ static void send_finished(struct session *session)
         }
         list_remove(&call->link);
         session->calls.count--;
-        if (session->tracking.client != NULL) {
-            tracking_on_reply(call);
+        if (session_is_observed(session)) {
+            session->clients->hooks.on_reply(call);
         }
         return_to_pool(call);
     }
@@ -414,7 +413,7 @@ static void send_finished(struct session *session)
 static void resume_session(struct session *session)
 {
     if (session->closing && session->calls.count == 0) {
-        lifecycle_close_after_replies(session);
+        session->clients->hooks.on_last_reply(session);
     } else if (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL ||
                (session->block == BLOCK_IDLE && session->calls.count == 0)) {
         session_enqueue(session, SESSIONS_READY);
@@ -497,7 +496,7 @@ void calls_send_held(struct session *session)
     send_finished(session);
     session_update_memory(session);
     if (session->closing && session->calls.count == 0) {
-        lifecycle_close_after_replies(session);
+        session->clients->hooks.on_last_reply(session);
     }
 }
 

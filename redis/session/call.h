@@ -11,9 +11,9 @@
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/env.h"
+#include "redis/session/features.h"
 #include "redis/session/key_order.h"
 #include "redis/session/timing.h"
-#include "redis/session/tracking.h"
 
 #define ERROR_NO_MEMORY                                                                            \
     "BUSY other clients hold the memory of maxmemory-clients; nothing was applied"

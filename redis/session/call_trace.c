@@ -91,7 +91,7 @@ struct call_trace call_trace_begin(const struct invocation *in, uint64_t queued_
     enum trace_reply reply = is_silent ? TRACE_REPLY_NONE : in->consistency.trace.reply;
     struct call_trace trace = {.wraps_reply = reply != TRACE_REPLY_NONE};
 
-    if (multi_queue_is_running(session->multi)) {
+    if (session->multi != NULL && session->multi->running) {
         return (struct call_trace){.scope = session->multi->trace.scope};
     }
     bool samples = is_sampled(in);

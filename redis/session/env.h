@@ -16,6 +16,7 @@
 #include "redis/resp/parser.h"
 #include "redis/resp/reply.h"
 #include "redis/resp/spec.h"
+#include "redis/session/features.h"
 
 /* The limit of a reply buffer. It is never reached, because other limits bound what is written. */
 #define CLIENTS_BUF_SIZE_MAX ((size_t)1 << 46)
@@ -40,7 +41,8 @@ enum session_block {
     BLOCK_WAITERS,   /* Blocked clients have yet to see a write of the session. */
 };
 
-/* The only way from redis/session/ to the command layer above it. */
+/* The only way from redis/session/ to the code above it: the command layer and the optional
+ * features (features.h). */
 struct session_hooks {
     /* Execute or reject one request, or return why it must wait. */
     enum session_block (*execute)(struct session *session, const struct bytes *argv, uint32_t argc);
@@ -48,12 +50,36 @@ struct session_hooks {
     void (*resume)(struct call *call);
     /* Record a call whose command has run and whose reply is complete. */
     void (*on_done)(struct call *call);
+    /* Close a session that was waiting for its last reply (lifecycle.h), which has been sent. */
+    void (*on_last_reply)(struct session *session);
     /* End the wait of a blocked session that is being closed. Its calls have been detached. */
     void (*on_blocked_close)(struct session *session);
     /* The waiter of every query to the cluster. It runs operation_on_result within an event. */
     void (*on_result)(void *clients, uint64_t token, const void *result);
     /* The waiter of every trace. The token is the id of the connection. */
     void (*on_trace)(void *clients, uint64_t token, const void *result);
+
+    /* The remaining hooks serve the optional features. */
+
+    /* Initialize their state in a new session. */
+    void (*on_open)(struct session *session);
+    /* Turn them off for the session, as RESET does. */
+    void (*on_reset)(struct session *session);
+    /* Release their state in a session that is being closed. */
+    void (*on_close)(struct session *session);
+    /* A call has been created, or its reply has been sent. These two are called only if
+     * session_is_observed. */
+    void (*on_call)(struct call *call);
+    void (*on_reply)(struct call *call);
+    /* An operation is about to be sent. The hook may make `op` ask for more in its result, and
+     * returns what it must remember. It is called only if clients_observe_operations. */
+    struct operation_notes (*on_operation)(const struct call *call, struct op *op);
+    /* An operation has ended, and its call has not seen the result yet. The hook frees the notes.
+     * It is called only if there are notes, or if clients_observe_operations. */
+    void (*on_operation_end)(struct call *call, struct operation_notes notes,
+                             const struct op_result *result);
+    /* Return true if the links to other nodes can take `size` bytes of a deferred PUBLISH. */
+    bool (*may_publish)(const struct session *session, size_t size);
 };
 
 /* The groups of commands whose latency is recorded separately. */
@@ -122,6 +148,8 @@ struct clients {
         uint64_t room_ns; /* When they last may have brought the data below a limit; 0: never. */
     } maxmemory;
     struct prng sampler; /* call_trace.c */
+    bool
+        is_tracking; /* tracking.c: the feed consumer runs, because there are clients or waiters. */
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;
@@ -129,16 +157,18 @@ struct clients {
     struct sessions *sessions;
     struct output *output;
     struct logins *logins;
-    struct pubsub *pubsub;
-    struct pubsub *sentinel_pubsub; /* The subscriptions of sentinel-listen. */
-    struct sentinel *sentinel;
-    struct routing *routing;
-    struct tracking *tracking;
     struct hold *hold;
     struct inflight *inflight;
     struct admission *admission;
     struct calls *calls;
     struct coalesce_group *open_group; /* operation.c: the group that is collecting, or NULL. */
+
+    /* Modules in redis/pubsub/, redis/discovery/ and redis/tracking/. */
+    struct pubsub *pubsub;
+    struct pubsub *sentinel_pubsub; /* The subscriptions of sentinel-listen. */
+    struct sentinel *sentinel;
+    struct routing *routing;
+    struct tracking *tracking;
 
     /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
     struct scripts *scripts;  /* The interpreters of transactions. */
@@ -171,3 +201,9 @@ void clients_log(const struct clients *clients, enum log_level level, const char
 /* Return the data that binds a causal token to this cluster and to the encoded key `key`. The
  * result borrows `key` and the view. */
 struct causal_token_binding clients_token_binding(const struct clients *clients, struct bytes key);
+
+/* Return true if a feature may need to see operations, through the hooks. Usually none does. */
+static inline bool clients_observe_operations(const struct clients *clients)
+{
+    return clients->is_tracking || clients->options->notify_events != 0;
+}

@@ -21,8 +21,7 @@ struct inflight_entry {
         struct key_use use; /* If the operation succeeds. */
         bool is_lookup;     /* The result counts as a keyspace hit or miss. */
         struct guarded_op *guarded;
-        struct keyspace_event *event;
-        struct tracked_op *tracked;
+        struct operation_notes notes;
         struct coalesce_group *group;
     } op;
 };

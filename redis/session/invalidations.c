@@ -7,7 +7,9 @@
 #include "quorum/notify/feed_consumer.h"
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
+#include "redis/session/pubsub.h"
 #include "redis/session/session.h"
+#include "redis/session/tracking.h"
 #include "redis/types/effects.h"
 
 #include <string.h>

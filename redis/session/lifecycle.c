@@ -1,5 +1,6 @@
 #include "redis/session/lifecycle.h"
 
+#include "redis/acl/acl.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
 #include "redis/session/consistency.h"
@@ -7,9 +8,6 @@
 #include "redis/session/login.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/routing.h"
-#include "redis/session/sentinel.h"
 #include "redis/session/session.h"
 
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
@@ -35,10 +33,23 @@ void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode lis
     login_attach(session);
     admission_attach(session);
     key_order_attach(session);
-    pubsub_attach(session);
-    routing_attach(session);
+    clients->hooks.on_open(session);
     clients->stats.connections++;
     clients->stats.clients_peak = MAX(clients->stats.clients_peak, sessions_count(clients));
+}
+
+void lifecycle_open_nested(struct session *session, struct clients *clients,
+                           struct session_nested *nested, enum listener_mode listener_mode)
+{
+    session->clients = clients;
+    session->nested = nested;
+    session->account = accounts_open(clients, acl_default(clients->acl));
+    session->listener_mode = listener_mode;
+    list_init(&session->calls.list);
+    buf_init(&session->watches.keys, CLIENTS_BUF_SIZE_MAX);
+    key_order_attach(session);
+    multi_queue_begin(session);
+    session->multi->running = true;
 }
 
 void lifecycle_reset(struct session *session)
@@ -46,9 +57,7 @@ void lifecycle_reset(struct session *session)
     session_reset(session);
     multi_queue_end(session);
     login_reset(session);
-    pubsub_unsubscribe_all(session);
-    routing_set_pushes(session, false);
-    tracking_disable(session);
+    session->clients->hooks.on_reset(session);
 }
 
 void lifecycle_close_after_replies(struct session *session)
@@ -79,10 +88,7 @@ void lifecycle_detach(struct session *session)
     output_detach(session);
     admission_detach(session);
     login_detach(session);
-    pubsub_unsubscribe_all(session);
-    routing_detach(session);
-    sentinel_detach(session);
-    tracking_detach(session);
+    session->clients->hooks.on_close(session);
     session->closing = true;
     session_remove(session);
 }

@@ -9,10 +9,16 @@
 
 #include "redis/session/env.h"
 
+struct session_nested;
+
 /* Create the session of a new connection from `address` (host:port). If max-clients has been
  * reached, send an error and close the connection instead. May close an unauthenticated session. */
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                     const char *address);
+/* Initialize a zeroed session for the nested calls of a transaction. The session is in no table,
+ * and collects its replies in transaction->replies. The caller ends it with multi_queue_end. */
+void lifecycle_open_nested(struct session *session, struct clients *clients,
+                           struct session_nested *nested, enum listener_mode listener_mode);
 /* Undo all commands that change the state of a connection, as RESET does. */
 void lifecycle_reset(struct session *session);
 /* Stop parsing requests, and close the connection once every call has been answered. The

@@ -8,7 +8,6 @@
 #include "redis/session/login.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
-#include "redis/session/pubsub.h"
 #include "redis/session/session.h"
 
 #include <stdio.h>
@@ -144,7 +143,7 @@ static bool waits_for_server(const struct session *session)
 {
     return session->calls.count > 0 || session->block != BLOCK_NONE || session->queued_bytes > 0 ||
            session->backlog.unread_bytes > 0 || session->mode.monitor ||
-           pubsub_is_subscriber(session);
+           session->subscriptions.bytes > 0;
 }
 
 static void close_idle(void *context, struct timer *timer)

@@ -7,10 +7,8 @@
 #include "redis/session/guarantees.h"
 #include "redis/session/inflight.h"
 #include "redis/session/invocation.h"
-#include "redis/session/keyspace_events.h"
 #include "redis/session/outcome.h"
 #include "redis/session/session.h"
-#include "redis/types/cache_effects.h"
 #include "redis/types/key_uses.h"
 
 #include <inttypes.h>
@@ -192,63 +190,17 @@ static bool accept_guarded_result(const struct guarded_op *guarded, const struct
     return true;
 }
 
-/* ---- Client-side caching ---- */
+/* ---- The notes of the optional features ---- */
 
-/* An operation of a session that has tracking on. */
-struct tracked_op {
-    enum op_kind kind;
-    bool keeps_expiry;
-    size_t size;
-    uint8_t key[];
-};
-
-/* Return the state for end_tracked_op, which frees it, or NULL if tracking does not apply. */
-static struct tracked_op *begin_tracked_op(const struct call *call, struct op *op)
+static bool has_notes(struct operation_notes notes)
 {
-    if (call->session == NULL || call->session->tracking.client == NULL ||
-        key_database(op->key) >= QUORUM_DATABASES || op->kind == OP_BULK_WRITE ||
-        key_is_range_tombstone(op->key)) {
-        return NULL;
-    }
-    struct tracked_op *tracked = mem_alloc(sizeof(*tracked) + op->key.size);
-    *tracked = (struct tracked_op){op->kind, op->keep_expiry, op->key.size};
-    memcpy(tracked->key, op->key.data, op->key.size);
-    op->wants_state = op->kind == OP_GET;
-    return tracked;
+    return notes.event != NULL || notes.tracked != NULL;
 }
 
-static void report_tracked_op(struct call *call, const struct tracked_op *tracked,
-                              const struct op_result *result)
+static void free_notes(struct operation_notes notes)
 {
-    struct bytes key = {tracked->key, tracked->size};
-    bool is_plain = tracked->kind == OP_SET || tracked->kind == OP_DEL;
-
-    if (is_plain && result->dot.counter != 0) {
-        tracking_on_write(call, &(struct tracked_write){.key = key,
-                                                        .overwrites = !tracked->keeps_expiry,
-                                                        .dot = result->dot,
-                                                        .deletes = tracked->kind == OP_DEL});
-    } else if (!op_is_write(tracked->kind) && cache_effects_is_read(call->command) &&
-               call->path != PATH_TRANSACTION && call->command->first != 0) {
-        const struct txn_value value = {
-            .type = result->type, .bytes = result->value, .expiry_ms = result->expiry_ms};
-        int64_t expiry_ms = cache_effects_expiry_ms(&value, call->clients->now.wall_ms);
-        tracking_on_read(call, &(struct tracked_read){
-                                   .key = key, .state = result->state, .expiry_ms = expiry_ms});
-    }
-}
-
-/* The invalidations of a write reach the clients of this node before the writer has its reply. */
-static void end_tracked_op(struct call *call, struct tracked_op *tracked,
-                           const struct op_result *result)
-{
-    if (call->writes) {
-        tracking_poll(call->clients);
-    }
-    if (tracked != NULL && result->outcome == OUTCOME_DONE) {
-        report_tracked_op(call, tracked, result);
-    }
-    mem_free(tracked);
+    mem_free(notes.event);
+    mem_free(notes.tracked);
 }
 
 /* ---- Uses of keys ---- */
@@ -590,8 +542,9 @@ static void start(struct call *call, uint32_t part, const struct op *op, struct 
     entry->op.kind = op->kind;
     entry->op.use = use;
     entry->op.guarded = guard_op(call, &sent);
-    entry->op.event = keyspace_events_begin(call, &sent);
-    entry->op.tracked = begin_tracked_op(call, &sent);
+    if (clients_observe_operations(clients)) {
+        entry->op.notes = clients->hooks.on_operation(call, &sent);
+    }
     if (clients->open_group != NULL) {
         coalesce_add(clients, token, &sent);
     } else {
@@ -637,14 +590,12 @@ static void operation_complete(struct clients *clients, uint64_t token,
     /* The rest was spent behind a coalesced operation, or behind a transaction's reservation. */
     stopwatch_charge_parts(&call->timing.stopwatch, clients->now.ns, &result->waits, WAIT_QUEUE);
     if (retry_stale_read(&entry, result)) {
-        mem_free(entry.op.event);
-        mem_free(entry.op.tracked);
+        free_notes(entry.op.notes);
         return;
     }
-    if (entry.op.tracked != NULL || clients->tracking->is_started) {
-        end_tracked_op(call, entry.op.tracked, result);
+    if (has_notes(entry.op.notes) || clients_observe_operations(clients)) {
+        clients->hooks.on_operation_end(call, entry.op.notes, result);
     }
-    keyspace_events_end(entry.op.event, call, result);
     end_use(&entry, result);
     if (entry.op.is_lookup && result->outcome == OUTCOME_DONE) {
         clients->stats.hits += result->found;
@@ -745,8 +696,7 @@ void operation_on_result(struct clients *clients, struct inflight_entry *entry, 
 
 static void abandon(struct inflight_entry *entry)
 {
-    mem_free(entry->op.event);
-    mem_free(entry->op.tracked);
+    free_notes(entry->op.notes);
     mem_free(entry->op.guarded);
     coalesce_free(entry->op.group);
     if (entry->call->pending == 0) {

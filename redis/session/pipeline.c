@@ -368,7 +368,7 @@ static void resume_runnable(struct session *session)
             return;
         }
         if (call == key_order_first_message(session) &&
-            !pubsub_may_publish(session, call->request_size)) {
+            !clients->hooks.may_publish(session, call->request_size)) {
             session_enqueue(session, SESSIONS_PUBLISHING);
             return;
         }

@@ -38,14 +38,6 @@ struct subscription {
     uint64_t confirmed_ns; /* UINT64_MAX until pubsub_confirm. */
 };
 
-struct session_subscriptions {
-    struct list lists[CHANNEL_KINDS_COUNT]; /* Linked by session_link, oldest first. */
-    uint32_t counts[CHANNEL_KINDS_COUNT];
-    uint64_t bytes;              /* The sum of pubsub_cost, although topics may be shared. */
-    uint64_t last_large_message; /* The number that clients_io.publish last returned, or 0. */
-    uint64_t last_id, last_ns;   /* published.id of the session's last message, and its time. */
-};
-
 /* Other modules may read this struct. */
 struct pubsub {
     uint64_t seed;

@@ -18,14 +18,6 @@
 
 struct invocation;
 
-struct session_routing {
-    bool wants_pushes;     /* CLIENT MAINT_NOTIFICATIONS ON */
-    bool is_urgent;        /* The client's stale map may name a dead node. */
-    uint64_t stale_ns;     /* When the client's map became stale; 0 if no MOVED is owed. */
-    uint64_t crossed_ns;   /* When the client was last redirected across a network partition. */
-    unsigned crossed_slot; /* The slot of that redirection. */
-};
-
 /* Return a new clients->routing. */
 struct routing *routing_new(struct clients *clients);
 /* Free clients->routing. */

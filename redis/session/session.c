@@ -132,20 +132,6 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     return session;
 }
 
-void session_init_nested(struct session *session, struct clients *clients,
-                         struct session_nested *nested, enum listener_mode listener_mode)
-{
-    session->clients = clients;
-    session->nested = nested;
-    session->account = accounts_open(clients, acl_default(clients->acl));
-    session->listener_mode = listener_mode;
-    list_init(&session->calls.list);
-    buf_init(&session->watches.keys, CLIENTS_BUF_SIZE_MAX);
-    key_order_attach(session);
-    multi_queue_begin(session);
-    session->multi->running = true;
-}
-
 void session_reset(struct session *session)
 {
     session->resp = 2;

@@ -11,13 +11,11 @@
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/env.h"
+#include "redis/session/features.h"
 #include "redis/session/key_order.h"
 #include "redis/session/login.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/routing.h"
-#include "redis/session/tracking.h"
 
 enum {
     SESSION_NAME_MAX = 512,
@@ -226,10 +224,6 @@ uint64_t sessions_output_limit(const struct clients *clients);
 /* Add a session to the table, which owns it. The structs of other modules are left zeroed. */
 struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                             const char *address);
-/* Initialize a zeroed session for the nested calls of a transaction. The session is in no table,
- * and collects its replies in transaction->replies. The caller ends it with multi_queue_end. */
-void session_init_nested(struct session *session, struct clients *clients,
-                         struct session_nested *nested, enum listener_mode listener_mode);
 /* Return the settings to their defaults, except for the name and version of the library. */
 void session_reset(struct session *session);
 /* Mark a session closed and remove it from the table. It stays valid until sessions_free_closed. */
@@ -273,3 +267,9 @@ enum upload_turn session_upload_turn(const struct session *session);
 /* Recompute session->buffer_bytes after the session's buffers have changed, and count it in the
  * memory budget. */
 void session_update_memory(struct session *session);
+
+/* Return true if a feature needs to see each call of the session, through the hooks. */
+static inline bool session_is_observed(const struct session *session)
+{
+    return session->tracking.client != NULL;
+}

@@ -667,7 +667,7 @@ static void on_flushed(struct clients *clients, bool has_keys)
 void tracking_on_flush(struct clients *clients)
 {
     tracking_poll(clients);
-    if (clients->tracking->is_started) {
+    if (clients->is_tracking) {
         drop_keys(clients, true /* is_flush */);
         announce_flush(clients, true /* tells_all */);
     }
@@ -679,8 +679,8 @@ static void start(struct clients *clients)
 {
     struct tracking *tracking = clients->tracking;
 
-    if (!tracking->is_started) {
-        tracking->is_started = true;
+    if (!clients->is_tracking) {
+        clients->is_tracking = true;
         feed_consumer_start(consumer_of(clients));
         tracking->round = feed_consumer_sync(consumer_of(clients));
     }
@@ -690,8 +690,8 @@ static void stop_if_unused(struct clients *clients)
 {
     struct tracking *tracking = clients->tracking;
 
-    if (tracking->is_started && list_empty(&tracking->clients) && list_empty(&tracking->waiters)) {
-        tracking->is_started = false;
+    if (clients->is_tracking && list_empty(&tracking->clients) && list_empty(&tracking->waiters)) {
+        clients->is_tracking = false;
         feed_consumer_stop(consumer_of(clients));
         clear_keys(clients);
         timer_cancel(clients->timers, &tracking->flush_timer);
@@ -1040,7 +1040,7 @@ bool tracking_on_event(struct clients *clients, const struct feed_event *event)
 
 void tracking_poll(struct clients *clients)
 {
-    if (clients->tracking->is_started) {
+    if (clients->is_tracking) {
         feed_consumer_poll(consumer_of(clients));
         announce_changes(clients->tracking);
     }

@@ -52,22 +52,8 @@ struct tracking_client {
     uint32_t held_count;
 };
 
-struct session_tracking {
-    struct tracking_client *client; /* NULL while tracking is off. */
-    bool is_target;                 /* A REDIRECT has named this session. */
-    bool is_remote_target;          /* Another node may relay invalidations to this session. */
-};
-
-struct call_tracking {
-    uint64_t since; /* See feed_consumer_begin_read. 0: the call's reads are not tracked. */
-    uint32_t reads_count;
-    bool has_result;          /* A blocking command is about to reply. */
-    bool holds_invalidations; /* invalidations.c */
-};
-
-/* Other modules may read `is_started`, and the counts for INFO. */
+/* Other modules may read the counts for INFO. */
 struct tracking {
-    bool is_started; /* The feed consumer runs, because there are clients or waiters. */
     struct list clients;
     struct map by_id;
     uint64_t id_last;

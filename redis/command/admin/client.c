@@ -9,6 +9,7 @@
 #include "redis/session/multi_queue.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
+#include "redis/session/tracking.h"
 
 #include <stdio.h>
 #include <string.h>

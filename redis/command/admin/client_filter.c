@@ -4,6 +4,7 @@
 #include "redis/acl/acl.h"
 #include "redis/command/admin/client.h"
 #include "redis/session/invocation.h"
+#include "redis/session/pubsub.h"
 
 #include <stdlib.h>
 #include <string.h>

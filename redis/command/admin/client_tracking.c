@@ -4,6 +4,7 @@
 #include "redis/session/invalidations.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
+#include "redis/session/tracking.h"
 
 #define ERROR_NO_TARGET "ERR The client ID you want redirect to does not exist"
 #define AFTER_DISABLING                                                                            \

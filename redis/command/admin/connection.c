@@ -8,6 +8,7 @@
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
 #include "redis/session/pubsub.h"
+#include "redis/session/tracking.h"
 #include "redis/types/connection.h"
 
 #include <string.h>

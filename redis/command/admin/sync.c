@@ -9,6 +9,7 @@
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
+#include "redis/session/pubsub.h"
 #include "redis/types/generic/export.h"
 
 #include <inttypes.h>

@@ -10,6 +10,7 @@
 #include "redis/session/lifecycle.h"
 #include "redis/session/operation.h"
 #include "redis/session/pubsub.h"
+#include "redis/session/tracking.h"
 #include "redis/types/program.h"
 
 #define CATALOG_KEY BYTES_LITERAL("users")

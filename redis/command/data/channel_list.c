@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "redis/session/invocation.h"
 #include "redis/session/member_pages.h"
+#include "redis/session/pubsub.h"
 #include "redis/types/effects.h"
 
 enum { NAME_OVERHEAD = 48 };

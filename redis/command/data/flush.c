@@ -9,6 +9,7 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/session/routing.h"
+#include "redis/session/tracking.h"
 #include "ring/slot.h"
 
 /* Reply with OK, with the first error if nothing was deleted, or with counts after a partial

@@ -5,6 +5,7 @@
 #include "quorum/record/key.h"
 #include "redis/rdb/scalar.h"
 #include "redis/session/keyspace_events.h"
+#include "redis/session/pubsub.h"
 #include "redis/types/effects.h"
 #include "redis/types/program.h"
 
