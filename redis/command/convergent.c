@@ -1,11 +1,11 @@
 #include "redis/command/convergent.h"
 
 #include "redis/command/result.h"
+#include "redis/pubsub/keyspace_events.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/invocation.h"
-#include "redis/session/keyspace_events.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
-#include "redis/session/pubsub.h"
 #include "redis/types/generic/convergent.h"
 
 /* Initialize `program` with the command of `call`. */

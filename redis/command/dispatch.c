@@ -15,8 +15,10 @@
 #include "redis/command/path.h"
 #include "redis/command/transact.h"
 #include "redis/command/unsupported.h"
+#include "redis/discovery/routing.h"
 #include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/hold.h"
@@ -25,8 +27,6 @@
 #include "redis/session/login.h"
 #include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/routing.h"
 #include "ring/slot.h"
 
 #include <string.h>

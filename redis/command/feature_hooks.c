@@ -1,11 +1,11 @@
 #include "redis/command/feature_hooks.h"
 
-#include "redis/session/keyspace_events.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/routing.h"
-#include "redis/session/sentinel.h"
-#include "redis/session/tracked_op.h"
-#include "redis/session/tracking.h"
+#include "redis/discovery/routing.h"
+#include "redis/discovery/sentinel.h"
+#include "redis/pubsub/keyspace_events.h"
+#include "redis/pubsub/pubsub.h"
+#include "redis/tracking/tracked_op.h"
+#include "redis/tracking/tracking.h"
 
 static void on_open(struct session *session)
 {

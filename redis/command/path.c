@@ -1,10 +1,10 @@
 #include "redis/command/path.h"
 
 #include "redis/command/blocked.h"
+#include "redis/pubsub/keyspace_events.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/invocation.h"
-#include "redis/session/keyspace_events.h"
 #include "redis/session/output.h"
-#include "redis/session/pubsub.h"
 
 /* The order of a stream is the order of submission, and a session that has used weaker consistency
  * may have to read first. A large request runs alone, so that a pipeline holds few of them. */

@@ -3,8 +3,8 @@
  * All results must have been validated by program_output_parse. Pure. */
 #pragma once
 
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/env.h"
-#include "redis/session/pubsub.h"
 #include "redis/types/program.h"
 
 /* Return true if `results` have a message or a keyspace event. */

@@ -2,8 +2,8 @@
 #include "redis/info/figures.h"
 
 #include "redis/info/format.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/admission.h"
-#include "redis/session/pubsub.h"
 #include "redis/session/session.h"
 #include "ring/membership/redundancy.h"
 

@@ -2,15 +2,15 @@
 
 #include "base/time_units.h"
 #include "quorum/stats.h"
+#include "redis/discovery/sentinel.h"
 #include "redis/info/command_stats.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/resp/slot_map.h"
 #include "redis/script/scripts.h"
 #include "redis/session/hold.h"
 #include "redis/session/limits.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/sentinel.h"
 #include "redis/session/session.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>

@@ -23,7 +23,7 @@ void redis_sections_put_persistence(struct clients *clients, struct buf *out);
 void redis_sections_put_stats(struct clients *clients, enum listener_mode listener_mode,
                               struct buf *out);
 /* Append the fields of a Redis primary without replicas, or of a replica if the session expects
- * one (redis/session/sentinel.h). */
+ * one (redis/discovery/sentinel.h). */
 void redis_sections_put_replication(struct session *session, struct buf *out);
 /* Append the CPU time of the process. */
 void redis_sections_put_cpu(struct clients *clients, struct buf *out);

@@ -11,7 +11,7 @@
 #include "base/list.h"
 #include "redis/host/cluster_view.h"
 
-/* Written by redis/session/pubsub.c. */
+/* Written by redis/pubsub/pubsub.c. */
 struct session_subscriptions {
     struct list lists[CHANNEL_KINDS_COUNT]; /* Linked by session_link, oldest first. */
     uint32_t counts[CHANNEL_KINDS_COUNT];
@@ -20,7 +20,7 @@ struct session_subscriptions {
     uint64_t last_id, last_ns;   /* published.id of the session's last message, and its time. */
 };
 
-/* Written by redis/session/routing.c. */
+/* Written by redis/discovery/routing.c. */
 struct session_routing {
     bool wants_pushes;     /* CLIENT MAINT_NOTIFICATIONS ON */
     bool is_urgent;        /* The client's stale map may name a dead node. */
@@ -29,7 +29,7 @@ struct session_routing {
     unsigned crossed_slot; /* The slot of that redirection. */
 };
 
-/* Written by redis/session/tracking.c, like the next struct. */
+/* Written by redis/tracking/tracking.c, like the next struct. */
 struct session_tracking {
     struct tracking_client *client; /* NULL while tracking is off. */
     bool is_target;                 /* A REDIRECT has named this session. */
@@ -46,6 +46,6 @@ struct call_tracking {
 /* What the features remember about an operation in flight. Each pointer is NULL or from mem_alloc,
  * and owns no other memory. */
 struct operation_notes {
-    struct keyspace_event *event; /* redis/session/keyspace_events.c */
-    struct tracked_op *tracked;   /* redis/session/tracked_op.c */
+    struct keyspace_event *event; /* redis/pubsub/keyspace_events.c */
+    struct tracked_op *tracked;   /* redis/tracking/tracked_op.c */
 };

@@ -1,5 +1,5 @@
 /* redis/types/cache_effects.h - the side effects that tell a tracking client's node which keys a
- * transaction has read and written (redis/session/tracking.h). Pure. */
+ * transaction has read and written (redis/tracking/tracking.h). Pure. */
 #pragma once
 
 #include "quorum/record/key_state.h"

@@ -3,13 +3,13 @@
 #include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/command/admin/client_tracking.h"
+#include "redis/discovery/routing.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
 #include "redis/session/multi_queue.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/routing.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -3,8 +3,8 @@
 #include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/command/admin/client.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/invocation.h"
-#include "redis/session/pubsub.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /* redis/command/admin/client_tracking.c - the CLIENT subcommands of client-side caching. */
 #include "redis/command/admin/client_tracking.h"
 
-#include "redis/session/invalidations.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/invalidations.h"
+#include "redis/tracking/tracking.h"
 
 #define ERROR_NO_TARGET "ERR The client ID you want redirect to does not exist"
 #define AFTER_DISABLING                                                                            \

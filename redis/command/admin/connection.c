@@ -4,11 +4,11 @@
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/client.h"
 #include "redis/info/audit.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 #include "redis/types/connection.h"
 
 #include <string.h>

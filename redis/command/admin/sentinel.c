@@ -1,8 +1,8 @@
 #include "redis/command/admin/sentinel.h"
 
+#include "redis/discovery/sentinel.h"
 #include "redis/host/master.h"
 #include "redis/session/invocation.h"
-#include "redis/session/sentinel.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
  * sentinel-listen.
  *
  * Each host appears as a Sentinel that monitors one master and its replicas, under any name.
- * redis/session/sentinel.h chooses the master. Both client-listen and sentinel-listen answer the
+ * redis/discovery/sentinel.h chooses the master. Both client-listen and sentinel-listen answer the
  * command. It is unknown in cluster mode, and on client-listen if sentinel-master-names is empty.
  *
  * sentinel-listen needs no password, so it offers nothing but discovery: its subscribers receive no

@@ -2,9 +2,9 @@
 
 #include "redis/acl/acl.h"
 #include "redis/command/admin/sentinel.h"
+#include "redis/discovery/sentinel.h"
 #include "redis/script/scripts.h"
 #include "redis/session/invocation.h"
-#include "redis/session/sentinel.h"
 
 #include <stdio.h>
 #include <string.h>

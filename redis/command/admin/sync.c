@@ -3,13 +3,13 @@
 #include "base/fiber.h"
 #include "base/time_units.h"
 #include "redis/command/admin/member_snapshots.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/file.h"
 #include "redis/rdb/payload.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
-#include "redis/session/pubsub.h"
 #include "redis/types/generic/export.h"
 
 #include <inttypes.h>

@@ -6,11 +6,11 @@
 #include "redis/acl/catalog.h"
 #include "redis/acl/selector.h"
 #include "redis/command/admin/sync.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/operation.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 #include "redis/types/program.h"
 
 #define CATALOG_KEY BYTES_LITERAL("users")

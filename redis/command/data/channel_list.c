@@ -2,9 +2,9 @@
 
 #include "base/glob.h"
 #include "base/hash.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/invocation.h"
 #include "redis/session/member_pages.h"
-#include "redis/session/pubsub.h"
 #include "redis/types/effects.h"
 
 enum { NAME_OVERHEAD = 48 };

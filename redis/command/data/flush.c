@@ -3,13 +3,13 @@
 #include "quorum/record/flush_record.h"
 #include "redis/command/data/fanout.h"
 #include "redis/command/data/key_scan.h"
+#include "redis/discovery/routing.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/consistency.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
-#include "redis/session/routing.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 #include "ring/slot.h"
 
 /* Reply with OK, with the first error if nothing was deleted, or with counts after a partial

@@ -2,6 +2,8 @@
 
 #include "base/refbuf.h"
 #include "base/time_units.h"
+#include "redis/discovery/sentinel.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
@@ -9,8 +11,6 @@
 #include "redis/session/operation.h"
 #include "redis/session/output.h"
 #include "redis/session/pipeline.h"
-#include "redis/session/pubsub.h"
-#include "redis/session/sentinel.h"
 #include "redis/types/connection.h"
 
 /* The channel names of one query to peers. The limit on their number keeps the response small. */

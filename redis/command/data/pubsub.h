@@ -1,6 +1,6 @@
 /* redis/command/data/pubsub.h - the publish and subscribe commands.
  *
- * redis/session/pubsub.h owns the subscriptions. A command's variant is its enum channel_kind. */
+ * redis/pubsub/pubsub.h owns the subscriptions. A command's variant is its enum channel_kind. */
 #pragma once
 
 #include "redis/session/env.h"

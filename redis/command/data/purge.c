@@ -3,9 +3,9 @@
 
 #include "base/mutant.h"
 #include "quorum/record/key.h"
+#include "redis/pubsub/keyspace_events.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/rdb/scalar.h"
-#include "redis/session/keyspace_events.h"
-#include "redis/session/pubsub.h"
 #include "redis/types/effects.h"
 #include "redis/types/program.h"
 

@@ -1,5 +1,5 @@
 /* tests/unit/redis/acl/test_isolation.c - one user can neither observe nor disturb another. */
-#include "redis/session/pubsub.h"
+#include "redis/pubsub/pubsub.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 enum { APP = 1, ADMIN = 2 };

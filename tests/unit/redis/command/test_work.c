@@ -1,7 +1,7 @@
 /* tests/unit/redis/command/test_work.c - every command does bounded work on the loop, or yields. */
 #include "base/glob.h"
 #include "redis/command/data/fanout.h"
-#include "redis/session/pubsub.h"
+#include "redis/pubsub/pubsub.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 /* Send `head`, `count` copies of `part`, and `tail` as one inline command. Return the reply. */

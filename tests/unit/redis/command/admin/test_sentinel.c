@@ -1,6 +1,6 @@
 /* tests/unit/redis/command/admin/test_sentinel.c - the choice of the master, and what
  * sentinel-listen reveals. */
-#include "redis/session/pubsub.h"
+#include "redis/pubsub/pubsub.h"
 #include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/clients_fake.h"
 

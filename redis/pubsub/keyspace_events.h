@@ -1,12 +1,12 @@
-/* redis/session/keyspace_events.h - keyspace notifications: changes to keys as pub/sub messages.
+/* redis/pubsub/keyspace_events.h - keyspace notifications: changes to keys as pub/sub messages.
  *
  * With notify-keyspace-events, the node that received a command publishes its
  * effects to the subscribers of all nodes. An operation that failed, or whose outcome is unknown,
  * publishes nothing. Pure. */
 #pragma once
 
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/env.h"
-#include "redis/session/pubsub.h"
 
 /* Return the enum notify_class bits that are enabled, or 0 if no event is published. */
 uint32_t keyspace_events_enabled(const struct clients *clients);

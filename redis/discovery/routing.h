@@ -1,4 +1,4 @@
-/* redis/session/routing.h - keeps the slot maps of cluster-mode clients up to date.
+/* redis/discovery/routing.h - keeps the slot maps of cluster-mode clients up to date.
  *
  * Most clients fetch the map again only after a broken connection or a MOVED. A node that hangs
  * breaks no connection, so clients would keep sending to it. While cluster-mode clients are

@@ -1,8 +1,8 @@
-#include "redis/session/keyspace_events.h"
+#include "redis/pubsub/keyspace_events.h"
 
+#include "redis/pubsub/pubsub.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/call.h"
-#include "redis/session/pubsub.h"
 
 #include <stdio.h>
 #include <string.h>

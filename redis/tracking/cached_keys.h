@@ -1,4 +1,4 @@
-/* redis/session/cached_keys.h - the keys that a node's clients cache, and the readers of each.
+/* redis/tracking/cached_keys.h - the keys that a node's clients cache, and the readers of each.
  *
  * A reader is the id of a tracking client (tracking.h). The ids of former clients stay until their
  * key is removed or needs more room, so a disconnection costs nothing here. Pure. */

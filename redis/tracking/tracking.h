@@ -1,4 +1,5 @@
-/* redis/session/tracking.h - client-side caching: which clients must hear of a change of which key.
+/* redis/tracking/tracking.h - client-side caching: which clients must hear of a change of which
+ * key.
  *
  * A tracking client either has each key that it reads entered in a table (cached_keys.h), or
  * subscribes to prefixes (BCAST). The feed consumer (quorum/notify/feed_consumer.h) runs while the
@@ -10,7 +11,7 @@
 #include "base/timers.h"
 #include "quorum/notify/feed_event.h"
 #include "quorum/notify/feeds.h"
-#include "redis/session/cached_keys.h"
+#include "redis/tracking/cached_keys.h"
 
 struct call;
 struct clients;

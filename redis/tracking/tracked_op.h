@@ -1,4 +1,4 @@
-/* redis/session/tracked_op.h - reports the reads and writes of plain operations to tracking.h.
+/* redis/tracking/tracked_op.h - reports the reads and writes of plain operations to tracking.h.
  *
  * The result of an operation does not name its key, so the key is kept while the operation is in
  * flight. redis/command/result.h does the same job for transactions. Pure. */

@@ -1,8 +1,8 @@
-#include "redis/session/tracked_op.h"
+#include "redis/tracking/tracked_op.h"
 
 #include "redis/session/call.h"
 #include "redis/session/session.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 #include "redis/types/cache_effects.h"
 
 #include <string.h>

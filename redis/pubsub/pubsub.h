@@ -1,4 +1,4 @@
-/* redis/session/pubsub.h - this node's subscriptions to channels, patterns and shard channels.
+/* redis/pubsub/pubsub.h - this node's subscriptions to channels, patterns and shard channels.
  *
  * A topic is a channel or pattern with at least one subscriber. Topics and subscriptions are found
  * by a seeded hash and are also kept in lists, oldest first, so that no order depends on a hash

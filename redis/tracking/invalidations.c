@@ -1,15 +1,16 @@
-/* redis/session/invalidations.c - sends a tracking client its invalidations, in the right order. */
-#include "redis/session/invalidations.h"
+/* redis/tracking/invalidations.c - sends a tracking client its invalidations, in the right order.
+ */
+#include "redis/tracking/invalidations.h"
 
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/refbuf.h"
 #include "quorum/notify/feed_consumer.h"
 #include "redis/acl/acl.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/call.h"
-#include "redis/session/pubsub.h"
 #include "redis/session/session.h"
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 #include "redis/types/effects.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* redis/session/invalidations.h - sends a tracking client its invalidations, in the right order.
+/* redis/tracking/invalidations.h - sends a tracking client its invalidations, in the right order.
  *
  * An invalidation must follow the reply that it invalidates, and that of the client's own write, as
  * in Redis. It is therefore held behind the newest unanswered call that may concern its key, and

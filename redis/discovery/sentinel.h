@@ -1,4 +1,5 @@
-/* redis/session/sentinel.h - the node that Sentinel clients are sent to, and the messages about it.
+/* redis/discovery/sentinel.h - the node that Sentinel clients are sent to, and the messages about
+ * it.
  *
  * redis/host/master.h chooses the *master*.
  *

@@ -1,4 +1,4 @@
-#include "redis/session/pubsub.h"
+#include "redis/pubsub/pubsub.h"
 
 #include "base/glob.h"
 #include "base/hash.h"

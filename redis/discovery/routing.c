@@ -1,4 +1,4 @@
-#include "redis/session/routing.h"
+#include "redis/discovery/routing.h"
 
 #include "base/hash.h"
 #include "base/time_units.h"

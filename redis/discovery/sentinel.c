@@ -1,10 +1,10 @@
-#include "redis/session/sentinel.h"
+#include "redis/discovery/sentinel.h"
 
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "redis/host/master.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/lifecycle.h"
-#include "redis/session/pubsub.h"
 #include "redis/session/session.h"
 
 #include <stdio.h>

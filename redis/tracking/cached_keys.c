@@ -1,5 +1,5 @@
-/* redis/session/cached_keys.c - the keys that a node's clients cache, and the readers of each. */
-#include "redis/session/cached_keys.h"
+/* redis/tracking/cached_keys.c - the keys that a node's clients cache, and the readers of each. */
+#include "redis/tracking/cached_keys.h"
 
 #include <string.h>
 

@@ -1,6 +1,7 @@
-/* redis/session/tracking.c - client-side caching: which clients must hear of a change of which key.
+/* redis/tracking/tracking.c - client-side caching: which clients must hear of a change of which
+ * key.
  */
-#include "redis/session/tracking.h"
+#include "redis/tracking/tracking.h"
 
 #include "base/hash.h"
 #include "base/refbuf.h"
@@ -9,10 +10,10 @@
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/hold.h"
-#include "redis/session/invalidations.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/limits.h"
 #include "redis/session/session.h"
+#include "redis/tracking/invalidations.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* tests/unit/redis/session/test_tracking.c - invalidations for many clients and keys at once. */
+/* tests/unit/redis/tracking/test_tracking.c - invalidations for many clients and keys at once. */
 #include "base/time_units.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

@@ -1,5 +1,5 @@
-/* tests/unit/redis/session/test_cached_keys.c - the table of the keys that clients cache. */
-#include "redis/session/cached_keys.h"
+/* tests/unit/redis/tracking/test_cached_keys.c - the table of the keys that clients cache. */
+#include "redis/tracking/cached_keys.h"
 
 #include "tests/lib/unit.h"
 
