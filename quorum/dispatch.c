@@ -11,13 +11,14 @@
 #include "quorum/modules.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/missed_writes.h"
+#include "quorum/round/feedback.h"
 #include "quorum/scan/scan_replica.h"
 #include "quorum/transfer/send.h"
 #include "quorum/txn/read.h"
 
 static void on_response(struct quorum *quorum, uint16_t from, const struct message *message)
 {
-    rounds_observe(&quorum->rounds, from, message);
+    feedback_observe(&quorum->vnode, from, message);
     (void)pending_on_response(&quorum->env, from, message);
 }
 
@@ -35,7 +36,7 @@ static void on_acks(struct quorum *quorum, uint16_t from, const struct message *
 static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     if (!pending_is_background(&quorum->env, message->request)) {
-        rounds_observe(&quorum->rounds, from, message);
+        feedback_observe(&quorum->vnode, from, message);
     }
     (void)pending_on_response(&quorum->env, from, message);
 }

@@ -713,9 +713,9 @@ static void on_complete(struct round *round)
 {
     if (round->kind == ROUND_WRITE) {
         replicate_finish(round->pending.context, request_of(round));
-    } else if (round->known_count == 0 ||
-               request_hold_values(round->pending.context, request_of(round), round->known,
-                                   round->known_count)) {
+    } else if (round->responses.known_count == 0 ||
+               request_hold_values(round->pending.context, request_of(round),
+                                   round->responses.known, round->responses.known_count)) {
         coordinator_load(round->pending.context, request_of(round), REQUEST_DECIDING);
     }
 }

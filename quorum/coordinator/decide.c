@@ -9,6 +9,7 @@
 #include "quorum/coordinator/replicate.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/locks.h"
 #include "quorum/vnode/settling.h"
@@ -170,7 +171,7 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
                           const struct query_result *found)
 {
     bool enough = request_has_w_responders(request) || MUTANT(write_back_needs_only_r);
-    bool is_contested = request->round.is_contested ||
+    bool is_contested = request->round.responses.is_contested ||
                         locks_contest(coordinator->locks, request->op.key, found->local.object);
     bool agreed = found->merged.same && (request->op.one_round || (enough && !is_contested));
 

@@ -10,6 +10,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
 #include "quorum/record/page.h"
+#include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/locks.h"
@@ -305,7 +306,7 @@ static bool is_empty_everywhere(const struct coordinator *coordinator,
                  request_has_w_responders(request);
 
     for (unsigned i = 0; i < request->round.replicas_count && empty; i++) {
-        const struct response *response = &request->round.responses[i];
+        const struct response *response = &request->round.responses.slots[i];
         empty = !response->answered || (response->empty && response->vector != NULL &&
                                         dotset_equal(response->vector, applied));
     }
@@ -337,7 +338,7 @@ static struct bytes deleted_dots(struct coordinator *coordinator, struct request
     dotset_init(&deleted);
     dotset_copy(&deleted, &coordinator->vnodes->partitions[request->partition].vector);
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
-        const struct response *response = &request->round.responses[i];
+        const struct response *response = &request->round.responses.slots[i];
         if (response->answered && response->vector != NULL) {
             dotset_join(&deleted, response->vector);
         }
@@ -351,7 +352,7 @@ static struct bytes deleted_dots(struct coordinator *coordinator, struct request
     /* A transaction that still holds its locks may have been acknowledged, although no dot set has
      * its writes yet. A dot that no replica ever applies stands for them. An undo would otherwise
      * rely on one copy that has all the other dots (undo/flush_reader.h). */
-    if ((request->round.is_contested ||
+    if ((request->round.responses.is_contested ||
          locks_contest(coordinator->locks, request->op.key, merged)) &&
         !MUTANT(flush_ignores_locks)) {
         (void)dotset_add(&deleted, (struct dot){ACTOR_OF_NO_MEMBER, DOT_COUNTER_ISSUED_MAX});
@@ -582,7 +583,7 @@ static struct replica_view describe_replica(const struct coordinator *coordinato
                                             struct request *request, const struct object *local,
                                             unsigned replica)
 {
-    const struct response *response = &request->round.responses[replica];
+    const struct response *response = &request->round.responses.slots[replica];
     bool self = replica == request->round.self;
     uint32_t count = self ? local->versions_count : response->versions_count;
     struct version *versions = ARENA_ARRAY(&request->arena, struct version, count + 1);
@@ -631,7 +632,7 @@ static bool is_orphan(const struct coordinator *coordinator, const struct reques
     bool known = dotset_has(&coordinator->vnodes->partitions[request->partition].vector, dot);
 
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
-        const struct dotset *dots = request->round.responses[i].vector;
+        const struct dotset *dots = request->round.responses.slots[i].vector;
         known = known || (i != request->round.self && (dots == NULL || dotset_has(dots, dot)));
     }
     return !known;

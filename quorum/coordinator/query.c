@@ -54,7 +54,8 @@ bool expiry_needs_restart(const struct coordinator *coordinator, struct request 
     int64_t until_ms = MIN(request->learned_ms, now_ms); /* The clock may have been set back. */
     bool has_expired =
         any_ends_within(object->versions, object->versions_count, request->wall_ms, until_ms) ||
-        any_ends_within(round->known, round->known_count, request->wall_ms, until_ms);
+        any_ends_within(round->responses.known, round->responses.known_count, request->wall_ms,
+                        until_ms);
     return has_expired && reveals_existence(request) && !MUTANT(expiry_not_rechecked);
 }
 
@@ -115,7 +116,7 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
 
     ASSERT(request->state == REQUEST_DECIDING);
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
-        const struct response *response = &request->round.responses[i];
+        const struct response *response = &request->round.responses.slots[i];
         confirmed = confirmed || (response->answered && !response->may_lack);
         lost_record_check(coordinator->health, request->partition, object, response->versions,
                           response->versions_count,
@@ -252,9 +253,9 @@ bool query_without_differing(struct coordinator *coordinator, struct request *re
     if (other_can_repair || request_queries_all(request)) {
         return false;
     }
-    for (unsigned i = 0; i < round->responses_count; i++) {
+    for (unsigned i = 0; i < round->responses.count; i++) {
         if (((round->counted & others) >> i & 1) != 0 &&
-            !response_is_same(local, &round->responses[i])) {
+            !response_is_same(local, &round->responses.slots[i])) {
             differing |= 1U << i;
         }
     }

@@ -12,6 +12,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/meta.h"
+#include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -173,8 +174,8 @@ static bool all_replicas_hold(const struct request *request, struct dot dot)
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
         bool reported = false;
         if (i != request->round.self &&
-            (!request->round.responses[i].answered ||
-             response_status(&request->round.responses[i], dot, &reported) != DOT_HELD)) {
+            (!request->round.responses.slots[i].answered ||
+             response_status(&request->round.responses.slots[i], dot, &reported) != DOT_HELD)) {
             return false;
         }
     }

@@ -6,6 +6,7 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
+#include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 
 /* Return the form of the write that is sent first, or NULL if that is the write itself. */

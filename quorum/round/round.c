@@ -14,6 +14,7 @@
 #include "quorum/replica/digest_read.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/lost_record.h"
+#include "quorum/round/quorum_sizes.h"
 #include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
@@ -46,62 +47,17 @@ static uint64_t enter_trace(const struct round *round)
 
 /* -- The replicas. */
 
-/* Set R and W for replica set `index`. The set's own values are the minimum unless the operation
- * asks for less than the defaults, because the set may have another size than the current N. */
-static void set_quorum_sizes(struct round *round, unsigned index, const struct replica_set *set)
-{
-    const struct options *config = round->rounds->env->config;
-    bool below_n = set->count < config->n;
-    uint8_t r = round->options.r, w = round->options.w;
-
-    r = round->options.may_lower && r < config->r ? r : MAX(r, set->r);
-    w = round->options.may_lower && w < config->w ? w : MAX(w, set->w);
-    round->r.needed[index] =
-        r == 0 || (below_n && r != ROUND_ALL_REPLICAS) ? set->r : MIN(r, set->count);
-    round->w.needed[index] = w == 0 || below_n ? set->w : MIN(w, set->count);
-    if (round->options.w_includes_r) {
-        round->w.needed[index] = MAX(round->w.needed[index], round->r.needed[index]);
-    }
-}
-
-/* The coordinator is in another region than the client only while that has no complete replica. */
-static void apply_scope(struct round *round)
-{
-    const struct round_options *options = &round->options;
-    uint32_t region =
-        placement_region_mask(round->rounds->env, options->partition, options->client_member);
-
-    if (options->scope == ROUND_REGIONAL) {
-        round->r = tally_of_regional_read(
-            round->r, &round->rounds->env->replica_sets[options->partition], region, options->r);
-        round->w = tally_in_region(round->w, region, options->w);
-    } else {
-        round->r = tally_with_region(round->r, region);
-        round->w = tally_with_region(round->w, region);
-    }
-}
-
 static void take_placement(struct round *round)
 {
     const struct env *env = round->rounds->env;
     const struct replica_list *list = &env->replicas[round->options.partition];
-    const struct replica_sets *sets = &env->replica_sets[round->options.partition];
 
     ASSERT(list->self < (int)list->count);
     round->epoch = list->epoch;
     round->replicas = list->members;
     round->replicas_count = list->count;
     round->self = list->self >= 0 ? (unsigned)list->self : (unsigned)ROUND_NOT_REPLICA;
-    round->r = round->w = (struct tally){.sets = {list->new, list->old}};
-    set_quorum_sizes(round, 0, &sets->new);
-    if (list->old != 0 && !MUTANT(no_joint)) {
-        set_quorum_sizes(round, 1, &sets->old);
-        round->r.needed[0] = MUTANT(joint_reads_old) ? 0 : round->r.needed[0];
-        round->w.needed[0] = MUTANT(joint_writes_old) ? 0 : round->w.needed[0];
-    }
-    if (round->options.scope != ROUND_GLOBAL) {
-        apply_scope(round);
-    }
+    quorum_sizes_compute(env, &round->options, &round->r, &round->w);
 }
 
 uint32_t round_ready(const struct round *round)
@@ -220,7 +176,8 @@ void round_reset(struct round *round)
 {
     round_stop(round);
     take_placement(round);
-    round->counted = round->responses_count = round->known_count = 0;
+    round->counted = 0;
+    responses_discard(&round->responses);
     round->sloppy = NULL;
 }
 
@@ -243,104 +200,24 @@ void round_wake_at(struct round *round, uint64_t at_ns)
     pending_wake_at(round->rounds->env, &round->pending, at_ns);
 }
 
-/* -- What a round sends. */
-
-struct message *round_short_form(const struct round *round, const struct message *write)
-{
-    struct arena *arena = round->options.arena;
-    struct message *copy = arena_copy(arena, write, sizeof(*write));
-    struct version *version = arena_copy(arena, write->write.versions, sizeof(*version));
-
-    ASSERT(write->write.versions_count == 1);
-    version->payload = (struct bytes){NULL, 0};
-    version->payload_absent = true;
-    copy->write.versions = version;
-    return copy;
-}
-
-struct message *round_issue(const struct round *round, struct object *object,
-                            const struct version *version, const struct dot *replaced,
-                            uint32_t count)
-{
-    struct env *env = round->rounds->env;
-    struct vnode *vnode = &round->rounds->layer->vnodes.partitions[round->options.partition];
-    struct message *message = ARENA_ARRAY(round->options.arena, struct message, 1);
-
-    ASSERT(round->self != ROUND_NOT_REPLICA); /* Only a replica issues dots. */
-    ASSERT(version->dot.actor == env->options.actor);
-    bool is_new = vnode_apply(vnode, object, version, replaced, count, &env->step);
-    ASSERT(is_new);
-    *message = (struct message){
-        .type = MESSAGE_WRITE,
-        .partition = round->options.partition,
-        .key = round->options.key,
-        .write.versions = arena_copy(round->options.arena, version, sizeof(*version)),
-        .write.versions_count = 1,
-        .write.replaced = replaced,
-        .write.replaced_count = count,
-    };
-    return message;
-}
-
-const struct message_previous *round_describe(const struct round *round, const struct object *local)
-{
-    const struct message_previous *previous = NULL;
-
-    for (unsigned i = 0; i < round->responses_count && previous == NULL; i++) {
-        if (round->responses[i].digest != NULL) {
-            previous = digest_write_describe(&round->rounds->layer->store, round->options.key,
-                                             local, round->responses[i].digest);
-        }
-    }
-    return previous != NULL ? arena_copy(round->options.arena, previous, sizeof(*previous)) : NULL;
-}
-
-struct message *round_repair_message(const struct round *round, const struct object *object)
-{
-    struct arena *arena = round->options.arena;
-    struct message *message = ARENA_ARRAY(arena, struct message, 1);
-    struct version *versions = ARENA_ARRAY(arena, struct version, object->versions_count);
-
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        versions[i] = object->versions[i];
-        versions[i].payload = arena_copy_bytes(arena, versions[i].payload);
-    }
-    *message = (struct message){
-        .type = MESSAGE_REPAIR,
-        .partition = round->options.partition,
-        .key = round->options.key,
-        .repair = {.versions = versions, .versions_count = object->versions_count},
-    };
-    return message;
-}
-
 /* -- Sending. */
 
 static void send_read(struct round *round, unsigned replica)
 {
     struct env *env = round->rounds->env;
-    struct response *response = &round->responses[replica];
     uint16_t member = round->replicas[replica];
 
-    ASSERT(replica < round->responses_count);
     ASSERT(replica != round->self);
-    /* A repetition keeps its number, so that either response counts. A response refers to the dots
-     * by their position, so a request with other dots is no repetition. */
-    if (response->asked != round->dots) {
-        response->read_number = round->read_number =
-            (uint16_t)(round->read_number % UINT16_MAX + 1);
-    }
-    response->asked = round->dots;
-    response->asked_count = round->dots_count;
+    uint16_t read_number = responses_on_request(&round->responses, replica);
     round->sent |= 1U << replica;
     struct message message = {
         .type = MESSAGE_READ,
         .partition = round->options.partition,
         .request = round->pending.id,
         .key = round->options.key,
-        .read_number = response->read_number,
-        .read.dots = round->dots,
-        .read.dots_count = round->dots_count,
+        .read_number = read_number,
+        .read.dots = round->responses.dots,
+        .read.dots_count = round->responses.dots_count,
         .read.want_payloads = round->query.want_payloads,
         .read.wall_ms = wall_clock_reported_ms(env),
         .read.want_vector = round->query.want_vector,
@@ -584,7 +461,9 @@ static void proceed(struct round *round, enum outcome outcome)
 static void mark_failed(struct round *round, uint32_t mask)
 {
     round->failed |= mask;
-    round->sent &= round->kind == ROUND_WRITE ? UINT32_MAX : ~mask;
+    if (round->kind != ROUND_WRITE) {
+        round->sent &= ~mask;
+    }
     round->timed_ns = 0;
 }
 
@@ -592,9 +471,7 @@ static void mark_failed(struct round *round, uint32_t mask)
 static void exclude(struct round *round, uint32_t mask)
 {
     ASSERT((mask & round_self_bit(round)) == 0);
-    for (unsigned i = 0; i < round->responses_count; i++) {
-        round->responses[i].left_out |= (mask >> i & 1) != 0;
-    }
+    responses_leave_out(&round->responses, mask);
     mark_failed(round, mask);
     round->counted &= ~mask;
     round->excluded |= mask;
@@ -664,48 +541,6 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     trace_round(round);
 }
 
-/* Keep the ranks of the values and tombstones of `local`, whose dots a read request will list. At
- * another replica, one of them may have replaced a sibling through a write that this node has
- * missed. */
-static void keep_listed(struct round *round, const struct object *local)
-{
-    struct version *listed = ARENA_ARRAY(round->options.arena, struct version,
-                                         round->listed_count + local->versions_count);
-    uint32_t count = 0;
-
-    for (; count < round->listed_count; count++) {
-        listed[count] = round->listed[count];
-    }
-    for (uint32_t i = 0; i < local->versions_count && !MUTANT(listed_version_forgotten); i++) {
-        if (local->versions[i].kind <= VERSION_VALUE) {
-            listed[count] = local->versions[i];
-            listed[count].payload = (struct bytes){NULL, 0};
-            listed[count++].payload_absent = true;
-        }
-    }
-    round->listed = listed;
-    round->listed_count = count;
-}
-
-/* The read requests carry the dots of `local`. */
-static void prepare_reads(struct round *round, const struct object *local)
-{
-    struct arena *arena = round->options.arena;
-    struct dot *dots = ARENA_ARRAY(arena, struct dot, local->versions_count);
-
-    for (uint32_t i = 0; i < local->versions_count; i++) {
-        dots[i] = local->versions[i].dot;
-    }
-    round->dots = dots;
-    round->dots_count = local->versions_count;
-    round->known_count = round->listed_count = 0;
-    keep_listed(round, local);
-    round->digest = 0;
-    round->is_contested = false;
-    round->responses_count = round->replicas_count;
-    round->responses = arena_alloc_zero(arena, round->responses_count * sizeof(struct response));
-}
-
 /* Await all ready replicas, for at most half of the remaining time, and ask for their dot sets. */
 static void prepare_arbitration(struct round *round)
 {
@@ -726,12 +561,13 @@ static bool start_query(struct round *round, const struct object *local,
 {
     uint64_t now_ns = round->rounds->env->now.ns;
 
-    prepare_reads(round, local);
+    responses_begin(&round->responses, round->options.arena, local, round->replicas_count);
+    round->digest = 0;
     if (query->may_use_digest) {
         round->digest = digest_read_offer(&round->rounds->layer->store, round->options.key, local);
     }
     round->query = *query;
-    if (round->read_number != 0) {
+    if (round->responses.read_number != 0) {
         round->query.want_vector = true; /* Only the owner's first query risks a second round. */
     }
     round->counted = round_self_bit(round);
@@ -835,82 +671,12 @@ void round_write(struct round *round, const struct round_write *write)
 
 /* -- Responses. */
 
-/* Return true if `message` is a usable response to the latest read request to the replica. A
- * response to an earlier one would describe other dots. */
-static bool is_expected(const struct round *round, unsigned replica, const struct message *message)
-{
-    const struct response *slot = &round->responses[replica];
-    const struct message_read_response *body = &message->read_response;
-
-    ASSERT(replica < round->responses_count);
-    for (uint32_t i = 0; i < body->versions_count; i++) {
-        const struct version *version = &body->versions[i];
-        if (round->query.want_payloads && version->payload_absent) {
-            return false;
-        }
-    }
-    return slot->asked != NULL && message->read_number == slot->read_number &&
-           (body->statuses.size == 0 || body->statuses.size == slot->asked_count);
-}
-
-/* Return a copy of `versions` in the arena. A replica that is asked again does not repeat the
- * versions that the read request lists, so the copies are also added to `known`. */
-static const struct version *keep_versions(struct round *round, const struct version *versions,
-                                           uint32_t versions_count)
-{
-    struct arena *arena = round->options.arena;
-    struct version *known = ARENA_ARRAY(arena, struct version, round->known_count + versions_count);
-    struct version *copy = known + round->known_count;
-
-    for (uint32_t i = 0; i < round->known_count; i++) {
-        known[i] = round->known[i];
-    }
-    for (uint32_t i = 0; i < versions_count; i++) {
-        copy[i] = versions[i];
-        copy[i].payload = arena_copy_bytes(arena, copy[i].payload);
-        hlc_observe(round->rounds->env, copy[i].timestamp);
-    }
-    round->known = known;
-    round->known_count += versions_count;
-    return copy;
-}
-
-static const struct dotset *keep_dots(struct round *round, const struct dotset *dots)
-{
-    struct arena *arena = round->options.arena;
-    struct dotset *copy = arena_copy(arena, dots, sizeof(*dots));
-
-    copy->intervals = arena_copy(arena, dots->intervals, dots->count * sizeof(dots->intervals[0]));
-    return copy;
-}
-
 static void on_read_response(struct round *round, unsigned replica,
                              const struct message_read_response *body)
 {
     struct env *env = round->rounds->env;
-    struct arena *arena = round->options.arena;
-    struct response *slot = &round->responses[replica];
 
-    round->is_contested |= body->contested;
-    slot->answered = true;
-    slot->may_lack = body->may_lack;
-    slot->statuses = arena_copy_bytes(arena, body->statuses);
-    slot->versions_count = body->versions_count;
-    if (body->versions_count > 0) {
-        slot->versions = keep_versions(round, body->versions, body->versions_count);
-    }
-    if (body->digest != NULL) {
-        slot->digest = arena_copy(arena, body->digest, sizeof(*body->digest));
-    }
-    if (body->vector != NULL) {
-        slot->vector = keep_dots(round, &body->vector->vector);
-        slot->has_unapplied = body->has_unapplied;
-        slot->empty = body->nothing_to_flush;
-    }
-    if (body->is_complete) {
-        slot->covered =
-            body->covered != NULL ? keep_dots(round, &body->covered->vector) : slot->vector;
-    }
+    responses_add(&round->responses, env, replica, body);
     if (round->timed_ns != 0) {
         hedge_note(&env->members[round->replicas[replica]].times, env->now.ns - round->timed_ns);
     }
@@ -941,6 +707,17 @@ static void on_write_refused(struct round *round, unsigned replica, enum refuse_
     }
 }
 
+static enum outcome outcome_of_refusal(enum refuse_reason reason)
+{
+    if (reason == REFUSE_UNREADABLE) {
+        return OUTCOME_UNREADABLE;
+    }
+    if (reason == REFUSE_BUSY) {
+        return OUTCOME_BUSY;
+    }
+    return reason == REFUSE_BLOCKED ? OUTCOME_BLOCKED : OUTCOME_NO_QUORUM;
+}
+
 static void on_query_refused(struct round *round, unsigned replica,
                              const struct message_refusal *refusal)
 {
@@ -954,10 +731,7 @@ static void on_query_refused(struct round *round, unsigned replica,
     round->excluded |= (uint32_t)(reason == REFUSE_UNREADABLE) << replica;
     round->blocking_partition =
         (uint16_t)(refusal->blocking_partition % round->rounds->env->options.partitions_count);
-    proceed(round, reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
-                   : reason == REFUSE_BUSY     ? OUTCOME_BUSY
-                   : reason == REFUSE_BLOCKED  ? OUTCOME_BLOCKED
-                                               : OUTCOME_NO_QUORUM);
+    proceed(round, outcome_of_refusal(reason));
 }
 
 /* REFUSE_EPOCH needs no action: this node fetches the new placement, and on_epoch follows. */
@@ -985,11 +759,12 @@ static void on_response(struct pending_request *pending, uint16_t from,
         }
     } else if (((round->counted | round->excluded) >> replica & 1) != 0) {
         return;
-    } else if (message->type == MESSAGE_READ_RESPONSE && is_expected(round, replica, message)) {
+    } else if (message->type == MESSAGE_READ_RESPONSE &&
+               responses_expect(&round->responses, replica, message, round->query.want_payloads)) {
         on_read_response(round, replica, &message->read_response);
     } else if (is_refusal(message) && (round->sent >> replica & 1) != 0 &&
                (message->read_number == 0 ||
-                message->read_number == round->responses[replica].read_number)) {
+                message->read_number == round->responses.slots[replica].read_number)) {
         on_query_refused(round, replica, &message->refusal);
     }
 }
@@ -1009,37 +784,6 @@ static void on_hint_response(struct pending_request *pending, uint16_t from,
     }
 }
 
-/* A refusal counts as a response for replica selection. REFUSE_BUSY makes the member slow. */
-static void observe_refusal(struct rounds *rounds, uint16_t from, const struct message *message)
-{
-    struct env *env = rounds->env;
-    struct member *member = &env->members[from];
-    enum refuse_reason reason = message->refusal.reason;
-
-    for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
-        latency_received(&member->latencies[kind], message->request, env->now.ns);
-    }
-    if (reason == REFUSE_BUSY) {
-        latency_busy(&member->latencies[LATENCY_READ], env->now.ns);
-    } else if (reason == REFUSE_CATCHING_UP) {
-        health_note_peer_excluded(&rounds->layer->health, message->partition, from, true);
-    } else if (reason == REFUSE_DISK_FULL && member->disk_space == DISK_SPACE_OK) {
-        member_set_disk_space(env, from, DISK_SPACE_LOW); /* Until its next ping. */
-    }
-}
-
-void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *message)
-{
-    if (message->type == MESSAGE_READ_RESPONSE) {
-        member_on_response(rounds->env, from, LATENCY_READ, message->request);
-    } else if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
-        member_on_response(rounds->env, from, LATENCY_ACK, message->request);
-    } else {
-        ASSERT(message->type == MESSAGE_REFUSE);
-        observe_refusal(rounds, from, message);
-    }
-}
-
 /* -- The responses of a complete query. */
 
 /* Return true if the responses dispute a version, and a third replica may yet settle that. */
@@ -1056,28 +800,18 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
     struct vnode_layer *layer = rounds->layer;
     uint16_t partition = round->options.partition;
     struct dotset scratch;
-    const struct merge_own own = {
+    struct merge_own own = {
         .object = local,
         .vector = vnode_covered_dots(&layer->vnodes, round->options.key, &scratch),
         .applied = &layer->vnodes.partitions[partition].vector,
-        .listed = round->listed,
-        .listed_count = round->listed_count,
         .wall_ms = wall_ms,
         .may_lack = health_may_lack(&layer->health, partition, local),
         .arbitrates = round->arbitrates,
     };
 
     ASSERT(round->complete);
-    for (unsigned i = 0; i < round->responses_count; i++) {
-        round->responses[i].earlier = round->known;
-        round->responses[i].earlier_count = round->known_count;
-    }
-    merge_read_responses(&own, round->responses, round->responses_count, &rounds->env->step,
-                         merged);
+    responses_merge(&round->responses, &own, &rounds->env->step, merged);
     dotset_release(&scratch);
-    if (merged->requery != 0) {
-        keep_listed(round, local);
-    }
     merged->own_loss_detected = merged->own_loss_detected && !needs_arbitration(round, merged);
     if (merged->own_loss_detected) {
         lost_record_confirm(&layer->health, partition);
@@ -1147,22 +881,6 @@ bool round_replace_untrusted(struct round *round, const struct merged *merged)
     return true;
 }
 
-/* Discard the responses that are not complete, and the requests in flight, whose responses might
- * not be either. Return the mask of the replicas that have to be asked again for that reason. */
-static uint32_t discard_incomplete(struct round *round)
-{
-    uint32_t discarded = 0;
-
-    for (unsigned i = 0; i < round->responses_count; i++) {
-        struct response *response = &round->responses[i];
-        if (i != round->self && response->covered == NULL && !response->left_out) {
-            *response = (struct response){0};
-            discarded |= 1U << i;
-        }
-    }
-    return discarded & (round->counted | round->sent);
-}
-
 /* All further responses are complete, so no third round follows, whatever is written meanwhile. The
  * requests list the held dots, so that the replicas do not send those versions again. */
 bool round_ask_unreported(struct round *round, const struct merged *merged)
@@ -1171,17 +889,16 @@ bool round_ask_unreported(struct round *round, const struct merged *merged)
         return false;
     }
     uint32_t ready = round_ready(round);
-    uint32_t again = discard_incomplete(round);
-    round->dots =
-        arena_copy(round->options.arena, merged->held, merged->held_count * sizeof(struct dot));
-    round->dots_count = merged->held_count;
+    uint32_t again = responses_forget_incomplete(&round->responses, round->self) &
+                     (round->counted | round->sent);
+    responses_list_dots(&round->responses, merged->held, merged->held_count);
     round->digest = 0;
     round->query.want_vector = true;
     round->counted &= ~again;
     round->failed &= ~again;
     mark_failed(round, again & ~ready);
     reopen(round);
-    for (unsigned i = 0; i < round->responses_count; i++) {
+    for (unsigned i = 0; i < round->responses.count; i++) {
         if (((again & ready) >> i & 1) != 0) {
             send_read(round, i);
         }
@@ -1208,10 +925,7 @@ const struct version *round_find_version(const struct round *round, const struct
 {
     const struct version *version = object_find(local, dot);
 
-    for (uint32_t i = 0; i < round->known_count && version == NULL; i++) {
-        version = dot_equal(round->known[i].dot, dot) ? &round->known[i] : NULL;
-    }
-    return version;
+    return version != NULL ? version : responses_find_version(&round->responses, dot);
 }
 
 /* -- Timers. */
@@ -1297,7 +1011,9 @@ static void on_member(struct pending_request *pending, struct member_change chan
         mark_failed(round, bit);
     } else if (live) {
         round->failed &= ~bit | round->excluded;
-        round->sent &= change.reconnected ? ~bit : UINT32_MAX;
+        if (change.reconnected) {
+            round->sent &= ~bit;
+        }
     }
     if (is_lost || env->drain_ns != UINT64_MAX) {
         proceed(round, OUTCOME_NO_QUORUM);
@@ -1349,8 +1065,8 @@ static void on_member_data_loss(struct round *round, uint16_t member)
             sloppy_forget(round->sloppy, member, true /* lost_data */);
             send_hints(round);
         }
-    } else if (replica >= 0 && round->responses[replica].asked != NULL) {
-        round->responses[replica] = (struct response){0};
+    } else if (replica >= 0 && round->responses.slots[replica].asked != NULL) {
+        responses_forget(&round->responses, (unsigned)replica);
         exclude(round, bit);
         proceed(round, OUTCOME_NO_QUORUM);
     }

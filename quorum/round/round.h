@@ -17,6 +17,10 @@
  *     this copy will be rebuilt    restarts                          goes on
  *     this copy is discarded       fails                             fails
  *
+ * This module decides whom to ask, who counts, and when the round ends. quorum_sizes.h computes the
+ * quorums, responses.h keeps the responses of a query, and sloppy.h sends hints. An owner builds
+ * its writes with messages.h.
+ *
  * The owner embeds one struct round for as long as it works on the key, and the struct is its entry
  * in the table of requests in flight. A function that "may call back" can free the owner.
  * model/quorum_model.py, model/move_model.py and model/region_model.py are the specification. */
@@ -26,6 +30,7 @@
 #include "quorum/env/pending.h"
 #include "quorum/record/merge.h"
 #include "quorum/record/tally.h"
+#include "quorum/round/responses.h"
 
 struct fence;
 struct round;
@@ -143,18 +148,10 @@ struct round {
 
     struct round_query query;
     bool arbitrates; /* Responses have disputed a version (merge.h), so all replicas are awaited. */
-    uint64_t timed_ns;      /* When the first read requests were sent; 0 once others followed. */
-    uint16_t read_number;   /* The number of the last read request. */
-    const struct dot *dots; /* The dots that read requests carry. */
-    uint32_t dots_count;
-    uint64_t digest; /* The slot digest at the time when this node held `dots`; 0: none. */
-    struct response *responses;  /* By replica. They stay valid until the next query. */
-    unsigned responses_count;    /* 0 before the first query. */
-    const struct version *known; /* Every version that a response to this query has carried. */
-    uint32_t known_count;
-    const struct version *listed; /* See struct merge_own. */
-    uint32_t listed_count;
-    bool is_contested; /* A response has not vouched for its plain version (vnode/locks.h). */
+    uint64_t timed_ns; /* When the first read requests were sent; 0 once others followed. */
+    struct responses responses;
+    uint64_t
+        digest; /* The slot digest at the time when this node held `responses.dots`; 0: none. */
     uint16_t blocking_partition; /* Of the last REFUSE_BLOCKED. */
 
     struct round_write write;
@@ -173,9 +170,6 @@ struct round *rounds_find(const struct rounds *rounds, const struct round_owner 
 /* Return the next struct of `owner` in an iteration over the table of requests, or NULL. */
 struct round *rounds_next(const struct rounds *rounds, const struct round_owner *owner,
                           struct pending_iterator *iterator);
-/* Learn the latency and the condition of member `from` from a read response, an acknowledgement or
- * a refusal, whose round may have ended. The caller then passes it to pending_on_response. */
-void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *message);
 /* Discard the responses and acknowledgements of a member that has lost data since it sent them. */
 void rounds_on_member_data_loss(struct rounds *rounds, uint16_t member);
 /* Restart the owners that depend on the local copy of `partition`, which will be rebuilt. */
@@ -202,23 +196,6 @@ void round_renumber(struct round *round);
 void round_raise_r(struct round *round, uint8_t r);
 /* Call on_wake at `at_ns`, unless a round starts before that. No round may be running. */
 void round_wake_at(struct round *round, uint64_t at_ns);
-
-/* -- What a round sends. Each message is in the round's arena. */
-
-/* Apply `version`, which has a new dot of this node, to `object` in place of `count` dots. Return
- * the replicated write, which borrows the payload and the dots. The caller stores and logs it. */
-struct message *round_issue(const struct round *round, struct object *object,
-                            const struct version *version, const struct dot *replaced,
-                            uint32_t count);
-/* Return a copy of a replicated write of one version without its payload, for the `short_form` of
- * struct round_write. */
-struct message *round_short_form(const struct round *round, const struct message *write);
-/* Return the description of `local`, this node's current record, for the `previous` of a write that
- * replaces it. Return NULL unless a response to the last query has confirmed its digest. */
-const struct message_previous *round_describe(const struct round *round,
-                                              const struct object *local);
-/* Return a read repair with copies of the versions of `object`. */
-struct message *round_repair_message(const struct round *round, const struct object *object);
 
 /* -- Running a round. */
 

@@ -1,0 +1,34 @@
+#include "quorum/round/feedback.h"
+
+#include "quorum/env/members.h"
+
+/* A refusal counts as a response for replica selection. REFUSE_BUSY makes the member slow. */
+static void observe_refusal(struct vnode_layer *layer, uint16_t from, const struct message *message)
+{
+    struct env *env = layer->env;
+    struct member *member = &env->members[from];
+    enum refuse_reason reason = message->refusal.reason;
+
+    for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
+        latency_received(&member->latencies[kind], message->request, env->now.ns);
+    }
+    if (reason == REFUSE_BUSY) {
+        latency_busy(&member->latencies[LATENCY_READ], env->now.ns);
+    } else if (reason == REFUSE_CATCHING_UP) {
+        health_note_peer_excluded(&layer->health, message->partition, from, true);
+    } else if (reason == REFUSE_DISK_FULL && member->disk_space == DISK_SPACE_OK) {
+        member_set_disk_space(env, from, DISK_SPACE_LOW); /* Until its next ping. */
+    }
+}
+
+void feedback_observe(struct vnode_layer *layer, uint16_t from, const struct message *message)
+{
+    if (message->type == MESSAGE_READ_RESPONSE) {
+        member_on_response(layer->env, from, LATENCY_READ, message->request);
+    } else if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
+        member_on_response(layer->env, from, LATENCY_ACK, message->request);
+    } else {
+        ASSERT(message->type == MESSAGE_REFUSE);
+        observe_refusal(layer, from, message);
+    }
+}
