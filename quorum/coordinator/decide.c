@@ -25,8 +25,8 @@ static struct message *repair_message(struct request *request, const struct merg
     struct message_repair *repair = &message->repair;
 
     repair->obsolete =
-        arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot));
-    repair->obsolete_count = merged->lost_count;
+        arena_copy(&request->arena, merged->obsolete, merged->obsolete_count * sizeof(struct dot));
+    repair->obsolete_count = merged->obsolete_count;
     repair->loss_detected = merged->loss_detected;
     repair->may_be_absent = merged->falsely_denied || !request->result.found;
     return message;

@@ -36,8 +36,8 @@ static struct new_version begin_write(struct coordinator *coordinator, struct re
                                       const struct query_result *found)
 {
     const struct object *merged = &found->merged.object;
-    struct dot *dots =
-        ARENA_ARRAY(&request->arena, struct dot, merged->versions_count + found->merged.lost_count);
+    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot,
+                                   merged->versions_count + found->merged.obsolete_count);
     struct new_version write = {
         .version.dot = vnode_next_dot(&coordinator->vnodes->partitions[request->partition],
                                       coordinator->env->options.actor),
@@ -50,9 +50,9 @@ static struct new_version begin_write(struct coordinator *coordinator, struct re
             dots[write.replaced_count++] = version->dot;
         }
     }
-    for (uint32_t i = 0; i < found->merged.lost_count; i++) {
+    for (uint32_t i = 0; i < found->merged.obsolete_count; i++) {
         const struct version *version =
-            round_find_version(&request->round, found->local.object, found->merged.lost[i]);
+            round_find_version(&request->round, found->local.object, found->merged.obsolete[i]);
         if (version != NULL && version->kind == VERSION_CONVERGENT) {
             dots[write.replaced_count++] = version->dot;
         }

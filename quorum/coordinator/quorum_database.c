@@ -296,16 +296,17 @@ static uint32_t replace_obsolete_counters(struct request *request, const struct 
 {
     struct message_write *write = &request->write.message->write;
     uint32_t count = write->replaced_count;
-    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, count + merged->lost_count + 1);
+    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, count + merged->obsolete_count + 1);
 
     if (count > 0) {
         memcpy(dots, write->replaced, count * sizeof(dots[0]));
     }
-    for (uint32_t i = 0; i < merged->lost_count; i++) {
-        const struct version *version = round_find_version(&request->round, local, merged->lost[i]);
+    for (uint32_t i = 0; i < merged->obsolete_count; i++) {
+        const struct version *version =
+            round_find_version(&request->round, local, merged->obsolete[i]);
         if (version != NULL && version->kind == VERSION_COUNTER &&
-            !write_replaces(write, merged->lost[i])) {
-            dots[count++] = merged->lost[i];
+            !write_replaces(write, merged->obsolete[i])) {
+            dots[count++] = merged->obsolete[i];
         }
     }
     uint32_t added = count - write->replaced_count;

@@ -79,7 +79,7 @@ static void gather(const struct object *own, const struct response *responses, u
     out->object.versions = ARENA_ARRAY(arena, struct version, versions + 1);
     out->object.versions_capacity = versions + 1;
     out->held = ARENA_ARRAY(arena, struct dot, dots + 1);
-    out->lost = ARENA_ARRAY(arena, struct dot, versions + 1);
+    out->obsolete = ARENA_ARRAY(arena, struct dot, versions + 1);
     for (uint32_t i = 0; i < own->versions_count; i++) {
         candidate_add(&out->object, &own->versions[i]);
         held_add(out, own->versions[i].dot);
@@ -545,7 +545,7 @@ void merge_read_responses(const struct merge_own *own, const struct response *re
         if (fate != FATE_KEPT) {
             /* For an implied tombstone, see object_drop. */
             if (fate == FATE_OBSOLETE && (version->flags & VERSION_IMPLIED) == 0) {
-                out->lost[out->lost_count++] = version->dot;
+                out->obsolete[out->obsolete_count++] = version->dot;
             }
             continue; /* One trusted denial suffices, so no replica is asked again. */
         }
@@ -559,8 +559,8 @@ void merge_read_responses(const struct merge_own *own, const struct response *re
     }
     out->requery = unreported_shown != 0 ? unreported_any : 0;
     for (uint32_t i = 0; i < out->object.residual_count; i++) {
-        out->lost[out->lost_count++] = out->object.residual[i];
+        out->obsolete[out->obsolete_count++] = out->object.residual[i];
     }
     ASSERT(out->object.versions_count <= all.versions_count);
-    ASSERT(out->lost_count <= all.versions_count);
+    ASSERT(out->obsolete_count <= all.versions_count);
 }

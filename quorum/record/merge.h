@@ -42,8 +42,8 @@ struct merged {
     struct object object; /* The surviving versions. */
     struct dot *held;     /* The dots that at least one replica holds. */
     uint32_t held_count;
-    struct dot *lost; /* The held dots that are obsolete. */
-    uint32_t lost_count;
+    struct dot *obsolete; /* The held dots whose versions are replaced or outranked. */
+    uint32_t obsolete_count;
     uint64_t timestamp_max; /* The highest timestamp of any held version. */
     bool same;              /* Every replica holds exactly the coordinator's versions. */
     uint32_t requery;       /* These responses are not complete, and omit a held dot. */

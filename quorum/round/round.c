@@ -1097,8 +1097,8 @@ bool round_repair_local(struct round *round, const struct object *local,
     *repaired = object_clone(local, &env->step);
     hlc_observe(env, merged->timestamp_max);
     if (!vnode_repair(&layer->vnodes.partitions[round->options.partition], repaired,
-                      merged->object.versions, merged->object.versions_count, merged->lost,
-                      merged->lost_count, &env->step)) {
+                      merged->object.versions, merged->object.versions_count, merged->obsolete,
+                      merged->obsolete_count, &env->step)) {
         return false;
     }
     store_save(&layer->store, round->options.key, repaired, local);

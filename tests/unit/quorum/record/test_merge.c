@@ -230,8 +230,8 @@ static bool agrees(const struct config *config, const struct merged *merged)
     for (uint32_t i = 0; i < merged->held_count; i++) {
         had.held |= bit_of(config, merged->held[i]);
     }
-    for (uint32_t i = 0; i < merged->lost_count; i++) {
-        had.lost |= bit_of(config, merged->lost[i]);
+    for (uint32_t i = 0; i < merged->obsolete_count; i++) {
+        had.lost |= bit_of(config, merged->obsolete[i]);
     }
     return had.counts == wanted.counts && had.held == wanted.held && had.lost == wanted.lost &&
            had.same == wanted.same && merged->timestamp_max == wanted.timestamp_max &&
