@@ -19,7 +19,7 @@
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/record/merge.h"
+#include "quorum/record/denial.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/undo/kept_flushes.h"
@@ -434,7 +434,7 @@ static bool omits_siblings(const struct message_key *key, const struct object *o
 
 /* Return the sender's versions, plus the local versions that the sender must have lost. A version
  * that is absent without explanation was not deleted: its tombstone would have reached this node
- * before the sender collected it (record/merge.c). If the sender may have lost data (`lacks`), its
+ * before the sender collected it (record/denial.h). If the sender may have lost data (`lacks`), its
  * siblings do not prove that a local sibling was replaced. A vnode that is being rebuilt may have
  * lost that tombstone, and so cannot draw these conclusions. */
 static struct object effective_versions(struct anti_entropy *anti_entropy,

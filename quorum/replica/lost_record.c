@@ -5,7 +5,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/record/merge.h"
+#include "quorum/record/denial.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"

@@ -167,7 +167,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
                response.read_response.versions_count > 0 ||
                response.read_response.statuses.size > 0) {
         /* The coordinator needs the dot set to resolve orphans or to detect a lost record
-         * (record/merge.c). */
+         * (record/denial.h). */
         response.read_response.vector = &known;
         response.read_response.has_unapplied = object_has_unapplied(object, &known.vector);
     }

@@ -11,7 +11,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
-#include "quorum/record/merge.h"
+#include "quorum/record/denial.h"
 #include "quorum/record/timestamp.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/transfer/cursor.h"
