@@ -11,6 +11,7 @@
  *     query.c         query phase: a quorum round that collects R responses
  *     decide.c        merge the responses, and check that they allow a decision
  *     operation.c     build the result; apply the new version locally
+ *     read_repair.c   for a read: write the merged versions back, unless W replicas hold them
  *     replicate.c     write phase: a quorum round that collects W durable acknowledgements
  *
  * request.h describes a request and its states. */

@@ -6,58 +6,15 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
+#include "quorum/coordinator/read_repair.h"
 #include "quorum/coordinator/replicate.h"
-#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/locks.h"
-#include "quorum/vnode/settling.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
-/* -- Read repair: writes the merged versions back to the replicas.
- *
- * This is the write-back of the ABD algorithm. It creates no version and issues no dot. */
-
-static struct message *repair_message(struct request *request, const struct merged *merged)
-{
-    struct message *message = round_repair_message(&request->round, &merged->object);
-    struct message_repair *repair = &message->repair;
-
-    repair->obsolete =
-        arena_copy(&request->arena, merged->obsolete, merged->obsolete_count * sizeof(struct dot));
-    repair->obsolete_count = merged->obsolete_count;
-    repair->loss_detected = merged->loss_detected;
-    repair->may_be_absent = merged->falsely_denied || !request->result.found;
-    return message;
-}
-
-/* Repair the local record, and send the repair to the other replicas once it is durable. A
- * linearizable read then waits for W acknowledgements. The request may have ended on return. Return
- * false, and send nothing, if this replica refuses the repair (vnode/settling.h). */
-static bool read_repair_start(struct coordinator *coordinator, struct request *request,
-                              const struct query_result *found)
-{
-    struct env *env = coordinator->env;
-    struct object updated;
-    uint64_t sequence = found->local.sequence;
-
-    ASSERT(!request_writes(request));
-    ASSERT(request_wants_payloads(request)); /* A repair must carry the values. */
-    env->stats.read_repair_started++;
-    request->write.message = repair_message(request, &found->merged);
-    if (round_repair_local(&request->round, found->local.object, &found->merged, &updated)) {
-        sequence = coordinator->commit->sequence;
-    }
-    if (request_is_ordered(request) &&
-        settling_refuses(coordinator->locks, request->write.message, &updated)) {
-        return false;
-    }
-    replicate_repair_when_durable(coordinator, request, sequence);
-    return true;
-}
-
-/* -- Checks before a decision, a read repair and a single-phase write.
+/* -- Checks before a decision and before a single-phase write.
  *
  * A check returns true if the request continues on the main path, as a SET or GET in a healthy
  * cluster does. False means that a side case has restarted, forwarded or ended the request, or is
@@ -91,49 +48,6 @@ static bool may_decide(struct coordinator *coordinator, struct request *request,
         return false;
     }
     return !round_replace_untrusted(round, merged) && !round_ask_unreported(round, merged);
-}
-
-/* A full disk prevents the read repair. The read tries other replicas, or another coordinator. */
-static void avoid_read_repair(struct coordinator *coordinator, struct request *request,
-                              const struct object *local)
-{
-    ASSERT(!request->op.one_round);
-    if (query_without_differing(coordinator, request, local)) {
-        return;
-    }
-    uint32_t others = round_ready(&request->round) & ~round_self_bit(&request->round);
-    if (request->origin.member == QUORUM_MEMBER_NONE && others != 0) {
-        coordinator_forward(coordinator, request);
-    } else {
-        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, request->round.w,
-                            request_writable(request));
-    }
-}
-
-/* Run before a read repair. Handles replicas that are unreachable or short of disk space. */
-static bool may_repair(struct coordinator *coordinator, struct request *request,
-                       const struct query_result *found)
-{
-    const struct local_record *local = &found->local;
-    uint32_t ready = round_ready(&request->round);
-    bool local_space = disk_space_here(coordinator->env, true);
-
-    ASSERT(request->state == REQUEST_DECIDING);
-    if (request->op.one_round) { /* The repair is optional, and anti-entropy can do it later. */
-        if (!local_space) {
-            replicate_reply_when_durable(coordinator, request, local->sequence);
-        }
-        return local_space;
-    }
-    if (!tally_is_met(request->round.w, ready)) {
-        request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, request->round.w, ready);
-        return false;
-    }
-    if (!local_space || !tally_is_met(request->round.w, request_writable(request))) {
-        avoid_read_repair(coordinator, request, local->object);
-        return false;
-    }
-    return true;
 }
 
 /* Run before a single-phase write. Handles possibly lost siblings and the limit
@@ -194,9 +108,8 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
         replicate_reply_when_durable(
             coordinator, request,
             store_read_sequence(coordinator->store, request->op.key, found->local.sequence));
-    } else if (may_repair(coordinator, request, found) &&
-               !read_repair_start(coordinator, request, found)) {
-        coordinator_read_again(coordinator, request);
+    } else {
+        read_repair_start(coordinator, request, found);
     }
 }
 
