@@ -11,8 +11,13 @@ void base64_put(struct buf *out, struct bytes data, enum base64_form form)
         int count = (int)MIN(data.size - at, (size_t)3 * GROUPS);
         size_t size = (size_t)EVP_EncodeBlock(text, data.data + at, count);
         for (size_t i = 0; form == BASE64_URL && i < size; i++) {
-            text[i] = text[i] == '+' ? '-' : text[i] == '/' ? '_' : text[i];
-            size = text[i] == '=' ? i : size;
+            if (text[i] == '+') {
+                text[i] = '-';
+            } else if (text[i] == '/') {
+                text[i] = '_';
+            } else if (text[i] == '=') {
+                size = i;
+            }
         }
         buf_put(out, text, size);
     }

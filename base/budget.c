@@ -48,7 +48,9 @@ enum budget_answer budget_resize(struct budget_claim *claim, uint64_t size)
             budget->refusals++;
             return answer;
         }
-        budget->largest = size == largest ? claim : budget->largest;
+        if (size == largest) {
+            budget->largest = claim;
+        }
         budget->claimed += size - claim->size;
         budget->peak = MAX(budget->peak, budget_used(budget));
     }
@@ -83,7 +85,9 @@ void budget_shrink(struct budget_claim *claim, uint64_t size)
     if (budget != NULL) {
         ASSERT(budget->claimed >= claim->size);
         budget->claimed -= claim->size - size;
-        budget->largest = size == 0 && budget->largest == claim ? NULL : budget->largest;
+        if (size == 0 && budget->largest == claim) {
+            budget->largest = NULL;
+        }
     }
     claim->size = size;
 }

@@ -52,7 +52,9 @@ static void put_escaped(struct buf *out, struct bytes text)
 
     for (size_t at = 0; at < text.size;) {
         size_t size = plain_size(text, at);
-        size = size > 0 ? size : sequence_size(text, at);
+        if (size == 0) {
+            size = sequence_size(text, at);
+        }
         char byte = (char)text.data[at];
         if (size == 0) {
             buf_put_bytes(out, BYTES_LITERAL("\\ufffd"));
@@ -245,8 +247,12 @@ const char *json_get_text(struct bytes object, const char *name, char *out, size
         uint8_t byte = value.data[at];
         if (byte == '\\') {
             byte = value.data[++at];
-            at += byte == 'u' ? 4 : 0;
-            byte = byte == 'u' ? '?' : byte == 'n' ? '\n' : byte;
+            if (byte == 'u') {
+                at += 4;
+                byte = '?';
+            } else if (byte == 'n') {
+                byte = '\n';
+            }
         }
         out[count++] = (char)byte;
     }

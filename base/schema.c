@@ -128,7 +128,9 @@ static inline bool put_field(struct buf *out, uint32_t number, const struct sche
     for (size_t i = 0; i < count; i++) {
         has_content = put_value(out, field, items + i * field->size) || has_content;
     }
-    out->size = has_content ? out->size : start;
+    if (!has_content) {
+        out->size = start;
+    }
     return has_content;
 }
 

@@ -330,7 +330,9 @@ static int restore(struct request *request, const struct restore_options *option
         /* A restore of a part may not have read the marker's partition. */
         result.gaps.has_marker |= !options->omits_keys && restore_point_is_unfinished(point);
         status = report_gaps(request, result.corrupt_keys, result.gaps);
-        status = result.has_failures ? EXIT_KEYS_REPORTED : status;
+        if (result.has_failures) {
+            status = EXIT_KEYS_REPORTED;
+        }
     }
     if (options->is_plan) {
         printf("Nothing was changed. The restore would %s.\n", status == 0   ? "be complete"

@@ -286,7 +286,9 @@ static bool probe(struct demo *demo, unsigned index)
     bool serves = true;
 
     how.tls.is_insecure = true; /* The node is a child process on the loopback interface. */
-    how.password = how.user != NULL || options->requirepass[0] != '\0' ? how.password : NULL;
+    if (how.user == NULL && options->requirepass[0] == '\0') {
+        how.password = NULL;
+    }
     struct redis_client *redis =
         redis_client_connect("127.0.0.1", (int)(demo->config.layout.port + index), &how);
     for (unsigned i = 0; i < PROBE_KEYS; i++) {

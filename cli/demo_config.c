@@ -190,11 +190,17 @@ bool demo_config_parse(struct demo_config *config, int count, char **arguments)
     }
     /* R and W default to a majority of the replicas. */
     struct options *options = config->options;
-    options->n = demo_config_has(config, "n") ? options->n : MIN(3, config->layout.nodes_count);
+    if (!demo_config_has(config, "n")) {
+        options->n = MIN(3, config->layout.nodes_count);
+    }
     unsigned quorum =
         options->regions.count > 0 ? region_counts_quorum(&options->regions) : options->n / 2 + 1;
-    options->r = demo_config_has(config, "r") ? options->r : quorum;
-    options->w = demo_config_has(config, "w") ? options->w : quorum;
+    if (!demo_config_has(config, "r")) {
+        options->r = quorum;
+    }
+    if (!demo_config_has(config, "w")) {
+        options->w = quorum;
+    }
     struct buf error;
     buf_init(&error, 2048);
     bool is_ok =

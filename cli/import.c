@@ -127,7 +127,9 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
     if (import->keeps && import->follows) {
         return refuse("--keep and --follow exclude each other");
     }
-    options->password = password_file != NULL ? import->password : options->password;
+    if (password_file != NULL) {
+        options->password = import->password;
+    }
     return (password_file == NULL || target_read_password("import", "--source-password-file",
                                                           password_file, import->password)) &&
            parse_source(import, arguments[0]);
@@ -347,7 +349,9 @@ static bool follow(struct import *import, uint64_t database)
     while (loader_tick(import->loader) && applier_offset(import->applier) < stop_offset) {
         bool is_stopping = is_interrupted;
         source_link_poll(import->link, is_busy ? 0 : POLL_MS);
-        stop_offset = is_stopping ? MIN(stop_offset, status->offset) : stop_offset;
+        if (is_stopping) {
+            stop_offset = MIN(stop_offset, status->offset);
+        }
         is_busy = applier_step(import->applier);
         if (!is_busy && status->state != SOURCE_LINK_UP &&
             (is_stopping || status->state == SOURCE_LINK_FAILED)) {

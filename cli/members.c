@@ -162,7 +162,9 @@ static void print_waiting(const redisReply *reply, struct progress *progress)
     bool waits = reply->type == REDIS_REPLY_ERROR;
     time_t now = time(NULL);
 
-    progress->printed_at = progress->printed_at == 0 ? now : progress->printed_at;
+    if (progress->printed_at == 0) {
+        progress->printed_at = now;
+    }
     if (now - progress->printed_at >= STALL_S || (waits && !progress->waits)) {
         progress->printed_at = now;
         printf("%s\n", waits ? strchr(reply->str, ' ') + 1
@@ -229,7 +231,9 @@ static int on_reply(const struct request *request, const redisReply *reply,
         if (request->subcommand->left == MEMBERS) { /* Perhaps no node has been restarted. */
             const struct bytes status = read_status(progress);
             struct bytes level = json_get(status, "feature_level");
-            level = level.size > 0 ? level : BYTES_LITERAL("unknown");
+            if (level.size == 0) {
+                level = BYTES_LITERAL("unknown");
+            }
             printf("the cluster has feature level %.*s\n", (int)level.size, level.data);
             print_other_version(request, status);
         }

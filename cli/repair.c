@@ -154,7 +154,11 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
                    partitions - progress->reading, partitions, progress->damaged);
             fflush(stdout);
         }
-        idle_since = working ? 0 : idle_since == 0 ? now : idle_since;
+        if (working) {
+            idle_since = 0;
+        } else if (idle_since == 0) {
+            idle_since = now;
+        }
         long long idle_ms = working ? 0 : now - idle_since;
         bool compared = progress->unknown == 0 && progress->oldest_ms < idle_ms;
         if (!working && (compared || idle_ms > UNKNOWN_MAX_MS)) {

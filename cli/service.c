@@ -199,7 +199,9 @@ static int list_members(struct service *service)
         }
         /* The first member can finish its handoff before the others, but no new one joins then. */
         member->has_left |= service->members[0].has_left && !has_store(options, i);
-        status = member->has_left ? status : RUNNING;
+        if (!member->has_left) {
+            status = RUNNING;
+        }
     }
     return status;
 }
@@ -325,7 +327,9 @@ static int review(struct service *service)
             stalled +=
                 strstr(member->status, SERVER_JOIN_STEP) != NULL ||
                 (member->failures >= FAILURES_MAX && !service->supervisor.children[i].is_running);
-            unready = unready == NULL && !member->is_ready ? member : unready;
+            if (unready == NULL && !member->is_ready) {
+                unready = member;
+            }
         }
     }
     if (count == 0) {
@@ -365,7 +369,9 @@ static int watch(struct service *service)
         for (int i; status == RUNNING && (i = supervisor_reap(&service->supervisor)) >= 0;) {
             status = on_exit_of(service, (unsigned)i, now_ms);
         }
-        status = status == RUNNING ? review(service) : status;
+        if (status == RUNNING) {
+            status = review(service);
+        }
         log_tick(&service->log, false /* all */);
     }
     return status;
@@ -386,7 +392,9 @@ static int supervise(struct service *service, const char *subcommand)
                  service->options->client_listen);
         status = watch(service);
         systemd_report_stopping();
-        status = supervisor_stop(&service->supervisor, STOP_MS) ? status : MAX(status, 1);
+        if (!supervisor_stop(&service->supervisor, STOP_MS)) {
+            status = MAX(status, 1);
+        }
         supervisor_release(&service->supervisor);
     }
     close(service->reports_fd);
@@ -408,7 +416,9 @@ int service_run(const struct options *options, const char *subcommand, int count
     umask(077);
     signal(SIGHUP, SIG_IGN);
     int status = ports_are_free(service) ? list_members(service) : 1;
-    status = status == RUNNING ? supervise(service, subcommand) : status;
+    if (status == RUNNING) {
+        status = supervise(service, subcommand);
+    }
     log_tick(&service->log, true /* all */);
     mem_free(service->arguments);
     mem_free(service);

@@ -138,7 +138,9 @@ int status_main(int count, char **arguments)
         return 2;
     }
     for (size_t i = 0; check != NULL && i < ARRAY_COUNT(CHECKS); i++) {
-        status.check = strcmp(check, CHECKS[i].name) == 0 ? &CHECKS[i] : status.check;
+        if (strcmp(check, CHECKS[i].name) == 0) {
+            status.check = &CHECKS[i];
+        }
     }
     if (check != NULL && status.check == NULL) {
         flags_refuse("status", "--check needs traffic or restart, not '%s'", check);

@@ -457,7 +457,9 @@ static bool compare_existing(struct undo *undo)
         if (undo->states[i] == PART_WRITTEN && undo->has_existing[partition_of_part(undo, i)]) {
             is_ok = read_part(undo, i);
         }
-        undo->states[i] = undo->states[i] == PART_WRITTEN ? PART_COMPARED : undo->states[i];
+        if (undo->states[i] == PART_WRITTEN) {
+            undo->states[i] = PART_COMPARED;
+        }
     }
     is_ok &= loader_flush(undo->loader);
     survey_free(undo->survey);

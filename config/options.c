@@ -292,7 +292,9 @@ static enum err set_replicas(struct options *options, const struct option *optio
 {
     if (strchr(value, '=') == NULL) {
         enum err err = set_number(option, &options->n, value, error);
-        options->regions = err == OK ? (struct region_counts){0} : options->regions;
+        if (err == OK) {
+            options->regions = (struct region_counts){0};
+        }
         return err;
     }
     const char *problem = region_counts_parse(bytes_of(value), &options->regions);

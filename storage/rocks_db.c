@@ -521,7 +521,9 @@ enum err rocks_db_reopen(struct rocks_db *db, enum rocks_filters filters, struct
     rocks_db_close(db);
     db->options.create = false;
     enum err err = close_wal_gap(db->directory, message);
-    err = err != OK ? err : open_as(db, filters, message);
+    if (err == OK) {
+        err = open_as(db, filters, message);
+    }
     /* RocksDB silently drops a damaged end of the WAL, and only a start checks the commit marker.
      */
     if (err == OK && rocksdb_get_latest_sequence_number(db->handle) < sequence) {
@@ -536,7 +538,9 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
                        struct buf *message)
 {
     enum err err = prepare_directory(options, message);
-    err = err != OK ? err : close_wal_gap(options->directory, message);
+    if (err == OK) {
+        err = close_wal_gap(options->directory, message);
+    }
     if (err != OK) {
         return err;
     }

@@ -48,7 +48,9 @@ bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size,
         while (rocks_log_next(&log, &head)) {
         }
         torn = log.is_torn && log.end > 0;
-        *at = torn ? log.end : *at;
+        if (torn) {
+            *at = log.end;
+        }
     }
     buf_release(&data);
     return torn;
@@ -113,7 +115,9 @@ bool rocks_manifest_read(const char *directory, struct rocks_manifest_state *out
             apply_record(head, &state);
         }
         is_valid = !log.is_torn && log.end > 0;
-        *out = is_valid ? state : *out;
+        if (is_valid) {
+            *out = state;
+        }
     }
     buf_release(&data);
     return is_valid;
@@ -203,7 +207,9 @@ int rocks_manifest_back_up(const char *from, const char *to)
     int error = directory_make(to);
     DIR *dir = error == 0 ? opendir(from) : NULL;
 
-    error = error == 0 && dir == NULL ? errno : error;
+    if (error == 0 && dir == NULL) {
+        error = errno;
+    }
     for (struct dirent *entry = dir == NULL ? NULL : readdir(dir); entry != NULL && error == 0;
          entry = readdir(dir)) {
         const char *name = entry->d_name;

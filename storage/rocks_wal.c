@@ -125,7 +125,9 @@ struct rocks_wal_gap rocks_wal_find_gap(const char *directory)
         is_readable = rocks_log_read_file(path, &contents);
         if (is_readable) {
             gap = follow_file(&manifest, files.numbers[i], buf_bytes(&contents), &next);
-            flushed_end = files.numbers[i] < manifest.wal_flushed ? next : flushed_end;
+            if (files.numbers[i] < manifest.wal_flushed) {
+                flushed_end = next;
+            }
         }
     }
     /* The batches show no gap if the later files are empty, or begin right after a table file. */

@@ -39,7 +39,9 @@ count_suspects(struct inventory *inventory, const struct inventory_entry *entrie
         next = inventory_summary(inventory, layer);
         if (is_suspect && !next->is_counted) {
             next = inventory_count(inventory, layer);
-            unreadable = unreadable == NULL && !next->is_counted ? &entries[i] : unreadable;
+            if (unreadable == NULL && !next->is_counted) {
+                unreadable = &entries[i];
+            }
             counts_left--;
         }
     }

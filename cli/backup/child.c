@@ -89,7 +89,9 @@ static void take_messages(struct child *child, int status)
         child->error[i] = '.';
     }
     for (ssize_t i = 0; i < size; i++) {
-        child->error[i] = isprint((uint8_t)child->error[i]) ? child->error[i] : ' ';
+        if (!isprint((uint8_t)child->error[i])) {
+            child->error[i] = ' ';
+        }
     }
     while (size > 0 && child->error[size - 1] == ' ') {
         size--;

@@ -206,7 +206,9 @@ static struct version *value_siblings(const struct object *object, int64_t wall_
             siblings[(*count)++] = *version;
         }
     }
-    *count = is_causal ? *count : 0;
+    if (!is_causal) {
+        *count = 0;
+    }
     qsort(siblings, *count, sizeof(*siblings), compare_rank);
     return siblings;
 }

@@ -16,7 +16,9 @@ void frame_put(struct frame_codec *codec, struct bytes contents, struct buf *out
 {
     size_t start = out->size, room = ZSTD_compressBound(contents.size);
 
-    codec->compressor = codec->compressor != NULL ? codec->compressor : ZSTD_createCCtx();
+    if (codec->compressor == NULL) {
+        codec->compressor = ZSTD_createCCtx();
+    }
     ASSERT(codec->compressor != NULL);
     size_t size = ZSTD_compressCCtx(codec->compressor, buf_reserve(out, room), room, contents.data,
                                     contents.size, LEVEL);
@@ -39,7 +41,9 @@ bool frame_split(struct bytes *frames, struct bytes *frame, uint64_t *contents_s
 
 void frame_open(struct frame_codec *codec, struct bytes frame)
 {
-    codec->decompressor = codec->decompressor != NULL ? codec->decompressor : ZSTD_createDCtx();
+    if (codec->decompressor == NULL) {
+        codec->decompressor = ZSTD_createDCtx();
+    }
     ASSERT(codec->decompressor != NULL);
     (void)ZSTD_DCtx_reset(codec->decompressor, ZSTD_reset_session_only);
     (void)ZSTD_DCtx_setParameter(codec->decompressor, ZSTD_d_windowLogMax, WINDOW_BITS_MAX);

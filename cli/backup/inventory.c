@@ -341,7 +341,9 @@ static void find_misdated(struct inventory_entry *entries, size_t count)
         entries[i].is_misdated = time_ms < last_ms ||
                                  (last_ms > 0 && next_ms >= last_ms && next_ms < time_ms) ||
                                  (time_ms > future_ms && time_ms > entries[count - 1].time_ms);
-        last_ms = entries[i].is_misdated ? last_ms : time_ms;
+        if (!entries[i].is_misdated) {
+            last_ms = time_ms;
+        }
     }
 }
 
@@ -399,7 +401,9 @@ const struct layer *inventory_first_kept(struct inventory *inventory, int64_t fr
 
     for (size_t i = 0; i < count && (entries[i].is_misdated || entries[i].time_ms <= from_ms);
          i++) {
-        found = entries[i].is_misdated ? found : entries[i].layer;
+        if (!entries[i].is_misdated) {
+            found = entries[i].layer;
+        }
     }
     return found;
 }

@@ -160,7 +160,9 @@ static bool put_rest(struct layer_writer *writer, uint32_t stream)
 {
     struct shared_file *file = &writer->shared[stream % MANIFEST_STREAMS_COUNT];
 
-    file->number = file->contents.size > 0 ? file->number : writer->next_number++;
+    if (file->contents.size == 0) {
+        file->number = writer->next_number++;
+    }
     add_segment(writer, stream, file->number, file->contents.size);
     buf_put_bytes(&file->contents, buf_bytes(&stream_of(writer, stream)->frames));
     return file->contents.size < writer->file_size ||

@@ -296,8 +296,9 @@ static void find_candidates(struct layers *layers, struct buf *candidates)
     for (size_t i = 0; i < layers->files_count; i++) {
         if (parse_copy(layers->location, layers->files[i].name, &name)) {
             (void)map_set(&copies, hash_name(&name), &layers->files[i]);
-            authenticated_ms =
-                name.is_encrypted ? MIN(authenticated_ms, name.time_ms) : authenticated_ms;
+            if (name.is_encrypted) {
+                authenticated_ms = MIN(authenticated_ms, name.time_ms);
+            }
         }
     }
     for (size_t i = 0; i < layers->files_count; i++) {
@@ -382,7 +383,9 @@ static void find_layers(struct layers *layers)
         if (candidates[i].counts) {
             struct layer *layer = &layers->items[layers->count++];
             *layer = candidates[i].layer;
-            layer->copy = layers->uses_copies ? layer->copy : NULL;
+            if (!layers->uses_copies) {
+                layer->copy = NULL;
+            }
             layer->base = layer->name.base_id != 0 ? map_get(&by_id, layer->name.base_id) : NULL;
             add_sums(layers, candidates[i].index, layer);
             (void)map_set(&by_id, layer->name.id, layer);
@@ -499,7 +502,9 @@ const struct layer *layers_tip(const struct layers *layers)
     for (size_t i = 0; i < layers->count; i++) {
         if (layers->items[i].root >= complete_root) {
             tip = &layers->items[i];
-            complete_root = tip->name.is_complete ? tip->root : complete_root;
+            if (tip->name.is_complete) {
+                complete_root = tip->root;
+            }
         }
     }
     return tip;
@@ -641,7 +646,9 @@ const struct layer *layers_replacement(const struct layers *layers, int64_t from
     }
     for (size_t i = 0; i < layers->count; i++) {
         const struct layer *layer = &layers->items[i];
-        last = layer->root == first->root && layer->name.is_complete ? layer : last;
+        if (layer->root == first->root && layer->name.is_complete) {
+            last = layer;
+        }
     }
     map_release(&needed_runs);
     return deletes ? last : NULL;

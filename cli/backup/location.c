@@ -661,7 +661,9 @@ static void add_file(struct buf *files, struct arena *arena, const char *name, u
     char *shown = arena_printf(arena, "%s", name);
 
     for (char *at = shown; *at != '\0'; at++) {
-        *at = isprint((uint8_t)*at) ? *at : '?';
+        if (!isprint((uint8_t)*at)) {
+            *at = '?';
+        }
     }
     buf_put(files, &(struct location_file){shown, size}, sizeof(struct location_file));
 }

@@ -125,7 +125,9 @@ static bool check_snapshot(struct search *search, const struct layer *top)
         layer != NULL && search->states[layer - items] == LOST ? LOCATION_DAMAGED : LOCATION_OK;
     while (count > 0) {
         layer = unknown[--count];
-        result = result == LOCATION_OK ? check_layer(search, layer) : result;
+        if (result == LOCATION_OK) {
+            result = check_layer(search, layer);
+        }
         search->states[layer - items] = result == LOCATION_OK ? INTACT : LOST;
     }
     mem_free(unknown);

@@ -64,7 +64,9 @@ enum read_back_result read_back_chain(struct read_back *state, const struct laye
     enum read_back_result result = read_layers(state, unread, count, turn);
     progress_clear(turn->progress);
     location_cancel(turn->layers->location);
-    state->id = result == READ_BACK_UNFINISHED || result == READ_BACK_FAILED ? state->id : 0;
+    if (result != READ_BACK_UNFINISHED && result != READ_BACK_FAILED) {
+        state->id = 0;
+    }
     mem_free(unread);
     return result;
 }

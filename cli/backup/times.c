@@ -46,7 +46,9 @@ static bool parse_date(const char *text, int64_t *time_ms)
     const char *at = strptime(text, "%Y-%m-%d", &fields);
 
     at = at != NULL && (*at == 'T' || *at == ' ') ? strptime(at + 1, "%H:%M", &fields) : NULL;
-    at = at != NULL && *at == ':' ? strptime(at + 1, "%S", &fields) : at;
+    if (at != NULL && *at == ':') {
+        at = strptime(at + 1, "%S", &fields);
+    }
     if (at == NULL) {
         return false;
     }

@@ -125,7 +125,9 @@ static void print(struct loader *loader, const char *format, va_list arguments)
 
     vsnprintf(text, sizeof(text), format, arguments);
     for (char *at = text; *at != '\0'; at++) {
-        *at = (uint8_t)*at < ' ' && *at != '\n' ? '?' : *at;
+        if ((uint8_t)*at < ' ' && *at != '\n') {
+            *at = '?';
+        }
     }
     progress_clear(&loader->progress);
     fprintf(stderr, "ringfort %s: %s\n", loader->options.subcommand, text);

@@ -228,7 +228,9 @@ struct redis_client *nodes_connect(struct nodes *nodes, unsigned index, unsigned
         error = reply != NULL && reply->type == REDIS_REPLY_ERROR ? reply->str : NULL;
         *is_denied = error != NULL && !redis_client_is_retryable(reply);
     }
-    error = redis_client_error(client) != NULL ? redis_client_error(client) : error;
+    if (redis_client_error(client) != NULL) {
+        error = redis_client_error(client);
+    }
     if (error != NULL) {
         nodes_fail(nodes, index, error);
         redis_client_free(client);

@@ -520,7 +520,9 @@ static bool load_library(struct loader *loader, struct bytes code, bool keeps)
     while ((size_t)size < code.size && size < 100 && code.data[size] >= ' ') {
         size++; /* The first line has the name. */
     }
-    error = reply != NULL && !is_loaded ? reply->str : error;
+    if (reply != NULL && !is_loaded) {
+        error = reply->str;
+    }
     if (error != NULL && !(keeps && strncmp(error, "ERR Library '", strlen("ERR Library '")) == 0 &&
                            strstr(error, "' already exists") != NULL)) {
         loader_report(loader, "library \"%.*s\": %s", size,

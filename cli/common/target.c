@@ -88,14 +88,18 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
                             target->subcommand);
     }
     target->is_named = target->host != NULL || port != 0;
-    target->host = target->host != NULL ? target->host : "127.0.0.1";
+    if (target->host == NULL) {
+        target->host = "127.0.0.1";
+    }
     target->port = port != 0 ? (int)port : TARGET_DEFAULT_PORT;
     options->uses_tls = options->uses_tls || options->tls.ca_file != NULL ||
                         options->tls.cert_file != NULL || options->tls.is_insecure ||
                         options->server_name != NULL;
     /* A node reserves connections beyond max-clients for this address. */
     options->loopback_source = syntax->takes_node_options ? NULL : LOGIN_CLI_ADDRESS;
-    options->password = password_file != NULL ? target->password : options->password;
+    if (password_file != NULL) {
+        options->password = target->password;
+    }
     return password_file == NULL || target_read_password(target->subcommand, "--password-file",
                                                          password_file, target->password);
 }

@@ -229,7 +229,9 @@ static bool copy_functions(struct follower *follower)
         const char *error = loader_check_arguments(follower->loader, argv, ARRAY_COUNT(argv));
         redisReply *reply =
             error != NULL ? NULL : loader_call(follower->loader, 0, argv, ARRAY_COUNT(argv));
-        error = reply != NULL && reply->type == REDIS_REPLY_ERROR ? reply->str : error;
+        if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+            error = reply->str;
+        }
         if (error != NULL) {
             loader_report(follower->loader, "the function libraries: %s", error);
         }

@@ -82,7 +82,9 @@ static const char *describe(struct applier *applier, const struct replicated *co
 {
     struct bytes name = command->argv[0];
 
-    name = bytes_is_alphanumeric(name, "._-") ? name : BYTES_LITERAL("?");
+    if (!bytes_is_alphanumeric(name, "._-")) {
+        name = BYTES_LITERAL("?");
+    }
     return arena_printf(&applier->arena, "%.*s: %s", (int)MIN(name.size, (size_t)NAME_SHOWN_MAX),
                         (const char *)name.data, reason);
 }
@@ -277,7 +279,9 @@ static void apply_scripting(struct applier *applier, const struct replicated *ch
     }
     const char *error = loader_check_arguments(applier->options.loader, argv, argc);
     redisReply *reply = error != NULL ? NULL : loader_call(applier->options.loader, 0, argv, argc);
-    error = reply != NULL ? error_of(reply) : error;
+    if (reply != NULL) {
+        error = error_of(reply);
+    }
     if (error != NULL && strcmp(error, "ERR Library not found") != 0) {
         loader_report(applier->options.loader, "%s", describe(applier, change, error));
     }

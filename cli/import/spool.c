@@ -50,7 +50,9 @@ bool spool_read(struct spool *spool, size_t size_max, struct buf *out)
     ssize_t size = pread(spool->file, buf_reserve(out, wanted), wanted, (off_t)spool->start);
     if (size <= 0) {
         out->size -= wanted;
-        errno = size == 0 ? EIO : errno;
+        if (size == 0) {
+            errno = EIO;
+        }
         return false;
     }
     out->size -= wanted - (size_t)size;

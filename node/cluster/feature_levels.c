@@ -101,7 +101,9 @@ uint8_t feature_levels_common(const struct feature_levels *levels)
 
     for (uint16_t i = 0; i < levels->members->count; i++) {
         uint8_t level = feature_levels_of(levels, i);
-        common = levels->members->items[i].status < MEMBER_REMOVED ? MIN(common, level) : common;
+        if (levels->members->items[i].status < MEMBER_REMOVED) {
+            common = MIN(common, level);
+        }
     }
     return common;
 }

@@ -95,7 +95,9 @@ static void report_on_member(const struct membership *membership,
     out->agreed = change_request_is_applied(latest, request) ||
                   (!remains && request->follows && request->kind != CHANGE_JOIN);
     if (!out->agreed) {
-        out->problem = out->problem == NULL ? reverted_problem(request) : out->problem;
+        if (out->problem == NULL) {
+            out->problem = reverted_problem(request);
+        }
         return;
     }
     out->done = !remains;

@@ -314,7 +314,9 @@ static void choose_map_region(struct view_cache *cache)
     const char *rack = cache->entries[cache->members->self].rack;
 
     for (uint16_t i = 0; i < cache->members->count && region_counts_find(regions, rack) < 0; i++) {
-        rack = cache->entries[i].live ? cache->entries[i].rack : rack;
+        if (cache->entries[i].live) {
+            rack = cache->entries[i].rack;
+        }
     }
     bool has_region = region_counts_find(regions, rack) >= 0;
     for (uint16_t i = 0; i < cache->members->count; i++) {

@@ -102,7 +102,9 @@ bool access_queue_login(struct exchange *exchange)
         is_protected(exchange) || !parse_basic(&exchange->arena, header, &user, &password)) {
         return false;
     }
-    user = user.size == 0 ? BYTES_LITERAL("default") : user;
+    if (user.size == 0) {
+        user = BYTES_LITERAL("default");
+    }
     exchange_command(exchange, 3, (struct bytes[]){BYTES_LITERAL("AUTH"), user, password});
     return true;
 }

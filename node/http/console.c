@@ -154,7 +154,9 @@ static long long put_map(struct buf *out, const char *map_name, const redisReply
             json_end_array(out);
         } else if (value->type == REDIS_REPLY_INTEGER) {
             json_put_i64(out, name, value->integer);
-            size_max = strcmp(name, "bytes") == 0 ? value->integer : size_max;
+            if (strcmp(name, "bytes") == 0) {
+                size_max = value->integer;
+            }
         } else {
             struct bytes text = exchange_reply_bytes(value);
             char size_name[64];

@@ -51,7 +51,9 @@ static struct arguments with_quorums(const struct exchange *exchange, const char
     add(&arguments, BYTES_LITERAL("RF.WITH"));
     add_parameter(&arguments, exchange, "r", "R");
     add_parameter(&arguments, exchange, "w", "W");
-    arguments.count = arguments.count == 1 ? 0 : arguments.count;
+    if (arguments.count == 1) {
+        arguments.count = 0;
+    }
     add(&arguments, bytes_of(name));
     return arguments;
 }

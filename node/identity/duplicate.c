@@ -77,7 +77,9 @@ static struct sighting *record(struct duplicates *duplicates, uint16_t member, u
     if (it == NULL) {
         it = &runs->sightings[0];
         for (unsigned i = 1; i < ARRAY_COUNT(runs->sightings); i++) {
-            it = runs->sightings[i].alive_ns < it->alive_ns ? &runs->sightings[i] : it;
+            if (runs->sightings[i].alive_ns < it->alive_ns) {
+                it = &runs->sightings[i];
+            }
         }
         *it = (struct sighting){.run_id = run_id, .first_ns = seen_ns};
     }

@@ -394,7 +394,9 @@ static void on_accept(uv_stream_t *handle, int status)
     }
     enum listener_mode listener_mode = LISTENER_STANDALONE; /* Also for the shared port. */
     for (enum listener_mode i = 0; i < LISTENERS_COUNT; i++) {
-        listener_mode = handle == (uv_stream_t *)&set->listeners[i].tcp ? i : listener_mode;
+        if (handle == (uv_stream_t *)&set->listeners[i].tcp) {
+            listener_mode = i;
+        }
     }
     struct client *client = mem_alloc_zero(1, sizeof(*client));
     client->set = set;
@@ -508,7 +510,9 @@ static void client_send(struct client *client, const struct effect_client_send *
                              "(pubsub-output-max-bytes, pubsub-output-soft-bytes)");
         return;
     }
-    client->message_bytes = pending == 0 ? 0 : client->message_bytes;
+    if (pending == 0) {
+        client->message_bytes = 0;
+    }
     if (message_bytes > 0) { /* Messages do not count against client-output-max-bytes. */
         client->message_bytes = MAX(client->message_bytes, pending + message_bytes);
     }

@@ -451,7 +451,9 @@ enum err config_file_read_arguments(struct options *options, int count, char **a
 {
     enum err err = apply_arguments(options, count, arguments, true /* files */, error);
 
-    err = err != OK ? err : apply_variables(options, error);
+    if (err == OK) {
+        err = apply_variables(options, error);
+    }
     return err != OK ? err : apply_arguments(options, count, arguments, false /* files */, error);
 }
 

@@ -949,9 +949,10 @@ int server_run(struct options *options, const struct redis_client_options *clien
         }
         status = stop_status(server);
         server_finish(server);
-        status = !server->restarts                   ? status
-                 : server->rejoin_address[0] != '\0' ? prepare_rejoin(server, options)
-                                                     : SERVER_RESTART;
+        if (server->restarts) {
+            status = server->rejoin_address[0] != '\0' ? prepare_rejoin(server, options)
+                                                       : SERVER_RESTART;
+        }
     } else {
         abandon_start(server);
     }

@@ -88,7 +88,9 @@ static void write_lines(uv_work_t *work)
         return;
     }
     file->error = ends_with_newline(fd, size) ? 0 : write_all(fd, BYTES_LITERAL("\n"));
-    file->error = file->error != 0 ? file->error : write_all(fd, text);
+    if (file->error == 0) {
+        file->error = write_all(fd, text);
+    }
     close(fd);
 }
 

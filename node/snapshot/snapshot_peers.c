@@ -109,9 +109,11 @@ static void enqueue(struct snapshot_peers *peers, struct origin origin, uint64_t
              SNAPSHOTS_INDIRECT_CLIENT;
     *request = (struct request){
         .peers = peers, .origin = origin, .client = client, .arguments = *arguments};
-    for (size_t i = 0, at = 0; i < ARRAY_COUNT(fields); at += fields[i++]->size) {
+    size_t at = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(fields); i++) {
         if (fields[i]->size > 0) {
             fields[i]->data = memcpy(request->bytes + at, fields[i]->data, fields[i]->size);
+            at += fields[i]->size;
         }
     }
     list_push_back(&peers->requests, &request->link);

@@ -251,7 +251,9 @@ void snapshots_on_request(struct snapshots *snapshots, uint64_t client,
 
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
         struct snapshot_slot *slot = &snapshots->slots[i];
-        snapshot = slot->state != SNAPSHOT_FREE && slot->client == client ? slot : snapshot;
+        if (slot->state != SNAPSHOT_FREE && slot->client == client) {
+            snapshot = slot;
+        }
     }
     if (snapshot != NULL && (snapshot->is_reading || snapshot->state == SNAPSHOT_REQUESTED)) {
         refuse(waiter, "ERR this connection's previous snapshot request has not finished");

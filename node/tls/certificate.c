@@ -76,9 +76,13 @@ static uint64_t first_expiry_ms(SSL_CTX *context)
     }
     for (int i = 0; i < sk_X509_OBJECT_num(trusted); i++) {
         const X509 *authority = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));
-        authority_s = authority == NULL ? authority_s : MAX(authority_s, expiry_s(authority));
+        if (authority != NULL) {
+            authority_s = MAX(authority_s, expiry_s(authority));
+        }
     }
-    first_s = authority_s == INT64_MIN ? first_s : MIN(first_s, authority_s);
+    if (authority_s != INT64_MIN) {
+        first_s = MIN(first_s, authority_s);
+    }
     return (uint64_t)MAX(first_s, (int64_t)1) * 1000;
 }
 

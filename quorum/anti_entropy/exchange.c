@@ -336,7 +336,9 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
             entries = 0;
         }
         entries += partition->vector.count;
-        message.partition = message.report.vectors_count == 0 ? p : message.partition;
+        if (message.report.vectors_count == 0) {
+            message.partition = p;
+        }
         vnode_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
         vectors[message.report.vectors_count++] = (struct message_vector){p, partition->vector};
         if (vnode_is_catching_up(anti_entropy->vnodes, p)) {
@@ -466,7 +468,9 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
     if (round->log_left > 0) {
         size_t walked = log_gc(&anti_entropy->log_gc, anti_entropy->vnodes, index);
         round->log_left -= MIN(round->log_left, walked);
-        round->next = round->log_left == 0 ? index + 1U : round->next;
+        if (round->log_left == 0) {
+            round->next = index + 1U;
+        }
     }
     if (env->replica_sets[index].leaving_count > 0 &&
         (anti_entropy->vnodes->round + index) % DIGEST_ROUNDS == 0) {
@@ -611,7 +615,9 @@ static void on_timer(void *context, struct timer *timer)
             more = round_report_to(anti_entropy, step - parts - 1);
         }
     } while (more && !round->is_split);
-    round->step = more ? round->step : 0;
+    if (!more) {
+        round->step = 0;
+    }
     timer_set(anti_entropy->env->background, timer,
               more ? anti_entropy->env->now.ns + ROUND_STEP_NS : anti_entropy->next_round_ns);
 }

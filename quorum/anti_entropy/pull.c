@@ -105,8 +105,10 @@ uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
             pull->missing_since_ns[i] = env->now.ns;
         }
     }
-    pull->unverified = lacks ? pull->unverified : 0;
-    pull->doubted = lacks ? pull->doubted : 0;
+    if (!lacks) {
+        pull->unverified = 0;
+        pull->doubted = 0;
+    }
     vnode_set_lags(partition, lacks);
     return missing;
 }
@@ -531,13 +533,15 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     /* A version may be ahead of the log entries in an incomplete response, and so may the siblings
      * that it has replaced. With its dot but without theirs, this vnode would accept them later.
      * For the same reason its dot follows theirs in this vnode's log. */
-    for (uint32_t i = 0; i < key->versions_count && response->pull_response.complete; i++) {
-        /* A version whose write the sender has not applied is of unknown ancestry. */
-        bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
-        if (!lacks && !implied &&
-            dotset_has(&response->pull_response.vector->vector, key->versions[i].dot)) {
-            const struct message_logged write = {.dot = key->versions[i].dot, .key = key->key};
-            add_dot(anti_entropy, response->partition, &write, &object);
+    if (response->pull_response.complete) {
+        for (uint32_t i = 0; i < key->versions_count; i++) {
+            /* A version whose write the sender has not applied is of unknown ancestry. */
+            bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
+            if (!lacks && !implied &&
+                dotset_has(&response->pull_response.vector->vector, key->versions[i].dot)) {
+                const struct message_logged write = {.dot = key->versions[i].dot, .key = key->key};
+                add_dot(anti_entropy, response->partition, &write, &object);
+            }
         }
     }
     vnode_prune_residual(partition, &object);
@@ -585,7 +589,9 @@ static bool omits_logged_write(const struct vnode *partition, const struct messa
         bool is_shown = false;
         for (uint32_t j = 0; j < key->versions_count; j++) {
             struct dot dot = key->versions[j].dot;
-            held = dot_equal(dot, logged->dot) ? &key->versions[j] : held;
+            if (dot_equal(dot, logged->dot)) {
+                held = &key->versions[j];
+            }
             is_shown |= dot.actor == logged->dot.actor && dot.counter >= logged->dot.counter &&
                         (key->versions[j].kind != VERSION_CONVERGENT ||
                          !dotset_has(&partition->vector, dot));

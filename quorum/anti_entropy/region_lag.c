@@ -40,8 +40,10 @@ void region_lag_on_replicas(struct region_lag *lag, uint16_t partition)
 {
     struct lag_marks *marks = lag->by_partition[partition];
 
-    for (unsigned i = 0; i < VNODE_REPLICAS_MAX && marks != NULL; i++) {
-        dotset_release(&marks->by_replica[i].dots);
+    if (marks != NULL) {
+        for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
+            dotset_release(&marks->by_replica[i].dots);
+        }
     }
     mem_free(marks);
     lag->by_partition[partition] = NULL;
@@ -144,19 +146,22 @@ struct unconfirmed region_lag_of(const struct region_lag *lag, uint16_t member)
     const struct env *env = lag->vnodes->env;
     struct unconfirmed sum = {0};
 
-    for (uint32_t p = 0; p < env->options.partitions_count && env->members[member].is_remote; p++) {
-        uint32_t region =
-            env->replicas[p].self >= 0 ? placement_region_mask(env, (uint16_t)p, member) : 0;
-        struct unconfirmed least = {UINT64_MAX, UINT64_MAX};
-        for (unsigned i = 0; region >> i != 0; i++) {
-            if ((region >> i & 1) != 0) {
-                struct unconfirmed one = lag_of_replica(lag, (uint16_t)p, i);
-                least = (struct unconfirmed){MIN(least.writes, one.writes),
-                                             MIN(least.age_ms, one.age_ms)};
+    if (env->members[member].is_remote) {
+        for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+            uint32_t region =
+                env->replicas[p].self >= 0 ? placement_region_mask(env, (uint16_t)p, member) : 0;
+            struct unconfirmed least = {UINT64_MAX, UINT64_MAX};
+            for (unsigned i = 0; region >> i != 0; i++) {
+                if ((region >> i & 1) != 0) {
+                    struct unconfirmed one = lag_of_replica(lag, (uint16_t)p, i);
+                    least = (struct unconfirmed){MIN(least.writes, one.writes),
+                                                 MIN(least.age_ms, one.age_ms)};
+                }
             }
-        }
-        if (region != 0) {
-            sum = (struct unconfirmed){sum.writes + least.writes, MAX(sum.age_ms, least.age_ms)};
+            if (region != 0) {
+                sum =
+                    (struct unconfirmed){sum.writes + least.writes, MAX(sum.age_ms, least.age_ms)};
+            }
         }
     }
     return sum;

@@ -289,7 +289,9 @@ static void on_page(struct forward *forward, uint16_t from, const struct message
     bool has_moved = page->outcome == OUTCOME_DONE && after.sequence > before.sequence;
 
     task->has_gap = task->has_gap || page->has_gap;
-    task->refusal = page->outcome != OUTCOME_DONE ? page->outcome : task->refusal;
+    if (page->outcome != OUTCOME_DONE) {
+        task->refusal = page->outcome;
+    }
     bool asks_next = !has_moved && (task->has_gap || page->outcome != OUTCOME_DONE);
     if (!forward_settle(forward, from, asks_next ? FORWARD_REFUSED : FORWARD_SERVED)) {
         return;
@@ -587,7 +589,9 @@ static void finish(struct changes_request *request)
     result->changes = request->changes;
     if (request->query.action == CHANGES_COLLECT) {
         result->failure = request->creation_failure;
-        result->failure.outcome = request->may_appear ? OUTCOME_UNCERTAIN : result->failure.outcome;
+        if (request->may_appear) {
+            result->failure.outcome = OUTCOME_UNCERTAIN;
+        }
     }
     callback_run(&request->waiter, result);
     request_free(request);
@@ -861,9 +865,11 @@ static void begin_stage(struct changes_request *request)
         }
         break;
     case STAGE_OWNERS:
-        for (uint32_t i = 0; query->is_confined && i < request->result.summaries_count; i++) {
-            if (request->summaries[i].name.data[0] == CURSOR_OF_CONSUMER) {
-                add_task(request, 0)->summary = &request->summaries[i];
+        if (query->is_confined) {
+            for (uint32_t i = 0; i < request->result.summaries_count; i++) {
+                if (request->summaries[i].name.data[0] == CURSOR_OF_CONSUMER) {
+                    add_task(request, 0)->summary = &request->summaries[i];
+                }
             }
         }
         break;
@@ -977,7 +983,9 @@ static void on_timer(void *context, struct timer *timer)
         next_name(vnodes, (struct bytes){consumers->examined, consumers->examined_size});
 
     (void)timer;
-    name = name.size > 0 ? name : next_name(vnodes, name);
+    if (name.size == 0) {
+        name = next_name(vnodes, name);
+    }
     if (name.size == 0) {
         on_examined(consumers, 0, NULL);
         return;

@@ -526,8 +526,12 @@ static void on_queried(struct coordinator *coordinator, struct request *request,
     op->context = arena_copy(&request->arena, result->context,
                              result->context_count * sizeof(struct seen_dot));
     op->context_count = result->context_count;
-    op->expiry_ms = op->keep_expiry ? result->expiry_ms : op->expiry_ms;
-    op->value = key_is_range_tombstone(op->key) ? queried->value : op->value;
+    if (op->keep_expiry) {
+        op->expiry_ms = result->expiry_ms;
+    }
+    if (key_is_range_tombstone(op->key)) {
+        op->value = queried->value;
+    }
     start_forward(coordinator, request, from, request->forward.pending.deadline_ns);
 }
 
@@ -539,22 +543,28 @@ static bool needs_new_rank(const struct coordinator *coordinator, const struct r
            request->op.rank.timestamp < settling_horizon(coordinator->env);
 }
 
+static enum forward_answer classify_result(enum outcome outcome, bool is_copy)
+{
+    if (outcome == OUTCOME_DONE) {
+        return FORWARD_SERVED;
+    }
+    /* Another replica may reach more members, be less busy, or have disk space. */
+    if (outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_BLOCKED || outcome == OUTCOME_BUSY ||
+        (outcome == OUTCOME_UNCERTAIN && is_copy) || outcome == OUTCOME_DISK_FULL) {
+        return FORWARD_REFUSED;
+    }
+    return FORWARD_FAILED;
+}
+
 static void on_forward_result(struct forward *forward, uint16_t from, const struct message *message)
 {
     struct coordinator *coordinator = forward->owner;
     struct request *request = forwarded_request(forward);
     enum outcome outcome = message->result.outcome;
     bool is_copy = request->op.step == OP_STEP_WRITE;
-    /* Another replica may reach more members, be less busy, or have disk space. */
-    bool is_refusal = outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_BLOCKED ||
-                      outcome == OUTCOME_BUSY || (outcome == OUTCOME_UNCERTAIN && is_copy) ||
-                      outcome == OUTCOME_DISK_FULL;
 
     request->may_be_issued |= is_copy && (outcome == OUTCOME_UNCERTAIN || forward->has_lost_target);
-    if (!forward_settle(forward, from,
-                        outcome == OUTCOME_DONE ? FORWARD_SERVED
-                        : is_refusal            ? FORWARD_REFUSED
-                                                : FORWARD_FAILED)) {
+    if (!forward_settle(forward, from, classify_result(outcome, is_copy))) {
         return;
     }
     stopwatch_charge_parts(&request->round.stopwatch, coordinator->env->now.ns,

@@ -670,8 +670,10 @@ static void resolve_record(struct coordinator *coordinator, struct request *requ
         changed =
             (!implied && resolve_dot(coordinator, request, updated.versions[i].dot)) || changed;
     }
-    for (uint32_t i = 0; i < updated.residual_count && with_residual; i++) {
-        changed = resolve_dot(coordinator, request, updated.residual[i]) || changed;
+    if (with_residual) {
+        for (uint32_t i = 0; i < updated.residual_count; i++) {
+            changed = resolve_dot(coordinator, request, updated.residual[i]) || changed;
+        }
     }
     if (changed) {
         vnode_recheck_tombstones(partition);

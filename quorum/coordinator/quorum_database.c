@@ -412,7 +412,9 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (is_expired(object, version, wall_ms)) {
-            newest = newest == NULL || version_compare_rank(version, newest) > 0 ? version : newest;
+            if (newest == NULL || version_compare_rank(version, newest) > 0) {
+                newest = version;
+            }
             replaced[write.replaced_count++] = version->dot;
         }
     }
@@ -459,8 +461,9 @@ static struct new_version evict_build(struct coordinator *coordinator, struct re
 
     ASSERT(object->versions_count > 0);
     for (uint32_t i = 1; i < object->versions_count; i++) {
-        newest =
-            version_compare_rank(&object->versions[i], newest) > 0 ? &object->versions[i] : newest;
+        if (version_compare_rank(&object->versions[i], newest) > 0) {
+            newest = &object->versions[i];
+        }
     }
     if (!MUTANT(eviction_outranks_writes)) {
         write.version = tombstone_above(newest, write.version.dot);

@@ -143,7 +143,10 @@ void members_find_sharing(struct env *env)
     }
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         const struct replica_list *list = &env->replicas[p];
-        for (unsigned i = 0; i < list->count && list->self >= 0; i++) {
+        if (list->self < 0) {
+            continue;
+        }
+        for (unsigned i = 0; i < list->count; i++) {
             env->members[list->members[i]].shares_partition = true;
         }
     }

@@ -25,9 +25,13 @@ void pending_release(struct env *env)
 
 static enum pending_list list_of(const struct pending_kind *kind)
 {
-    return kind->on_epoch != NULL    ? PENDING_ON_EPOCH
-           : kind->on_member != NULL ? PENDING_ON_MEMBER
-                                     : PENDING_OTHERS;
+    if (kind->on_epoch != NULL) {
+        return PENDING_ON_EPOCH;
+    }
+    if (kind->on_member != NULL) {
+        return PENDING_ON_MEMBER;
+    }
+    return PENDING_OTHERS;
 }
 
 static void arm(struct env *env, struct pending_request *request)

@@ -65,8 +65,10 @@ unsigned snitch_preferred(const struct env *env, uint16_t partition, uint32_t am
                               ? 0
                               : hash_seeded((struct bytes){(const uint8_t *)&name, sizeof(name)},
                                             env->options.hash_seed);
-        preferred = weight > highest ? i : preferred;
-        highest = MAX(highest, weight);
+        if (weight > highest) {
+            preferred = i;
+            highest = weight;
+        }
     }
     return preferred;
 }

@@ -119,7 +119,9 @@ static void record(struct access_table *table, uint64_t id, uint64_t restored, b
     bool is_new = entry->tag != tag, may_create = (id & ID_REPLACES) != 0;
 
     if ((id & ID_FORGETS) != 0) {
-        entry->tag = is_new ? entry->tag : 0;
+        if (!is_new) {
+            entry->tag = 0;
+        }
         return;
     }
     if (is_new) {
@@ -233,11 +235,14 @@ static void on_timer(void *context, struct timer *timer)
 void access_touch(struct access_table *table, struct key_use use)
 {
     struct env *env = table->env;
-    uint64_t id = id_of(use.database, use.position) |
-                  (use.kind == KEY_USE_REPLACE   ? ID_REPLACES
-                   : use.kind == KEY_USE_FORGET  ? ID_REPLACES | ID_FORGETS
-                   : use.kind == KEY_USE_RESTORE ? ID_REPLACES | ID_RESTORES
-                                                 : 0);
+    uint64_t id = id_of(use.database, use.position);
+    if (use.kind == KEY_USE_REPLACE) {
+        id |= ID_REPLACES;
+    } else if (use.kind == KEY_USE_FORGET) {
+        id |= ID_REPLACES | ID_FORGETS;
+    } else if (use.kind == KEY_USE_RESTORE) {
+        id |= ID_REPLACES | ID_RESTORES;
+    }
     uint64_t restored = (uint64_t)use.idle_s << 8 | use.frequency;
 
     if (!policy_tracks_use(options_policy(env->config, use.database))) {

@@ -92,9 +92,11 @@ static void set_local(struct dataset *dataset, uint16_t partition, bool is_own)
 {
     struct dataset_row *row = &dataset->rows[partition];
 
-    for (uint8_t d = 0; d < QUORUM_DATABASES && row->is_local != is_own; d++) {
-        dataset->totals.local_bytes +=
-            is_own ? row->databases[d].bytes : 0 - row->databases[d].bytes;
+    if (row->is_local != is_own) {
+        for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+            dataset->totals.local_bytes +=
+                is_own ? row->databases[d].bytes : 0 - row->databases[d].bytes;
+        }
     }
     row->is_local = is_own;
 }

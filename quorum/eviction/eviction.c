@@ -96,9 +96,13 @@ static uint64_t next_share_ns(struct eviction *eviction, unsigned index)
 
 static const char *name_of_limit(struct env *env, unsigned index)
 {
-    return index == LIMIT_DISK      ? "disk-reserve"
-           : index == LIMIT_CLUSTER ? "maxmemory"
-                                    : arena_printf(&env->step, "db.%u.maxmemory", index);
+    if (index == LIMIT_DISK) {
+        return "disk-reserve";
+    }
+    if (index == LIMIT_CLUSTER) {
+        return "maxmemory";
+    }
+    return arena_printf(&env->step, "db.%u.maxmemory", index);
 }
 
 static void log_beginning(struct eviction *eviction, const struct size_limit *limit)
@@ -336,7 +340,9 @@ static void start_delete(struct eviction *eviction, struct batch *batch,
         if (bytes_equal(buf_bytes(&eviction->deletes[i].key), victim->key)) {
             return;
         }
-        index = eviction->deletes[i].key.size == 0 ? i : index;
+        if (eviction->deletes[i].key.size == 0) {
+            index = i;
+        }
     }
     ASSERT(index < EVICTIONS_MAX);
     buf_put_bytes(&eviction->deletes[index].key, victim->key);
@@ -562,7 +568,9 @@ static bool begin_round(struct eviction *eviction, const struct size_limit *limi
         share->is_used_up = prng_double(&env->prng) >= round->plan.chance;
     }
     if (share->is_used_up) {
-        share->settled_ns = share->settled_ns > env->now.ns ? share->settled_ns : reported_ns(env);
+        if (share->settled_ns <= env->now.ns) {
+            share->settled_ns = reported_ns(env);
+        }
         timer_set_by(env->background, &eviction->timer, share->settled_ns);
         return false;
     }

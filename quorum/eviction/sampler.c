@@ -240,7 +240,9 @@ static void on_live_entries(void *context, uint64_t id, enum err err,
     struct sample_cursor *cursor = &sampler->cursors[id];
     struct due_entry entry;
 
-    count = err == OK ? count : 0;
+    if (err != OK) {
+        count = 0;
+    }
     sampler->work += count;
     sampler->env->stats.eviction_records_read += count;
     cursor->is_busy = false;
@@ -330,7 +332,9 @@ static void on_due_entries(void *context, uint64_t id, enum err err,
     size_t used = 0;
 
     (void)id;
-    count = err == OK ? count : 0;
+    if (err != OK) {
+        count = 0;
+    }
     sampler->work += count;
     sampler->env->stats.eviction_records_read += count;
     /* Each read in flight may yield a key. reads_count also includes this scan, hence the <=. */
@@ -403,8 +407,10 @@ static uint64_t list_sources(const struct sampler *sampler, const struct sample_
     uint64_t total = 0;
 
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
-        for (uint32_t p = 0; has_database(request, d) && p < sampler->env->options.partitions_count;
-             p++) {
+        if (!has_database(request, d)) {
+            continue;
+        }
+        for (uint32_t p = 0; p < sampler->env->options.partitions_count; p++) {
             uint64_t count = request->partitions[p]
                                  ? size_limit_evictable(sampler->env, d, &rows[p].databases[d])
                                  : 0;
@@ -430,7 +436,10 @@ static bool prefers_expiries(const struct sampler *sampler, uint64_t wanted_coun
     uint64_t records_count = 0, entries_count = 0;
 
     for (uint32_t p = 0; p < sampler->env->options.partitions_count; p++) {
-        for (uint8_t d = 0; d < QUORUM_DATABASES && rows[p].is_local; d++) {
+        if (!rows[p].is_local) {
+            continue;
+        }
+        for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
             bool is_read = sampler->request.partitions[p] && has_database(&sampler->request, d) &&
                            rows[p].databases[d].expires > 0;
             records_count += is_read ? rows[p].databases[d].keys : 0;

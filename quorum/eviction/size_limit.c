@@ -88,9 +88,13 @@ uint64_t size_limit_evictable(const struct env *env, uint8_t database,
                                       ? env->config->policy
                                       : options_policy(env->config, database);
 
-    return policy == POLICY_NO_EVICTION ? 0
-           : policy_is_volatile(policy) ? size->expires
-                                        : size->keys - MIN(size->markers, size->keys);
+    if (policy == POLICY_NO_EVICTION) {
+        return 0;
+    }
+    if (policy_is_volatile(policy)) {
+        return size->expires;
+    }
+    return size->keys - MIN(size->markers, size->keys);
 }
 
 /* Return the databases that have keys to evict for the limit with this index, as bits. */

@@ -112,7 +112,9 @@ void field_expiry_visit(struct field_expiry *expiry, struct bytes key, int64_t u
             purge->until_ms = until_ms;
             return;
         }
-        free_index = purge->key.size == 0 ? i : free_index;
+        if (purge->key.size == 0) {
+            free_index = i;
+        }
     }
     if (free_index < FIELD_PURGES_MAX) {
         buf_put_bytes(&expiry->purges[free_index].key, key);

@@ -517,7 +517,9 @@ static bool read_backlogs(struct sweep *sweep)
         uint16_t partition = (uint16_t)((sweep->partition + i) % count);
         if (sweep_schedule_backlog_is_due(sweep->schedule, partition, &until)) {
             bool started = read_queue(sweep, SWEEP_BACKLOGS, DUE_TOMBSTONES + partition, until);
-            sweep->partition = started ? partition : sweep->partition;
+            if (started) {
+                sweep->partition = partition;
+            }
             return started;
         }
     }

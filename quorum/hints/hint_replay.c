@@ -397,7 +397,9 @@ void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh)
     if (live && fresh) {
         window_abandon(target);
     }
-    target->retry_at_ns = live ? 0 : target->retry_at_ns;
+    if (live) {
+        target->retry_at_ns = 0;
+    }
     deliver(hints);
 }
 

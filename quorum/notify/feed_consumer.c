@@ -211,7 +211,9 @@ static void end_rounds(struct feed_consumer *consumer)
     consumer->answered_count = 0;
     for (uint16_t member = 0; member < consumer->env->options.members_count; member++) {
         const struct feed_link *link = &consumer->links[member];
-        round = is_usable(link) ? MIN(round, link->answered_round) : round;
+        if (is_usable(link)) {
+            round = MIN(round, link->answered_round);
+        }
     }
     if (round > consumer->synced_round) {
         consumer->synced_round = round;
@@ -263,7 +265,9 @@ static void send_pings(struct feed_consumer *consumer)
     for (uint16_t member = 0; member < env->options.members_count; member++) {
         struct feed_link *link = &consumer->links[member];
         bool idles = is_idle(consumer, link);
-        link->idle_ns = idles ? env->now.ns : link->idle_ns;
+        if (idles) {
+            link->idle_ns = env->now.ns;
+        }
         bool is_renewed = env->now.ns < link->renewed_until_ns && !link->has_targets;
         if ((!idles && !is_renewed) ||
             (consumer->pings_count + member) % (FEED_IDLE_PING_MS / FEED_PING_MS) == 0) {
@@ -642,10 +646,12 @@ static bool is_too_old(const struct feed_consumer *consumer, uint16_t partition,
     unsigned count;
     const uint16_t *members = replicas_of(consumer->env, partition, &count);
 
-    for (unsigned i = 0; since <= consumer->previous_ping_hlc && i < count; i++) {
-        const struct feed_link *link = &consumer->links[members[i]];
-        if (link->state == LINK_OPEN && link->idle_ns > link->answered_ns) {
-            return true;
+    if (since <= consumer->previous_ping_hlc) {
+        for (unsigned i = 0; i < count; i++) {
+            const struct feed_link *link = &consumer->links[members[i]];
+            if (link->state == LINK_OPEN && link->idle_ns > link->answered_ns) {
+                return true;
+            }
         }
     }
     return false;

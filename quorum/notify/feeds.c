@@ -234,7 +234,9 @@ static struct feed *largest_feed(const struct feeds *feeds)
 
     LIST_FOR (item, &feeds->all) {
         struct feed *feed = CONTAINER_OF(item, struct feed, link);
-        largest = feed->keys.count > largest->keys.count ? feed : largest;
+        if (feed->keys.count > largest->keys.count) {
+            largest = feed;
+        }
     }
     return largest;
 }

@@ -195,7 +195,9 @@ static bool includes(const struct version *held, const struct version *version)
 
     for (uint32_t i = 0; i < own.writers_count && writer.last != version->timestamp; i++) {
         writer = writer_at(&own, i);
-        writer.last = writer.actor == version->dot.actor ? writer.last : 0;
+        if (writer.actor != version->dot.actor) {
+            writer.last = 0;
+        }
     }
     for (uint32_t i = 0; i < context.writers_count && writer.last == version->timestamp; i++) {
         struct writer known = writer_at(&context, i);
@@ -369,9 +371,13 @@ static int compare_ttls(const void *left, const void *right)
 {
     const struct ttl *a = left, *b = right;
 
-    return a->timestamp != b->timestamp ? compare_numbers(b->timestamp, a->timestamp)
-           : a->actor != b->actor       ? compare_numbers(b->actor, a->actor)
-                                        : compare_numbers(b->carrier, a->carrier);
+    if (a->timestamp != b->timestamp) {
+        return compare_numbers(b->timestamp, a->timestamp);
+    }
+    if (a->actor != b->actor) {
+        return compare_numbers(b->actor, a->actor);
+    }
+    return compare_numbers(b->carrier, a->carrier);
 }
 
 /* If `ttl` has expired by `wall_ms`, raise the floor to its end and return true. The hybrid clock
@@ -382,7 +388,9 @@ static bool expire(struct convergent *joined, const struct ttl *ttl, int64_t wal
         return false;
     }
     uint64_t end = MIN((uint64_t)MAX(ttl->expiry_ms, (int64_t)0), TIMESTAMP_MAX >> 16) << 16;
-    end = MUTANT(convergent_ttl_ends_by_wall_clock) ? end : MAX(end, ttl->carrier);
+    if (!MUTANT(convergent_ttl_ends_by_wall_clock)) {
+        end = MAX(end, ttl->carrier);
+    }
     joined->floor = MAX(joined->floor, end);
     return true;
 }
@@ -421,9 +429,13 @@ static int compare_writers(const void *left, const void *right)
 {
     const struct writer *a = left, *b = right;
 
-    return a->actor != b->actor   ? compare_numbers(a->actor, b->actor)
-           : a->first != b->first ? compare_numbers(a->first, b->first)
-                                  : compare_numbers(b->last, a->last);
+    if (a->actor != b->actor) {
+        return compare_numbers(a->actor, b->actor);
+    }
+    if (a->first != b->first) {
+        return compare_numbers(a->first, b->first);
+    }
+    return compare_numbers(b->last, a->last);
 }
 
 /* Return the newest copy of each writer, in the order of the concatenated contexts. */
@@ -445,7 +457,9 @@ static const struct writer **join_writers(struct convergent *joined, const struc
     }
     qsort(writers, total, sizeof(writers[0]), compare_writers);
     for (struct writer *writer = writers; writer < writers + total; writer++) {
-        head = writer->actor == head->actor && writer->first == head->first ? head : writer;
+        if (writer->actor != head->actor || writer->first != head->first) {
+            head = writer;
+        }
         head->copies++;
         newest[writer->number] = head;
     }
@@ -473,7 +487,9 @@ static void gather_entries(struct convergent *joined, struct header header,
                                  entry->type != key.type || entry->is_sum != key.is_sum)) {
             entry = entry->next;
         }
-        entry = entry != NULL ? entry : add_entry(joined, element, key);
+        if (entry == NULL) {
+            entry = add_entry(joined, element, key);
+        }
         uint64_t last = writer_at(&header, stored.writer).last;
         if (last > entry->newest || MUTANT(convergent_sum_from_any_version)) {
             entry->newest = last;
@@ -498,7 +514,9 @@ static void keep_survivors(struct convergent *joined)
 
     for (const struct element *element = joined->first; element != NULL; element = element->next) {
         for (const struct entry *entry = element->entries; entry != NULL; entry = entry->next) {
-            joined->type = is_removed(entry) ? joined->type : MAX(joined->type, entry->type);
+            if (!is_removed(entry)) {
+                joined->type = MAX(joined->type, entry->type);
+            }
         }
     }
     for (struct element *element = joined->first; element != NULL; element = element->next) {
@@ -605,7 +623,9 @@ static bool total_of(const struct convergent *joined, const struct element *elem
         return false;
     }
     for (const struct entry *entry = element->entries; entry != NULL; entry = entry->next) {
-        total = entry->is_sum ? number_add(total, entry->value, joined->arena) : total;
+        if (entry->is_sum) {
+            total = number_add(total, entry->value, joined->arena);
+        }
     }
     *out = total;
     return true;
@@ -705,7 +725,9 @@ static bool increment(struct convergent *joined, struct element *element,
                                        .value = BYTES_LITERAL("0"),
                                        .is_sum = true});
     }
-    sum->timestamp = MUTANT(convergent_sum_new_timestamp) ? writer->last : sum->timestamp;
+    if (MUTANT(convergent_sum_new_timestamp)) {
+        sum->timestamp = writer->last;
+    }
     sum->value =
         number_add(sum->value, number_subtract(after, before, joined->arena), joined->arena);
     return true;

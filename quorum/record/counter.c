@@ -106,12 +106,14 @@ const struct version *object_shown(const struct object *object, int64_t wall_ms,
 int64_t object_expiry(const struct object *object, const struct version *winner)
 {
     ASSERT(!version_deletes(winner));
-    for (uint32_t i = 0; i < object->versions_count && winner->kind == VERSION_COUNTER; i++) {
-        const struct version *version = &object->versions[i];
-        /* An expired counter TTL does not apply to later increments. */
-        if (version->kind == VERSION_COUNTER_TTL &&
-            (version->expiry_ms == 0 || ttl_end(version) > winner->timestamp)) {
-            return version->expiry_ms;
+    if (winner->kind == VERSION_COUNTER) {
+        for (uint32_t i = 0; i < object->versions_count; i++) {
+            const struct version *version = &object->versions[i];
+            /* An expired counter TTL does not apply to later increments. */
+            if (version->kind == VERSION_COUNTER_TTL &&
+                (version->expiry_ms == 0 || ttl_end(version) > winner->timestamp)) {
+                return version->expiry_ms;
+            }
         }
     }
     return winner->expiry_ms;
@@ -160,17 +162,20 @@ bool object_visible_value(const struct object *object, int64_t wall_ms, struct a
     }
     *out = *winner;
     out->expiry_ms = object_expiry(object, winner);
-    for (uint32_t i = 0; i < object->versions_count && !version_is_head(winner); i++) {
-        if (!is_visible_counter(object, &object->versions[i], wall_ms)) {
-            continue;
+    if (!version_is_head(winner)) {
+        for (uint32_t i = 0; i < object->versions_count; i++) {
+            if (!is_visible_counter(object, &object->versions[i], wall_ms)) {
+                continue;
+            }
+            if (!begun && winner->kind != VERSION_COUNTER &&
+                !number_of(winner->payload, arena, &sum)) {
+                return true; /* The counter belongs to another SET with the same timestamp. */
+            }
+            begun = true;
+            sum = number_add(sum, object->versions[i].payload, arena);
+            out->payload = sum;
+            out->payload_size = sum.size;
         }
-        if (!begun && winner->kind != VERSION_COUNTER && !number_of(winner->payload, arena, &sum)) {
-            return true; /* The counter belongs to another SET with the same timestamp. */
-        }
-        begun = true;
-        sum = number_add(sum, object->versions[i].payload, arena);
-        out->payload = sum;
-        out->payload_size = sum.size;
     }
     return true;
 }

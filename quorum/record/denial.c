@@ -32,7 +32,13 @@ static enum explanation explains_counter(const struct version *held, const struc
         certain = held->timestamp > counter->timestamp;
         possible = held->timestamp == counter->timestamp && held->kind != VERSION_VALUE;
     }
-    return certain ? EXPLAINS_CERTAINLY : possible ? EXPLAINS_POSSIBLY : EXPLAINS_NOTHING;
+    if (certain) {
+        return EXPLAINS_CERTAINLY;
+    }
+    if (possible) {
+        return EXPLAINS_POSSIBLY;
+    }
+    return EXPLAINS_NOTHING;
 }
 
 static enum explanation explains(const struct version *held, const struct version *version)
@@ -286,16 +292,29 @@ static void blame_deniers(const struct denial_evidence *evidence, const struct v
     uint64_t own = 1ULL << evidence->count;
     uint64_t refuted = votes->denials[DENIAL_REFUTED];
     uint64_t unconfirmed = votes->denials[DENIAL_UNCONFIRMED];
-    uint64_t lost = version_is_persistent(version) ? refuted : 0;
+    uint64_t lost = 0;
 
-    lost &= votes->holders > 1 ? UINT64_MAX : votes->unexplained;
-    out->falsely_denied = out->falsely_denied || refuted != 0;
-    out->own_loss_detected = out->own_loss_detected || (lost & own) != 0;
-    out->loss_detected = out->loss_detected || (lost & ~own) != 0;
-    out->own_unverified = out->own_unverified || (unconfirmed & own) != 0;
+    if (version_is_persistent(version)) {
+        /* A single holder proves a loss only if nothing that the denier holds explains its denial.
+         */
+        lost = votes->holders > 1 ? refuted : refuted & votes->unexplained;
+    }
+    if (refuted != 0) {
+        out->falsely_denied = true;
+    }
+    if ((lost & own) != 0) {
+        out->own_loss_detected = true;
+    }
+    if ((lost & ~own) != 0) {
+        out->loss_detected = true;
+    }
+    if ((unconfirmed & own) != 0) {
+        out->own_unverified = true;
+    }
     for (unsigned i = 0; i < evidence->count; i++) {
-        out->unverified |= (uint32_t)((unconfirmed >> i & 1) && !evidence->responses[i].left_out)
-                           << i;
+        if ((unconfirmed >> i & 1) != 0 && !evidence->responses[i].left_out) {
+            out->unverified |= 1U << i;
+        }
     }
 }
 
@@ -317,7 +336,9 @@ enum fate denial_judge(const struct denial_evidence *evidence, const struct vers
         return FATE_OBSOLETE;
     }
     if (votes.denials[DENIAL_PLAUSIBLE] != 0) {
-        out->disputed = out->disputed || (may_dispute && against <= votes.holders);
+        if (may_dispute && against <= votes.holders) {
+            out->disputed = true;
+        }
         return FATE_OBSOLETE;
     }
     if (against > votes.holders) {
@@ -325,13 +346,16 @@ enum fate denial_judge(const struct denial_evidence *evidence, const struct vers
         if (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) == 0) {
             return FATE_OBSOLETE;
         }
-        bool is_own = object_find(own->object, version->dot) != NULL;
-        out->own_outvoted = out->own_outvoted || is_own;
-        out->loss_detected = out->loss_detected || !is_own;
+        if (object_find(own->object, version->dot) != NULL) {
+            out->own_outvoted = true;
+        } else {
+            out->loss_detected = true;
+        }
         return FATE_OUTVOTED;
     }
-    out->disputed = out->disputed || ((votes.denials[DENIAL_REFUTED] & votes.sound) != 0 &&
-                                      against == votes.holders);
+    if ((votes.denials[DENIAL_REFUTED] & votes.sound) != 0 && against == votes.holders) {
+        out->disputed = true;
+    }
     blame_deniers(evidence, version, &votes, out);
     return FATE_KEPT;
 }

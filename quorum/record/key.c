@@ -145,9 +145,14 @@ enum err key_decode(struct bytes key, struct key_parts *out)
     bool string_with_subkey = parts.tag == KEY_TAG_STRING && parts.subkey.size > 0;
     bool range_tombstone = key_is_range_tombstone(key) && parts.slot < SLOTS_COUNT &&
                            parts.hash == 0 && parts.database <= KEY_DATABASE_ALL;
-    bool in_its_slot = parts.database == KEY_DATABASE_PAGES     ? key_is_page(key)
-                       : parts.database == KEY_DATABASE_CURSORS ? parts.slot < SLOTS_COUNT
-                                                                : parts.slot == slot_of(parts.user);
+    bool in_its_slot;
+    if (parts.database == KEY_DATABASE_PAGES) {
+        in_its_slot = key_is_page(key);
+    } else if (parts.database == KEY_DATABASE_CURSORS) {
+        in_its_slot = parts.slot < SLOTS_COUNT;
+    } else {
+        in_its_slot = parts.slot == slot_of(parts.user);
+    }
     bool placed =
         in_its_slot && parts.hash == key_hash(parts.user) && parts.tag != KEY_TAG_RANGE_TOMBSTONE;
     bool job = key_is_job(key) && parts.slot < SLOTS_COUNT;

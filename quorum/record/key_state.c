@@ -26,7 +26,9 @@ struct key_state key_state_of(const struct object *object)
         if (version->kind > VERSION_VALUE || version_is_sibling(version)) {
             return (struct key_state){.kind = KEY_STATE_MERGED, .digest = digest_of(object)};
         }
-        top = top == NULL || version_compare_rank(version, top) > 0 ? version : top;
+        if (top == NULL || version_compare_rank(version, top) > 0) {
+            top = version;
+        }
     }
     if (top == NULL) {
         return (struct key_state){.kind = KEY_STATE_ABSENT};

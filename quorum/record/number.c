@@ -132,8 +132,12 @@ static struct bytes number_sum(struct bytes a, struct bytes b, bool subtract, st
         return bytes_of(arena_printf(arena, "%lld", (long long)sum));
     }
     /* A peer or a record may hold invalid text, which counts as 0. */
-    x = decimal_parse(a, &x) ? x : (struct decimal){0};
-    y = decimal_parse(b, &y) ? y : (struct decimal){0};
+    if (!decimal_parse(a, &x)) {
+        x = (struct decimal){0};
+    }
+    if (!decimal_parse(b, &y)) {
+        y = (struct decimal){0};
+    }
     y.negative = y.negative != subtract;
     return decimals_add(x, y, arena);
 }

@@ -418,7 +418,9 @@ bool object_fill_payload(const struct object *object, const struct dotset *vecto
         }
     }
     version->payload_absent = !droppable;
-    version->payload_size = droppable ? 0 : version->payload_size;
+    if (droppable) {
+        version->payload_size = 0;
+    }
     return droppable;
 }
 

@@ -109,7 +109,10 @@ uint32_t tally_translate(uint32_t mask, const struct replica_list *before,
     uint32_t moved = 0;
 
     for (unsigned i = 0; i < before->count; i++) {
-        for (unsigned j = 0; j < now->count && (mask >> i & 1) != 0; j++) {
+        if ((mask >> i & 1) == 0) {
+            continue;
+        }
+        for (unsigned j = 0; j < now->count; j++) {
             moved |= (uint32_t)(before->members[i] == now->members[j]) << j;
         }
     }

@@ -46,12 +46,15 @@ static bool brings_unknown(const struct fence *fence, const struct message *mess
     for (uint32_t i = 0; i < versions_count; i++) {
         unknown = unknown || is_unknown(fence, vector, versions[i].dot);
     }
-    for (uint32_t i = 0; message->type == MESSAGE_WRITE && i < message->write.joined_count; i++) {
-        unknown = unknown || is_unknown(fence, vector, message->write.joined[i]);
+    if (message->type == MESSAGE_WRITE) {
+        for (uint32_t i = 0; i < message->write.joined_count; i++) {
+            unknown = unknown || is_unknown(fence, vector, message->write.joined[i]);
+        }
     }
-    for (uint32_t i = 0;
-         message->type == MESSAGE_PULL_RESPONSE && i < message->pull_response.logged_count; i++) {
-        unknown = unknown || is_unknown(fence, vector, message->pull_response.logged[i].dot);
+    if (message->type == MESSAGE_PULL_RESPONSE) {
+        for (uint32_t i = 0; i < message->pull_response.logged_count; i++) {
+            unknown = unknown || is_unknown(fence, vector, message->pull_response.logged[i].dot);
+        }
     }
     for (uint32_t i = 0; i < keys_count; i++) {
         for (uint32_t j = 0; j < keys[i].versions_count; j++) {

@@ -97,7 +97,9 @@ void listing_on_write(struct listing *listing, uint64_t position)
 
 void listing_on_flush(struct listing *listing)
 {
-    listing->changed = MUTANT(scan_ahead_ignores_flush) ? listing->changed : 0;
+    if (!MUTANT(scan_ahead_ignores_flush)) {
+        listing->changed = 0;
+    }
 }
 
 bool listing_covers(const struct listing *listing, uint64_t position)
@@ -144,7 +146,9 @@ static struct cut find_cut(struct listing *listing, const struct listing_request
         struct header header = header_at(listing, offset);
         if (offset == 0 || header.position > cut.position) {
             cut = (struct cut){MIN(header.position, limit), header.examined, offset, count};
-            enough = enough.count == 0 && count >= request->count_max ? cut : enough;
+            if (enough.count == 0 && count >= request->count_max) {
+                enough = cut;
+            }
         }
         if (header.position >= limit) {
             return cut;

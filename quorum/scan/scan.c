@@ -151,9 +151,11 @@ static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16
     if (part->slow_member == member) {
         return true;
     }
-    for (unsigned i = 0; i < part->refusers_count && part->refused == partition; i++) {
-        if (part->refusers[i] == member) {
-            return true;
+    if (part->refused == partition) {
+        for (unsigned i = 0; i < part->refusers_count; i++) {
+            if (part->refusers[i] == member) {
+                return true;
+            }
         }
     }
     return false;
@@ -804,7 +806,9 @@ static void page_merge(struct key_scans *scans, struct scan_request *request)
         const struct scan_page *page = &part->pages[i];
         ASSERT(page->received);
         request->position_end = MIN(request->position_end, page->position_end);
-        skipped = (part->joining >> i & 1) != 0 ? skipped : MIN(skipped, page->skipped);
+        if ((part->joining >> i & 1) == 0) {
+            skipped = MIN(skipped, page->skipped);
+        }
         if (page->last.size > 0 &&
             (request->last.size == 0 || bytes_compare(page->last, request->last) < 0)) {
             request->last = page->last;
@@ -883,9 +887,11 @@ static void page_refused(struct key_scans *scans, struct scan_part *part, uint16
     if (part->refusers_count < ARRAY_COUNT(part->refusers)) {
         part->refusers[part->refusers_count++] = from;
     }
-    part->refusal = response->scan_page.reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
-                    : response->scan_page.reason == REFUSE_BLOCKED  ? OUTCOME_BLOCKED
-                                                                    : part->refusal;
+    if (response->scan_page.reason == REFUSE_UNREADABLE) {
+        part->refusal = OUTCOME_UNREADABLE;
+    } else if (response->scan_page.reason == REFUSE_BLOCKED) {
+        part->refusal = OUTCOME_BLOCKED;
+    }
     page_restart(scans, part);
 }
 

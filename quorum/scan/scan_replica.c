@@ -244,7 +244,9 @@ static void list_record(struct key_scans *scans, struct local_scan *scan,
     }
     bool is_wanted = key.state != LISTED_ABSENT && !has_other_type;
     if ((is_wanted || !scan->omits_absent) && matches) {
-        key.state = is_wanted ? key.state : LISTED_ABSENT;
+        if (!is_wanted) {
+            key.state = LISTED_ABSENT;
+        }
         listing_add(&scan->listing, &key);
     } else if (key.state != LISTED_ABSENT) {
         listing_skip(&scan->listing);
@@ -457,7 +459,9 @@ static void on_read(void *context, uint64_t id, enum err err, const struct quoru
     } else if (is_fresh && is_outdated(scans, scan, entries, count)) {
         read_afresh(scans, scan, read_size(scans));
     } else {
-        end = collides ? scan->page.position + 1 : end;
+        if (collides) {
+            end = scan->page.position + 1;
+        }
         list_records(scans, scan, entries, end > scan->listing.end ? count : 0, end);
         if (is_fresh && !more && reads_on(scans, scan, count)) {
             scan->records_max -= (uint32_t)count;
@@ -536,7 +540,9 @@ static struct local_scan *find_kept(struct key_scans *scans, const struct messag
         if (listing_covers(&scan->listing, message->scan.position)) {
             return scan;
         }
-        outdated = scan->listing.served == message->scan.position ? scan : outdated;
+        if (scan->listing.served == message->scan.position) {
+            outdated = scan;
+        }
     }
     if (outdated != NULL) {
         scan_free(scans, outdated);
@@ -736,7 +742,9 @@ uint16_t key_scan_newest_partition(const struct key_scans *scans, uint64_t posit
 
     ASSERT(position < position_end);
     for (uint32_t p = newest + 1; p <= last; p++) {
-        newest = env->replicas[p].epoch > env->replicas[newest].epoch ? p : newest;
+        if (env->replicas[p].epoch > env->replicas[newest].epoch) {
+            newest = p;
+        }
     }
     return (uint16_t)newest;
 }

@@ -437,9 +437,13 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
         program->outcome = store_token(executor, job);
     }
     if (program->outcome != OUTCOME_DONE) {
-        program->partition = program->outcome == OUTCOME_DISK_FULL ? executor->full_partition
-                             : program->outcome == OUTCOME_BLOCKED ? executor->blocking_partition
-                                                                   : failed_partition(executor);
+        if (program->outcome == OUTCOME_DISK_FULL) {
+            program->partition = executor->full_partition;
+        } else if (program->outcome == OUTCOME_BLOCKED) {
+            program->partition = executor->blocking_partition;
+        } else {
+            program->partition = failed_partition(executor);
+        }
         txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
         drop_output(job, program->output_start);
     }
@@ -606,10 +610,15 @@ static uint64_t chain_publications(struct txn_executor *executor)
         buf_clear(&job->follows);
         for (struct txn_program *program = job->programs;
              program < job->programs + job->programs_count; program++) {
-            bool publishes = program->outcome == OUTCOME_DONE && program->publication != 0;
-            program->previous = publishes ? last : 0;
-            executor->first_publisher = publishes && last == 0 ? job : executor->first_publisher;
-            last = publishes ? program->publication : last;
+            if (program->outcome != OUTCOME_DONE || program->publication == 0) {
+                program->previous = 0;
+                continue;
+            }
+            if (last == 0) {
+                executor->first_publisher = job;
+            }
+            program->previous = last;
+            last = program->publication;
         }
     }
     return last;
@@ -657,9 +666,13 @@ static void note_refusals(struct txn_executor *executor, const struct txn_commit
     LIST_FOR (item, executor->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
         const struct txn_refusal refusal = commits_id(job) ? *next++ : (struct txn_refusal){0};
-        job->refusal = refusal.has_receipt  ? TXN_JOB_COMMITTED
-                       : refusal.is_refused ? TXN_JOB_REFUSED
-                                            : TXN_JOB_NOT_REFUSED;
+        if (refusal.has_receipt) {
+            job->refusal = TXN_JOB_COMMITTED;
+        } else if (refusal.is_refused) {
+            job->refusal = TXN_JOB_REFUSED;
+        } else {
+            job->refusal = TXN_JOB_NOT_REFUSED;
+        }
         if (refusal.has_receipt) {
             txn_job_take_receipt(job, refusal.receipt);
         }

@@ -131,7 +131,9 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     job->read_only = job->read_only || job->programs_count == 0;
     for (uint32_t i = 0; i < request->keys_count; i++) {
         struct txn_key *key = find_key(job, known_count, request->keys[i]);
-        key = key != NULL ? key : declare_key(job, request->keys[i]);
+        if (key == NULL) {
+            key = declare_key(job, request->keys[i]);
+        }
         key->is_plain = key->is_plain || !request->has_script;
     }
     if (request->token.id.size > 0) {
@@ -139,12 +141,17 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     }
     job->read_only = job->read_only && request->read_only && request->token.id.size == 0;
     job->has_script = job->has_script || request->has_script;
-    job->route = request->local ? TXN_ROUTE_HERE : job->route;
+    if (request->local) {
+        job->route = TXN_ROUTE_HERE;
+    }
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
     job->programs[job->programs_count - 1].has_script = request->has_script;
-    for (uint32_t i = 0; request->splices != NULL && i < request->splices->count; i++) {
+    if (request->splices == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < request->splices->count; i++) {
         splices_add(&job->programs[job->programs_count - 1].splices, request->splices->items[i]);
         job->size += request->splices->items[i].bytes.size;
     }
@@ -174,14 +181,18 @@ struct txn_job *txn_job_split(struct txn_job *job)
                                             .local = true,
                                             .reports_batch = program->reports_batch};
         if (!program->has_script) {
-            rest = rest != NULL ? rest : txn_job_new();
+            if (rest == NULL) {
+                rest = txn_job_new();
+            }
             txn_job_append(rest, &request, program->waiter);
             program->has_moved = true;
         }
     }
-    for (uint32_t i = 0; rest != NULL && i < job->keys_count; i++) {
-        if (job->keys[i].is_plain) {
-            (void)declare_key(rest, job->keys[i].key);
+    if (rest != NULL) {
+        for (uint32_t i = 0; i < job->keys_count; i++) {
+            if (job->keys[i].is_plain) {
+                (void)declare_key(rest, job->keys[i].key);
+            }
         }
     }
     return rest;

@@ -91,7 +91,9 @@ static void visit(struct search *search, uint32_t link, uint64_t first, uint64_t
 static void run_search(struct search *search, uint8_t database)
 {
     search->count = 0;
-    search->count_max = search->end - search->begin > 1 ? search->count_max : UINT32_MAX;
+    if (search->end - search->begin <= 1) {
+        search->count_max = UINT32_MAX;
+    }
     visit(search, search->overlay->roots[database], 0, POSITIONS_COUNT);
 }
 

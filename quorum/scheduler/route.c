@@ -31,7 +31,10 @@ void txn_routes_learn(struct txn_routes *routes, uint64_t hash, uint16_t member)
 
 void txn_routes_learn_job(struct txn_routes *routes, const struct txn_job *job, uint16_t member)
 {
-    for (uint32_t i = 0; !txn_job_is_bulk(job) && i < job->keys_count; i++) {
+    if (txn_job_is_bulk(job)) {
+        return;
+    }
+    for (uint32_t i = 0; i < job->keys_count; i++) {
         txn_routes_learn(routes, job->keys[i].hash, member);
     }
 }
@@ -39,7 +42,10 @@ void txn_routes_learn_job(struct txn_routes *routes, const struct txn_job *job, 
 void txn_routes_forget(struct txn_routes *routes, uint16_t member)
 {
     ASSERT(member != routes->env->options.self);
-    for (unsigned i = 0; routes->until_ns > routes->env->now.ns && i < ROUTE_SLOTS; i++) {
+    if (routes->until_ns <= routes->env->now.ns) {
+        return;
+    }
+    for (unsigned i = 0; i < ROUTE_SLOTS; i++) {
         if (routes->slots[i].member == member) {
             routes->slots[i].until_ns = 0;
         }

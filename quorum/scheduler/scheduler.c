@@ -169,7 +169,9 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     ASSERT(job->origin.member != QUORUM_MEMBER_NONE || !reply.declined);
     for (uint32_t i = 0; i < job->programs_count; i++) {
         struct txn_program *program = &job->programs[i];
-        program->outcome = txn_job_is_in_doubt(job) ? OUTCOME_UNCERTAIN : program->outcome;
+        if (txn_job_is_in_doubt(job)) {
+            program->outcome = OUTCOME_UNCERTAIN;
+        }
         if (program->partition >= scheduler->env->options.partitions_count) {
             program->partition = 0; /* It is from a peer. */
         }
@@ -189,11 +191,13 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     struct buf output =
         job->output; /* The job refers to the memory until the results are delivered. */
     struct refbuf *share = output.size >= REFBUF_SHARED_MIN ? refbuf_from_buf(&output) : NULL;
-    for (uint32_t i = 0; job->origin.member == QUORUM_MEMBER_NONE && i < job->programs_count; i++) {
-        struct txn_result result = txn_job_result(job, i);
-        result.share = share;
-        if (!job->programs[i].has_moved) {
-            deliver(scheduler->env, &job->programs[i].waiter, &result);
+    if (job->origin.member == QUORUM_MEMBER_NONE) {
+        for (uint32_t i = 0; i < job->programs_count; i++) {
+            struct txn_result result = txn_job_result(job, i);
+            result.share = share;
+            if (!job->programs[i].has_moved) {
+                deliver(scheduler->env, &job->programs[i].waiter, &result);
+            }
         }
     }
     tracer_leave(&scheduler->env->tracer, outer);

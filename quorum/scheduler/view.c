@@ -817,9 +817,11 @@ void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bo
         }
     }
     /* The reads that remain stay in the log, so that an earlier savepoint can still undo them. */
-    for (size_t i = savepoint.changes_count; keep_reads && i < view->changes_count; i++) {
-        if (!view->changes[i].is_write) {
-            view->changes[kept++] = view->changes[i];
+    if (keep_reads) {
+        for (size_t i = savepoint.changes_count; i < view->changes_count; i++) {
+            if (!view->changes[i].is_write) {
+                view->changes[kept++] = view->changes[i];
+            }
         }
     }
     view->changes_count = kept;

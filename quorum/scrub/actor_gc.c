@@ -71,7 +71,9 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
         bool identical = !health->corrupt &&
                          ((comparison->persistent_identical && comparison->compared_ns != 0) ||
                           env->replicas[p].count == 1 || MUTANT(actor_gc_with_orphans));
-        first_unverified = replica && !identical ? MIN(first_unverified, i) : first_unverified;
+        if (replica && !identical) {
+            first_unverified = MIN(first_unverified, i);
+        }
     }
     if (first_unverified < partitions_count) {
         uint32_t first = (actor_gc->next + first_unverified) % partitions_count;

@@ -352,9 +352,10 @@ void set_aside_init(struct set_aside *aside, struct vnode_layer *layer, struct d
 
 void set_aside_release(struct set_aside *aside)
 {
-    for (uint32_t p = 0; aside->partitions != NULL && p < aside->env->options.partitions_count;
-         p++) {
-        dotset_release(&aside->partitions[p].goal);
+    if (aside->partitions != NULL) {
+        for (uint32_t p = 0; p < aside->env->options.partitions_count; p++) {
+            dotset_release(&aside->partitions[p].goal);
+        }
     }
     mem_free(aside->partitions);
     mem_free(aside->has_copy);

@@ -74,17 +74,23 @@ enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot,
     }
     bool persistent_only = least == COMPARABLE_PERSISTENT || may_be_expiring(verdicts, slot, last);
     uint32_t differing_mask = differing_from(verdicts, verdicts->largest, slot, persistent_only);
-    for (unsigned i = 0; differing_mask != 0 && i < verdicts->count; i++) {
-        uint32_t others = differing_from(verdicts, i, slot, persistent_only);
-        if ((unsigned)__builtin_popcount(others) * 2 < verdicts->count) {
-            verdicts->outvoted |= others;
+    if (differing_mask != 0) {
+        for (unsigned i = 0; i < verdicts->count; i++) {
+            uint32_t others = differing_from(verdicts, i, slot, persistent_only);
+            if ((unsigned)__builtin_popcount(others) * 2 < verdicts->count) {
+                verdicts->outvoted |= others;
+            }
         }
     }
     ASSERT((differing_mask >> verdicts->largest & 1) == 0);
     verdicts->differing_mask |= differing_mask;
-    return differing_mask != 0 ? VERDICT_DIFFERS
-           : persistent_only   ? VERDICT_PERSISTENT_SAME
-                               : VERDICT_SAME;
+    if (differing_mask != 0) {
+        return VERDICT_DIFFERS;
+    }
+    if (persistent_only) {
+        return VERDICT_PERSISTENT_SAME;
+    }
+    return VERDICT_SAME;
 }
 
 bool verdicts_has_no_majority(const struct verdicts *verdicts)

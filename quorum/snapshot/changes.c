@@ -138,8 +138,10 @@ static void make_prefixes(struct snapshot_changes *changes)
     }
     changes->found.size = kept * sizeof(*keys);
     for (uint8_t database = 0; database < QUORUM_DATABASES; database++) {
-        for (uint16_t slot = first_slot(changes, 0);
-             is_replaced(changes, database) && slot < first_slot(changes, 1); slot++) {
+        if (!is_replaced(changes, database)) {
+            continue;
+        }
+        for (uint16_t slot = first_slot(changes, 0); slot < first_slot(changes, 1); slot++) {
             const struct bytes prefix = key_at_database(&changes->keys, slot, database);
             ASSERT(prefix.size == DATABASE_PREFIX_SIZE);
             buf_put(&changes->found, &prefix, sizeof(prefix));

@@ -249,7 +249,9 @@ static struct bytes take_least(struct snapshot_fetch *fetch)
 
     for (unsigned i = 0; i < count; i++) {
         const struct snapshot_record *next = peek(fetch, i);
-        least = next != NULL && bytes_compare(next->key, least) < 0 ? next->key : least;
+        if (next != NULL && bytes_compare(next->key, least) < 0) {
+            least = next->key;
+        }
     }
     if (bytes_equal(least, fetch->end)) {
         return (struct bytes){NULL, 0};

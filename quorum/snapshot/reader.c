@@ -206,7 +206,9 @@ static void select_prefixes(struct part *part, struct snapshot_fetch_options *op
         prefix_list_put(&list, changes->prefixes[index]);
     }
     options->selection.prefixes = arena_copy_bytes(&part->arena, buf_bytes(&list));
-    options->end = index < changes->prefixes_count ? changes->prefixes[index] : options->end;
+    if (index < changes->prefixes_count) {
+        options->end = changes->prefixes[index];
+    }
     buf_release(&list);
 }
 
@@ -547,7 +549,9 @@ static bool find_ahead(const struct read_ahead *ahead, struct bytes key, struct 
         return false;
     }
     const struct object *found = map_get(&ahead->pages, number);
-    *object = found != NULL ? *found : *object;
+    if (found != NULL) {
+        *object = *found;
+    }
     return true;
 }
 

@@ -232,9 +232,13 @@ static struct response response_of(const struct decoded *copy, const struct dot 
     uint8_t *statuses = arena_alloc(arena, asked_count);
 
     for (uint32_t i = 0; i < asked_count; i++) {
-        statuses[i] = object_find(&copy->object, asked[i]) != NULL                   ? DOT_HELD
-                      : object_covers(&copy->object, &copy->state->vector, asked[i]) ? DOT_OBSOLETE
-                                                                                     : DOT_UNKNOWN;
+        if (object_find(&copy->object, asked[i]) != NULL) {
+            statuses[i] = DOT_HELD;
+        } else if (object_covers(&copy->object, &copy->state->vector, asked[i])) {
+            statuses[i] = DOT_OBSOLETE;
+        } else {
+            statuses[i] = DOT_UNKNOWN;
+        }
     }
     return (struct response){.answered = true,
                              .has_unapplied =
@@ -321,7 +325,9 @@ enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *source
             copy->is_failed = true;
             continue;
         }
-        first = count == 0 ? copy->record : first;
+        if (count == 0) {
+            first = copy->record;
+        }
         are_equal = !apply_locked(copy, &object, arena) && (count == 0 || is_repeated);
         decoded[count++] = (struct decoded){object, snapshot_sources_state(sources, copies, i)};
     }

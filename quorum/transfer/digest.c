@@ -97,14 +97,18 @@ static struct slot_difference compare_slots(const struct vnode_layer *layer,
     uint32_t at = 0;
 
     for (uint32_t slot = all.first; slot < all.end; slot++) {
-        bool listed = at < list->slots_count && list->slots[at].slot == slot;
-        uint64_t digest = listed ? list->slots[at].digest : DIGEST_EMPTY;
-        uint64_t cost = listed ? list->slots[at].cost : 0;
-        at += listed;
+        uint64_t digest = DIGEST_EMPTY, cost = 0;
+        if (at < list->slots_count && list->slots[at].slot == slot) {
+            digest = list->slots[at].digest;
+            cost = list->slots[at].cost;
+            at++;
+        }
         if (usable && digest != DIGEST_UNKNOWN &&
             digest == summary_slot_digest(&layer->summary, slot)) {
             gap += is_exact ? gap_max + 1 : cost;
-            difference.end = gap > gap_max ? MIN(difference.end, gap_begin) : difference.end;
+            if (gap > gap_max) {
+                difference.end = MIN(difference.end, gap_begin);
+            }
             continue;
         }
         if (difference.first == all.end) {

@@ -185,8 +185,11 @@ static void mark_changed(struct chunk_merge *merge, struct bytes key)
             merge->entries[middle].changed = !MUTANT(transfer_overwrites_live_write);
             return;
         }
-        low = order < 0 ? middle + 1 : low;
-        high = order < 0 ? high : middle;
+        if (order < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
     }
 }
 
@@ -226,8 +229,11 @@ static struct message_key find_in_chunk(const struct message_chunk *chunk, struc
         if (order == 0) {
             return chunk->keys[middle];
         }
-        low = order < 0 ? middle + 1 : low;
-        high = order < 0 ? high : middle;
+        if (order < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
     }
     return (struct message_key){.key = key};
 }
@@ -626,7 +632,10 @@ static void chunk_applied(struct receiver *receiver)
     ASSERT(merge->at == merge->entries_count + merge->written_count);
     for (uint32_t i = 0; i < merge->entries_count; i++) {
         const struct message_key *theirs = merge->entries[i].theirs;
-        for (uint32_t j = 0; theirs != NULL && j < theirs->versions_count; j++) {
+        if (theirs == NULL) {
+            continue;
+        }
+        for (uint32_t j = 0; j < theirs->versions_count; j++) {
             cost += version_cost(&theirs->versions[j]);
         }
     }
@@ -773,9 +782,14 @@ static void merge_with_scan(struct receiver *receiver, const struct quorum_scann
     ASSERT(merge->entries_count == 0);
     merge->entries = ARENA_ARRAY(&merge->arena, struct merge_entry, chunk->keys_count + count);
     while (i < chunk->keys_count || j < count) {
-        int order = i == chunk->keys_count ? 1
-                    : j == count           ? -1
-                                           : bytes_compare(chunk->keys[i].key, own[j].key);
+        int order;
+        if (i == chunk->keys_count) {
+            order = 1;
+        } else if (j == count) {
+            order = -1;
+        } else {
+            order = bytes_compare(chunk->keys[i].key, own[j].key);
+        }
         struct merge_entry entry = {
             .key = order <= 0 ? chunk->keys[i].key : arena_copy_bytes(&merge->arena, own[j].key),
             .theirs = order <= 0 ? &chunk->keys[i] : NULL,

@@ -206,7 +206,12 @@ static bool check_scan(const struct transfers *transfers, const struct send_job 
         check_entries(transfers, check, entries, count, more ? unread : check->ahead_end);
         return false;
     }
-    uint32_t slot_end = end < count ? key_slot(entries[end].key) : more ? unread : job->slot_end;
+    uint32_t slot_end = job->slot_end;
+    if (end < count) {
+        slot_end = key_slot(entries[end].key);
+    } else if (more) {
+        slot_end = unread;
+    }
     check_entries(transfers, check, entries, end, slot_end);
     uint32_t last_slot = end > 0 ? key_slot(entries[end - 1].key) : check->slot;
     if (end > 0 && last_slot >= check->recount.checked_slot && check_has_passed(transfers, job)) {
@@ -821,7 +826,9 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     job->scan_id = env_next_id(transfers->env);
     job->scan_began_ns = env->now.ns;
     job->sequence = transfers->commit->sequence;
-    range.from = reads_ahead(job) ? buf_bytes(&job->check->recount.next_key) : range.from;
+    if (reads_ahead(job)) {
+        range.from = buf_bytes(&job->check->recount.next_key);
+    }
     transfer_limit_range(transfers->env, &range, job->units_max,
                          (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES));
     range.entries_max++; /* One more key shows whether the last slot ends. */

@@ -133,8 +133,11 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
     if (!entry->is_applied) {
         entry->news_ns = voter->env->now.ns;
     }
+    if (entry->outcome != TXN_COMMIT) {
+        return;
+    }
     for (struct reader in = reader_of(dots);
-         entry->outcome == TXN_COMMIT && reader_left(&in) > 0 && attempt_dot_decode(&in, &dot);) {
+         reader_left(&in) > 0 && attempt_dot_decode(&in, &dot);) {
         /* The dots and the parts both ascend. */
         while (link != &entry->parts &&
                (part_at(link)->written_count == 0 ||
@@ -329,12 +332,14 @@ static void remember_publication(struct txn_voter *voter, const struct entry *en
 {
     LIST_FOR (link, &entry->parts) {
         const struct entry_part *part = part_at(link);
-        for (uint32_t i = 0; part->vote == PART_YES && i < part->written_count; i++) {
-            const struct attempt_item *it = &part->items[i].it;
-            if (!key_is_job(it->key)) {
-                recent_map_set(&voter->publications,
-                               hash_seeded(it->key, voter->env->options.hash_seed),
-                               entry->decoded.publication);
+        if (part->vote == PART_YES) {
+            for (uint32_t i = 0; i < part->written_count; i++) {
+                const struct attempt_item *it = &part->items[i].it;
+                if (!key_is_job(it->key)) {
+                    recent_map_set(&voter->publications,
+                                   hash_seeded(it->key, voter->env->options.hash_seed),
+                                   entry->decoded.publication);
+                }
             }
         }
     }

@@ -150,9 +150,11 @@ static void transaction_free(struct transaction *txn)
 {
     struct arena arena = txn->arena;
 
-    for (uint32_t i = 0; txn->uploads != NULL && i < txn->accesses.count; i++) {
-        if (txn->uploads[i] != NULL) {
-            pending_remove(txn->protocol->env, &txn->uploads[i]->pending);
+    if (txn->uploads != NULL) {
+        for (uint32_t i = 0; i < txn->accesses.count; i++) {
+            if (txn->uploads[i] != NULL) {
+                pending_remove(txn->protocol->env, &txn->uploads[i]->pending);
+            }
         }
     }
     list_remove(&txn->link);
@@ -165,9 +167,11 @@ static void end(struct transaction *txn, enum outcome outcome)
 {
     ASSERT(outcome != OUTCOME_UNCERTAIN || txn->phase == DECIDING);
     enter(txn, ENDED);
-    for (uint32_t i = 0; txn->uploads != NULL && i < txn->accesses.count; i++) {
-        if (txn->uploads[i] != NULL) {
-            upload_end(txn->protocol->env, txn->uploads[i]);
+    if (txn->uploads != NULL) {
+        for (uint32_t i = 0; i < txn->accesses.count; i++) {
+            if (txn->uploads[i] != NULL) {
+                upload_end(txn->protocol->env, txn->uploads[i]);
+            }
         }
     }
     txn->decision = NULL;
@@ -191,9 +195,12 @@ static bool is_reason_of_minority(const struct transaction *txn)
  * replicas is left to the caller, which knows the request's timeout. */
 static enum outcome outcome_of_failure(const struct transaction *txn)
 {
-    enum outcome outcome = is_reason_of_minority(txn)    ? OUTCOME_NO_QUORUM
-                           : txn->reason != OUTCOME_DONE ? txn->reason
-                                                         : txn->failure;
+    enum outcome outcome = txn->failure;
+    if (is_reason_of_minority(txn)) {
+        outcome = OUTCOME_NO_QUORUM;
+    } else if (txn->reason != OUTCOME_DONE) {
+        outcome = txn->reason;
+    }
 
     if (outcome == OUTCOME_NO_QUORUM &&
         vnode_has_quorum(txn->protocol->vnodes, txn->result.partition)) {
@@ -831,11 +838,19 @@ static void note_refusal(struct transaction *txn, const struct message_refused_j
  * a voter's own trouble, because the next attempt may not need that voter. */
 static unsigned weight_of(enum outcome reason)
 {
-    return reason == OUTCOME_BLOCKED     ? 4
-           : reason == OUTCOME_CONFLICT  ? 3
-           : reason == OUTCOME_NO_QUORUM ? 1
-           : reason == OUTCOME_DONE      ? 0
-                                         : 2;
+    if (reason == OUTCOME_BLOCKED) {
+        return 4;
+    }
+    if (reason == OUTCOME_CONFLICT) {
+        return 3;
+    }
+    if (reason == OUTCOME_NO_QUORUM) {
+        return 1;
+    }
+    if (reason == OUTCOME_DONE) {
+        return 0;
+    }
+    return 2;
 }
 
 static void note_no(struct transaction *txn, const struct message_txn_vote *vote)
@@ -1071,7 +1086,9 @@ static void on_timeout(struct pending_request *pending)
         txn->overtime_ns < TXN_DECIDE_OVERTIME_MS * NS_PER_MS && env->now.ns < env->drain_ns;
 
     txn->has_timed_out = true;
-    txn->failure = txn->failure != OUTCOME_DONE ? txn->failure : OUTCOME_NO_QUORUM;
+    if (txn->failure == OUTCOME_DONE) {
+        txn->failure = OUTCOME_NO_QUORUM;
+    }
     txn->is_advancing = true;
     while (txn->phase != DECIDING && txn->phase != ENDED && step(txn)) {
     }

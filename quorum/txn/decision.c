@@ -335,11 +335,12 @@ static void choose_issuers(struct txn_decision *decision)
     decision->issuers = ARENA_ARRAY(&decision->arena, uint16_t, MIN(header->voters_count, left));
     for (unsigned i = 0; i < header->voters_count && left > 0; i++) {
         unsigned voter = (first + i) % header->voters_count, before = left;
-        for (unsigned j = 0; (decision->flags[voter] & MAY_ISSUE) != 0 && j < header->groups_count;
-             j++) {
-            if (!is_covered[j] && attempt_group_may_issue(&header->groups[j], voter)) {
-                is_covered[j] = true;
-                left--;
+        if ((decision->flags[voter] & MAY_ISSUE) != 0) {
+            for (unsigned j = 0; j < header->groups_count; j++) {
+                if (!is_covered[j] && attempt_group_may_issue(&header->groups[j], voter)) {
+                    is_covered[j] = true;
+                    left--;
+                }
             }
         }
         if (left < before) {
@@ -363,7 +364,9 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
     ASSERT(decision->phase == SPREADING);
     decision->is_sending = true;
     if (only == QUORUM_MEMBER_NONE && (own < 0 || (decision->flags[own] & HAS_ACKNOWLEDGED) == 0)) {
-        learn.request = own < 0 ? 0 : learn.request;
+        if (own < 0) {
+            learn.request = 0;
+        }
         learn.txn_learn.dots = txn_voter_learn_first(decisions->voter, &learn);
         learn.request = decision->pending.id;
     }
@@ -739,10 +742,11 @@ static void on_promise(struct txn_decision *decision, uint16_t from, int voter,
     }
     recovery->confirmed[from / 8] |= (uint8_t)(!promise->is_ahead << from % 8);
     if (voter >= 0) {
-        decision->flags[voter] |= !is_voter              ? IS_ABSENT
-                                  : !promise->is_granted ? 0
-                                  : promise->has_yes     ? HAS_PROMISED | HAS_YES
-                                                         : HAS_PROMISED;
+        if (!is_voter) {
+            decision->flags[voter] |= IS_ABSENT;
+        } else if (promise->is_granted) {
+            decision->flags[voter] |= promise->has_yes ? HAS_PROMISED | HAS_YES : HAS_PROMISED;
+        }
     }
     if (is_voter && promise->is_granted && promise->accepted != TXN_UNDECIDED &&
         (recovery->accepted == TXN_UNDECIDED ||

@@ -309,10 +309,14 @@ void entry_lock_item(struct entries *entries, struct entry_part *part, uint32_t 
     struct entry *entry = part->entry;
     struct lock *lock = it->writes ? &part->items[position].lock
                                    : &part->reads[position - part->written_count].lock;
-    enum lock_mode mode = entry->only_reads  ? LOCK_WATCH
-                          : it->writes       ? LOCK_WRITE
-                          : it->is_exclusive ? LOCK_EXPIRING
-                                             : LOCK_SHARED;
+    enum lock_mode mode = LOCK_SHARED;
+    if (entry->only_reads) {
+        mode = LOCK_WATCH;
+    } else if (it->writes) {
+        mode = LOCK_WRITE;
+    } else if (it->is_exclusive) {
+        mode = LOCK_EXPIRING;
+    }
 
     ASSERT(it->writes == (position < part->written_count));
     locks_take(&entries->layer->locks, &entry->holder, lock, it->key, mode, it->read_rank);
@@ -358,7 +362,9 @@ static bool recover_state(struct entries *entries, struct attempt_id id, struct 
         return false;
     }
     struct entry *entry = entry_find(entries, id);
-    entry = entry != NULL ? entry : entry_new(entries, &header, encoded);
+    if (entry == NULL) {
+        entry = entry_new(entries, &header, encoded);
+    }
     entry->has_yes = (flags & HAS_YES) != 0;
     /* A no is not logged, so the voter must assume that it has said one. */
     entry->has_no = true;

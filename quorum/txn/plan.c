@@ -228,9 +228,10 @@ enum stage { STAGE_GUARD, STAGE_DIRECT, STAGE_PAGE, STAGE_REST, STAGES };
 static enum stage stage_of(const struct txn_access *access)
 {
     if (access->role != TXN_ROLE_ORDINARY) {
-        return access->role == TXN_ROLE_GUARD && !MUTANT(page_upload_unguarded) ? STAGE_GUARD
-               : access->role == TXN_ROLE_GUARD                                 ? STAGE_REST
-                                                                                : STAGE_DIRECT;
+        if (access->role != TXN_ROLE_GUARD) {
+            return STAGE_DIRECT;
+        }
+        return MUTANT(page_upload_unguarded) ? STAGE_REST : STAGE_GUARD;
     }
     return key_is_page(access->read.key) ? STAGE_PAGE : STAGE_REST;
 }

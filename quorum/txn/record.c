@@ -28,8 +28,9 @@ static struct bytes sibling_dots(const struct object *object, struct arena *aren
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version_is_sibling(version)) {
-            dots = dots != NULL ? dots
-                                : arena_alloc(arena, object->versions_count * sizeof(struct dot));
+            if (dots == NULL) {
+                dots = arena_alloc(arena, object->versions_count * sizeof(struct dot));
+            }
             be64_set(dots + size, version->dot.actor);
             be64_set(dots + size + 8, version->dot.counter);
             size += sizeof(struct dot);

@@ -88,17 +88,19 @@ static enum outcome check_groups(const struct check *check)
     const struct attempt_header *header = &check->header;
     int self = attempt_voter_index(header, env->options.self);
 
-    for (unsigned i = 0; self >= 0 && i < header->groups_count; i++) {
-        const struct attempt_group *group = &header->groups[i];
-        uint64_t epoch = env->replicas[group->partition].epoch;
-        if (!attempt_group_has(group, (unsigned)self)) {
-            continue;
-        }
-        if (epoch < group->epoch && header->id.coordinator != env->options.self) {
-            report_newer_epoch(env, header->id.coordinator, group->partition, group->epoch);
-        }
-        if (!counts_in_group(check, group)) {
-            return OUTCOME_NO_QUORUM;
+    if (self >= 0) {
+        for (unsigned i = 0; i < header->groups_count; i++) {
+            const struct attempt_group *group = &header->groups[i];
+            uint64_t epoch = env->replicas[group->partition].epoch;
+            if (!attempt_group_has(group, (unsigned)self)) {
+                continue;
+            }
+            if (epoch < group->epoch && header->id.coordinator != env->options.self) {
+                report_newer_epoch(env, header->id.coordinator, group->partition, group->epoch);
+            }
+            if (!counts_in_group(check, group)) {
+                return OUTCOME_NO_QUORUM;
+            }
         }
     }
     return self >= 0 ? OUTCOME_DONE : OUTCOME_NO_QUORUM;
@@ -599,9 +601,13 @@ static enum outcome claim_memory(const struct txn_voter *voter, struct entry *en
     }
     enum budget_answer answer =
         budget_resize(&entry->claim, entry->claim.size + entry_part_size(part));
-    return answer == BUDGET_GRANTED ? OUTCOME_DONE
-           : answer == BUDGET_BUSY  ? OUTCOME_NO_MEMORY
-                                    : OUTCOME_MEMORY_LIMIT;
+    if (answer == BUDGET_GRANTED) {
+        return OUTCOME_DONE;
+    }
+    if (answer == BUDGET_BUSY) {
+        return OUTCOME_NO_MEMORY;
+    }
+    return OUTCOME_MEMORY_LIMIT;
 }
 
 /* Return false if a new version is ahead of the hybrid clock, which has seen the sender's. Only a

@@ -56,7 +56,10 @@ static void send_dots(struct txn_voter *voter, const struct attempt_header *head
     ASSERT(self < header->voters_count); /* entry_part_decode admits items only for a voter. */
     for (unsigned i = 0; i < header->groups_count; i++) {
         const struct attempt_group *group = &header->groups[i];
-        for (unsigned j = 0; j < ARRAY_COUNT(group->sets) && attempt_group_has(group, self); j++) {
+        if (!attempt_group_has(group, self)) {
+            continue;
+        }
+        for (unsigned j = 0; j < ARRAY_COUNT(group->sets); j++) {
             for (unsigned k = 0; k < group->sets[j].count; k++) {
                 shares[group->sets[j].voters[k]] = true;
             }
@@ -102,9 +105,11 @@ static void on_work(void *context, struct timer *timer)
 
     for (unsigned left = RUNS_PER_TURN; left > 0 && !list_empty(&voter->runnable); left--) {
         struct list *first = voter->runnable.next;
-        left = first == last ? 1 : left; /* What has been queued since waits for the next turn. */
         list_remove(first);
         run(voter, CONTAINER_OF(first, struct entry, runnable));
+        if (first == last) {
+            break; /* Entries that were queued meanwhile wait for the next turn. */
+        }
     }
     if (!list_empty(&voter->runnable)) {
         timer_set(voter->env->timers, timer, voter->env->now.ns + 1);
@@ -172,7 +177,9 @@ static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt
     if (response->abstains || (entry != NULL && entry->only_reads)) {
         return NULL;
     }
-    entry = entry != NULL ? entry : entry_new(&voter->entries, header, encoded);
+    if (entry == NULL) {
+        entry = entry_new(&voter->entries, header, encoded);
+    }
     /* A recovery takes a missing vote for a no, and may abort. A later yes could complete a
      * unanimous vote, on which the coordinator would commit. */
     if (!MUTANT(txn_inquiry_leaves_vote_open)) {
@@ -270,8 +277,9 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
     if (body->outcome != TXN_UNDECIDED && message->request != 0) {
         uint64_t *floor = &voter->entries.floors[id.coordinator];
         bool defers = group_commit_defer(commit, true);
-        *floor =
-            MUTANT(txn_done_id_forgotten) ? *floor : MAX(*floor, MIN(id.stamp, voter->env->hlc));
+        if (!MUTANT(txn_done_id_forgotten)) {
+            *floor = MAX(*floor, MIN(id.stamp, voter->env->hlc));
+        }
         voter_acknowledge(voter, from, message->request, group_commit_newest(commit));
         (void)group_commit_defer(commit, defers);
     }
@@ -522,7 +530,9 @@ static bool take_over_commit(struct txn_voter *voter, struct bytes encoded)
         return false;
     }
     struct entry *entry = entry_find(&voter->entries, header.id);
-    entry = entry != NULL ? entry : entry_new(&voter->entries, &header, encoded);
+    if (entry == NULL) {
+        entry = entry_new(&voter->entries, &header, encoded);
+    }
     if (entry->only_reads) {
         return false;
     }

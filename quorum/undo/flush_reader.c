@@ -274,10 +274,13 @@ static void add_records(struct flush_reader *reader, struct buf *copies)
 /* The result is 0 for two copies of one part. */
 static int compare_parts_of(const struct kept_flush *a, const struct kept_flush *b)
 {
-    return a->partition != b->partition ? compare_u64(a->partition, b->partition)
-           : a->range.timestamp != b->range.timestamp
-               ? compare_u64(b->range.timestamp, a->range.timestamp)
-               : compare_u64(a->range.label, b->range.label);
+    if (a->partition != b->partition) {
+        return compare_u64(a->partition, b->partition);
+    }
+    if (a->range.timestamp != b->range.timestamp) {
+        return compare_u64(b->range.timestamp, a->range.timestamp);
+    }
+    return compare_u64(a->range.label, b->range.label);
 }
 
 static int compare_copies(const void *first, const void *second)
@@ -446,7 +449,10 @@ static void list_flushes(struct flush_reader *reader)
     for (uint32_t p = 0; p < count; p++) {
         const struct flush_part *part = &reader->parts[p];
         struct listed_flush *flush = &reader->flushes[part->copies[0].flush];
-        flush->first_part = flush->parts_count++ == 0 ? p : flush->first_part;
+        if (flush->parts_count == 0) {
+            flush->first_part = p;
+        }
+        flush->parts_count++;
         flush->keys_count += undo_count_keys(part);
         flush->lacking_count += !undo_copies_suffice(part, undo_is_present);
         for (unsigned i = 0; i < part->count; i++) {
@@ -678,7 +684,9 @@ static void cursor_advance(struct flush_reader *reader, struct cursor *cursor)
         cursor->in.failed |= cursor->entry_key.size <= KEY_PREFIX_SIZE + KEPT_SUFFIX_SIZE;
     }
     cursor->copy->is_failed |= cursor->in.failed;
-    cursor->entry_key.size = cursor->copy->is_failed ? 0 : cursor->entry_key.size;
+    if (cursor->copy->is_failed) {
+        cursor->entry_key.size = 0;
+    }
 }
 
 /* Move the cursor past the entries of `key`, and join them in the object of its copy. */
@@ -713,9 +721,13 @@ static void cursor_take(struct flush_reader *reader, struct cursor *cursor, stru
 
 static enum flush_read verdict_of(const struct flush_part *part)
 {
-    return undo_is_certain(part)                         ? FLUSH_READ_DONE
-           : undo_copies_suffice(part, undo_is_readable) ? FLUSH_READ_OVERTAKEN
-                                                         : FLUSH_READ_LACKING;
+    if (undo_is_certain(part)) {
+        return FLUSH_READ_DONE;
+    }
+    if (undo_copies_suffice(part, undo_is_readable)) {
+        return FLUSH_READ_OVERTAKEN;
+    }
+    return FLUSH_READ_LACKING;
 }
 
 static enum flush_read visit_keys(struct flush_reader *reader, const struct flush_part *part,

@@ -361,7 +361,9 @@ static void begin_range(struct kept_flushes *kept)
     for (uint32_t p = 0; p < kept->env->options.partitions_count; p++) {
         LIST_FOR (link, &kept->partitions[p].flushes) {
             uint64_t number = entry_at(link)->flush.number;
-            next_kept = number > first ? MIN(next_kept, number) : next_kept;
+            if (number > first) {
+                next_kept = MIN(next_kept, number);
+            }
         }
     }
     kept->last_number = first;

@@ -33,7 +33,9 @@ unsigned undo_choose_victim(const uint64_t sizes[KEPT_PER_PARTITION_MAX])
     unsigned smallest = 0;
 
     for (unsigned i = 1; i < KEPT_PER_PARTITION_MAX - (KEPT_NEWEST - 1); i++) {
-        smallest = sizes[i] < sizes[smallest] ? i : smallest;
+        if (sizes[i] < sizes[smallest]) {
+            smallest = i;
+        }
     }
     return smallest;
 }
@@ -109,7 +111,9 @@ static struct tally tally_of(const struct flush_part *part,
     bool has_any = false;
 
     for (unsigned i = 1; i < part->count; i++) {
-        latest = part->copies[i].kept.epoch > latest->epoch ? &part->copies[i].kept : latest;
+        if (part->copies[i].kept.epoch > latest->epoch) {
+            latest = &part->copies[i].kept;
+        }
     }
     int absent_count = latest->replicas.count;
     for (const struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
@@ -199,7 +203,10 @@ struct object undo_merge(const struct flush_part *part, struct bytes key, struct
     struct object merged = {0};
 
     for (const struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
-        for (uint32_t i = 0; undo_is_readable(copy) && i < copy->object.versions_count; i++) {
+        if (!undo_is_readable(copy)) {
+            continue;
+        }
+        for (uint32_t i = 0; i < copy->object.versions_count; i++) {
             const struct version *version = &copy->object.versions[i];
             if (version_deletes(version) || !is_replaced(part, version->dot, arena)) {
                 (void)object_insert(&merged, &none, version, arena);

@@ -211,7 +211,9 @@ static void on_next_found(void *context, uint64_t id, enum err err,
     if (err == OK && count > 0 && !due_index_decode(entries[0].key, &entry)) {
         group_commit_put(reader->index->commit, QUORUM_FAMILY_DUE, entries[0].key, NULL);
     } else if (err == OK) {
-        reader->end = count > 0 ? entry.time : reader->end;
+        if (count > 0) {
+            reader->end = entry.time;
+        }
         advance(reader);
     }
     if (due_index_cursor(reader->index, reader->queue) == DUE_NEVER) {
@@ -292,7 +294,9 @@ void due_reader_start(struct due_reader *reader, uint16_t id, int64_t until, uin
     ASSERT(count_max > 0);
     reader->busy = true;
     reader->queue = id;
-    queue->active_ns = queue->active_ns == 0 ? reader->index->env->now.ns : queue->active_ns;
+    if (queue->active_ns == 0) {
+        queue->active_ns = reader->index->env->now.ns;
+    }
     scan(reader, MIN(until, DUE_TIME_MAX) + 1, count_max, (struct scan_waiter){on_scan, reader, 0});
 }
 

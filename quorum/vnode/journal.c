@@ -201,9 +201,13 @@ bool journal_decode(struct reader *in, struct journal_entry *out)
     out->slot = reader_be16(in);
     if (out->kind == JOURNAL_CONTENT) {
         out->content.all = (first & HAS_ALL) != 0 ? reader_be64(in) : 0;
-        out->content.lasting = (first & LASTING_IS_ALL) != 0 ? out->content.all
-                               : (first & HAS_LASTING) != 0  ? reader_be64(in)
-                                                             : 0;
+        if ((first & LASTING_IS_ALL) != 0) {
+            out->content.lasting = out->content.all;
+        } else if ((first & HAS_LASTING) != 0) {
+            out->content.lasting = reader_be64(in);
+        } else {
+            out->content.lasting = 0;
+        }
         out->content.tombstones = (first & HAS_TOMBSTONES) != 0 ? reader_be64(in) : 0;
         out->content.residual = (first & HAS_RESIDUAL) != 0 ? reader_be64(in) : 0;
         out->content.cost = get_signed(in, (first & HAS_COST) != 0);
@@ -297,7 +301,9 @@ enum err journal_recover(struct journal *journal, uint16_t index, struct bytes r
     if (record.size == 0 || index != journal->stored_count) {
         return ERR_MALFORMED;
     }
-    journal->generation = index == 0 ? record.data[0] : journal->generation;
+    if (index == 0) {
+        journal->generation = record.data[0];
+    }
     bool is_current = record.data[0] == journal->generation;
     if (is_current && index != journal->count) {
         return ERR_MALFORMED;

@@ -368,7 +368,9 @@ bool locks_wait_to_acknowledge(struct locks *locks, const struct message *write,
         return false;
     }
     const struct version *versions = message_versions(write, &count);
-    filter.modes = MUTANT(txn_write_passes_shared_lock) ? LOCKS_EXCLUSIVE : filter.modes;
+    if (MUTANT(txn_write_passes_shared_lock)) {
+        filter.modes = LOCKS_EXCLUSIVE;
+    }
     return rank_is_plain(rank_highest(versions, count)) && locks_wait(locks, &filter, waiter);
 }
 

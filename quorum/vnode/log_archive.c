@@ -410,8 +410,10 @@ uint64_t log_archive_count(const struct vnodes *vnodes, uint16_t index)
     const struct partition_archive *archive = vnodes->archive.partitions[index];
     uint64_t count = 0;
 
-    for (unsigned i = 0; archive != NULL && i < archive->runs_count; i++) {
-        count += archive->runs[i].entries;
+    if (archive != NULL) {
+        for (unsigned i = 0; i < archive->runs_count; i++) {
+            count += archive->runs[i].entries;
+        }
     }
     return count;
 }
@@ -478,17 +480,19 @@ static enum demand demand_for(const struct vnodes *vnodes, uint16_t index,
     const struct dotset *lost = &vnodes->archive.partitions[index]->lost, none = {0};
     enum demand demand = DEMAND_NONE;
 
-    for (int i = 0; i < list->count && list->self >= 0; i++) {
-        const struct dotset *report = vnode->report_valid[i] ? &vnode->reports[i] : &none;
-        if (i == list->self || !lacks_some(vnode, report, ranges) ||
-            (!vnode->report_valid[i] && MUTANT(archive_deleted_early))) {
-            continue;
+    if (list->self >= 0) {
+        for (int i = 0; i < list->count; i++) {
+            const struct dotset *report = vnode->report_valid[i] ? &vnode->reports[i] : &none;
+            if (i == list->self || !lacks_some(vnode, report, ranges) ||
+                (!vnode->report_valid[i] && MUTANT(archive_deleted_early))) {
+                continue;
+            }
+            if (!vnode->report_valid[i] || member_is_live(vnodes->env, list->members[i]) ||
+                !lacks_some(vnode, report, lost)) {
+                return DEMAND_NEEDED;
+            }
+            demand = DEMAND_FUTILE;
         }
-        if (!vnode->report_valid[i] || member_is_live(vnodes->env, list->members[i]) ||
-            !lacks_some(vnode, report, lost)) {
-            return DEMAND_NEEDED;
-        }
-        demand = DEMAND_FUTILE;
     }
     return demand;
 }

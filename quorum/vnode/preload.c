@@ -51,10 +51,10 @@ static void count_record(struct preload *preload, struct bytes key)
 {
     const struct cache_entry *entry = cache_find(&preload->store->cache, key);
 
-    preload->bytes += RECORD_OVERHEAD + key.size +
-                      (entry == NULL        ? 0
-                       : entry->has_payload ? entry->capacity
-                                            : entry->record_size);
+    preload->bytes += RECORD_OVERHEAD + key.size;
+    if (entry != NULL) {
+        preload->bytes += entry->has_payload ? entry->capacity : entry->record_size;
+    }
 }
 
 static bool wants_more(const struct preload *preload)
@@ -136,10 +136,12 @@ static size_t estimate_size(const struct message_key *keys, uint32_t count,
     for (uint32_t i = 0; i < count; i++) {
         size += RECORD_OVERHEAD + keys[i].key.size;
     }
-    for (uint32_t i = 0;
-         message->type == MESSAGE_PULL_RESPONSE && i < message->pull_response.logged_count; i++) {
-        const struct message_logged *logged = &message->pull_response.logged[i];
-        size += sizeof(*logged) + logged->key.size + logged->replaced_count * sizeof(struct dot);
+    if (message->type == MESSAGE_PULL_RESPONSE) {
+        for (uint32_t i = 0; i < message->pull_response.logged_count; i++) {
+            const struct message_logged *logged = &message->pull_response.logged[i];
+            size +=
+                sizeof(*logged) + logged->key.size + logged->replaced_count * sizeof(struct dot);
+        }
     }
     return size;
 }

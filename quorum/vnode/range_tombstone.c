@@ -112,10 +112,12 @@ bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint6
     bool covered = false;
 
     *arrived = 0;
-    for (uint32_t i = 0; i < vnode->range_tombstones_held && !key_is_range_tombstone(key); i++) {
-        if (applies(&vnode->range_tombstones[i], key)) {
-            covered = true;
-            *arrived = MAX(*arrived, vnode->range_tombstones[i].sequence);
+    if (!key_is_range_tombstone(key)) {
+        for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+            if (applies(&vnode->range_tombstones[i], key)) {
+                covered = true;
+                *arrived = MAX(*arrived, vnode->range_tombstones[i].sequence);
+            }
         }
     }
     return covered;

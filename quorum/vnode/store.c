@@ -318,7 +318,9 @@ static void decode_entry(struct store *store, struct cache_entry *entry, struct 
                            ? object_decode_verified(record, &store->env->step, object)
                            : object_decode_metadata(record, key, &store->env->step, object);
         ASSERT(err == OK); /* Otherwise the memory is faulty. */
-        entry->verified = entry->has_payload ? entry->verified : coarse_time(store);
+        if (!entry->has_payload) {
+            entry->verified = coarse_time(store);
+        }
     }
 }
 
@@ -494,7 +496,9 @@ static void write_payload(struct store *store, struct bytes key, const struct ob
     if (is != NULL && keeps_payload(store, key, was, is)) {
         const struct cache_entry *entry = find_entry(store, key);
         record->has_payload = entry != NULL && entry->has_payload;
-        record->payload = record->has_payload ? payload_of(entry, stored) : record->payload;
+        if (record->has_payload) {
+            record->payload = payload_of(entry, stored);
+        }
         return;
     }
     struct bytes payload_key = key_of_payload(&store->env->step, key);
@@ -654,9 +658,11 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
         store->large_bytes_read += record.size;
     }
     if (load->metadata.size > 0) {
-        err = err == OK              ? load_on_payload(store, load, record)
-              : err == ERR_NOT_FOUND ? ERR_CORRUPT
-                                     : err;
+        if (err == OK) {
+            err = load_on_payload(store, load, record);
+        } else if (err == ERR_NOT_FOUND) {
+            err = ERR_CORRUPT;
+        }
     } else if (err == ERR_NOT_FOUND || (err != OK && MUTANT(not_found_on_error))) {
         (void)put_entry(store, key, &(struct record){0}, 0);
         err = OK;

@@ -155,7 +155,9 @@ static size_t find_hash(const struct acl_user *user, const uint8_t hash[HASH_SIZ
     /* Every hash is compared in full, so the timing reveals nothing. */
     size_t found = user->passwords.size;
     for (; at < user->passwords.size; at += HASH_SIZE) {
-        found = hash_equal(user->passwords.data + at, hash, HASH_SIZE) ? at : found;
+        if (hash_equal(user->passwords.data + at, hash, HASH_SIZE)) {
+            found = at;
+        }
     }
     return found;
 }

@@ -228,7 +228,9 @@ static void schedule_turn(struct clients *clients)
     uint64_t at_ns =
         sessions_first(clients, SESSIONS_YIELDED) != NULL ? 0 : admission_next_ns(clients);
 
-    at_ns = at_ns <= clients->now.ns ? 0 : at_ns;
+    if (at_ns <= clients->now.ns) {
+        at_ns = 0;
+    }
     if (at_ns != timer_at_ns(&clients->turn)) {
         timer_set(clients->timers, &clients->turn, at_ns);
     }

@@ -52,7 +52,9 @@ static int64_t publish_effects(struct publisher *publisher, struct bytes effects
                                     effect.second);
         } else if (effect.kind == EFFECT_PUBLISH) {
             uint64_t receivers = publish_message(publisher, &effect);
-            reply = effect.number == 1 ? (int64_t)receivers : reply;
+            if (effect.number == 1) {
+                reply = (int64_t)receivers;
+            }
         }
     }
     return reply;

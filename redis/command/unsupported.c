@@ -36,7 +36,9 @@ static void reply_unsupported(struct invocation *in, const char *kind, struct by
     }
     const char *subject = "it is"; /* A test ensures that this default is never used. */
     for (size_t i = 0; i < ARRAY_COUNT(UNSUPPORTED); i++) {
-        subject = strstr(UNSUPPORTED[i].names, padded) != NULL ? UNSUPPORTED[i].subject : subject;
+        if (strstr(UNSUPPORTED[i].names, padded) != NULL) {
+            subject = UNSUPPORTED[i].subject;
+        }
     }
     reply_error_printf(
         &in->reply,

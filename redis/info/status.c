@@ -443,7 +443,9 @@ static struct row host_row(struct clients *clients, const struct cluster_view *v
     for (unsigned i = 0; i < count; i++) {
         const struct view_member *member = &view->members[members[i]];
         const char *own = format_member_state(member);
-        own = strcmp(own, "self") == 0 ? "live" : own;
+        if (strcmp(own, "self") == 0) {
+            own = "live";
+        }
         state = state == NULL || strcmp(state, own) == 0 ? own : "mixed";
         live += member->live;
         all_partitions += partitions[members[i]];

@@ -547,8 +547,12 @@ static struct publication_order order_of_next(struct publisher *publisher, bool 
 {
     struct publication_order order = publisher->order;
 
-    order.id = is_last ? order.id : 0;
-    order.follows_count = publisher->has_sent ? 0 : order.follows_count;
+    if (!is_last) {
+        order.id = 0;
+    }
+    if (publisher->has_sent) {
+        order.follows_count = 0;
+    }
     if (publisher->last_id != 0) {
         uint64_t *follows =
             ARENA_ARRAY(&publisher->clients->arena, uint64_t, order.follows_count + 1);

@@ -40,7 +40,9 @@ static uint64_t multiply(uint64_t a, uint64_t b)
 uint64_t crc64_append_zeros(uint64_t crc, uint64_t size)
 {
     for (uint64_t power = (uint64_t)1 << 55; size != 0; size >>= 1) {
-        crc = (size & 1) != 0 ? multiply(crc, power) : crc;
+        if ((size & 1) != 0) {
+            crc = multiply(crc, power);
+        }
         power = multiply(power, power);
     }
     return crc;

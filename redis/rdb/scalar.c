@@ -322,7 +322,9 @@ struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t gap_max)
     }
     size_t end = first;
     for (size_t at = first; at < bytes.size && at - end <= gap_max; at++) {
-        end = bytes.data[at] != 0 ? at + 1 : end;
+        if (bytes.data[at] != 0) {
+            end = at + 1;
+        }
     }
     return first == 0 ? (struct bytes){bytes.data, end}
                       : (struct bytes){bytes.data + first, end - first};

@@ -125,7 +125,10 @@ static void read_entry(struct decoder *decoder, struct rdb_packed *node, struct 
         master->deleted_count--;
     } else if (rdb_require(decoder->input, id_compare(entry.id, seen->last_id) > 0)) {
         master->live_count--;
-        seen->first_id = seen->length++ == 0 ? entry.id : seen->first_id;
+        if (seen->length == 0) {
+            seen->first_id = entry.id;
+        }
+        seen->length++;
         seen->last_id = entry.id;
         decoder->sink->entry(decoder->context, &entry);
     }

@@ -99,7 +99,9 @@ int slot_map_successor(const struct cluster_view *view, unsigned slot)
             if (!member->is_off_map) {
                 return (int)index;
             }
-            remote = remote < 0 ? (int)index : remote;
+            if (remote < 0) {
+                remote = (int)index;
+            }
         }
     }
     return remote;

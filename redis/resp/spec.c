@@ -242,7 +242,9 @@ static uint32_t find_destination(const struct command *command, const struct byt
         bool stores =
             bytes_match_option(argv[at], "STORE") ||
             (command->keys == KEYS_GEORADIUS && bytes_match_option(argv[at], "STOREDIST"));
-        found = stores ? at + 1 : found;
+        if (stores) {
+            found = at + 1;
+        }
         /* The options of SORT, such as GET, have no values in GEORADIUS. */
         at += command->keys == KEYS_GEORADIUS ? stores : option_values_count(argv[at]);
     }

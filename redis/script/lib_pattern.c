@@ -472,7 +472,9 @@ static int string_gsub(lua_State *lua)
 
     luaL_argcheck(lua, lua_isstring(lua, 3) || lua_istable(lua, 3) || lua_isfunction(lua, 3), 3,
                   "string/function/table expected");
-    count_max = anchored ? MIN(count_max, 1) : count_max;
+    if (anchored) {
+        count_max = MIN(count_max, 1);
+    }
     luaL_buffinit(lua, &out);
     for (; count < count_max && search(&matcher, pattern + anchored, from, anchored); count++) {
         add_range(&matcher, &out, copied, matcher.start);

@@ -138,7 +138,9 @@ static void extend_activity(struct clients *clients, struct account *account, ui
     account->active_until_ns = MIN(until_ns, now_ns + ACTIVE_MS_MAX * NS_PER_MS);
     const struct active_user user = {account->id, account->active_until_ns};
     if (user.until_ns >= accounts->last.until_ns) {
-        accounts->previous = accounts->last.id != user.id ? accounts->last : accounts->previous;
+        if (accounts->last.id != user.id) {
+            accounts->previous = accounts->last;
+        }
         accounts->last = user;
     } else if (user.until_ns > accounts->previous.until_ns) {
         accounts->previous = user;

@@ -223,7 +223,9 @@ void admission_on_request(struct session *session)
     }
     if (account_has_rivals(clients, session->account)) {
         uint64_t began_ns = clients->clock_ns;
-        user->busy_ns = user->polled_ns == clients->now.ns ? user->busy_ns : 0;
+        if (user->polled_ns != clients->now.ns) {
+            user->busy_ns = 0;
+        }
         user->polled_ns = clients->now.ns;
         user->busy_ns += PARSE_NS + clients_read_clock(clients) - began_ns;
     }

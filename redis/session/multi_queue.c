@@ -51,7 +51,9 @@ bool multi_queue_add(struct multi_queue *multi, const struct bytes *argv, uint32
     for (uint32_t i = 0; i < argc; i++) {
         size += sizeof(uint32_t) + argv[i].size;
     }
-    size = share != NULL ? argc * sizeof(*argv) : size;
+    if (share != NULL) {
+        size = argc * sizeof(*argv);
+    }
     size_t shared_size = multi->requests.size + (share != NULL ? share->buf.size : 0);
     if (commands->size + sizeof(uint32_t) + size + shared_size > commands->size_max) {
         return false;

@@ -298,12 +298,16 @@ void session_update_memory(struct session *session)
                     session->watches.keys.capacity +
                     (session->output.held != NULL ? session->output.held->size : 0);
 
-    size = session->closed ? 0 : size;
+    if (session->closed) {
+        size = 0;
+    }
     if (size != session->buffer_bytes) {
         budget_count_buffers(session->clients->io.budget, session->buffer_bytes, size);
         session->buffer_bytes = size;
         uint64_t upload = MIN(size, session->input.buf.capacity + session->calls.request_bytes);
-        upload = budget_is_large(upload) ? upload : 0;
+        if (!budget_is_large(upload)) {
+            upload = 0;
+        }
         session->clients->sessions->upload_bytes += upload - session->upload_bytes;
         session->upload_bytes = upload;
     }

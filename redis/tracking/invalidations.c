@@ -321,7 +321,9 @@ void invalidations_on_reply(struct tracking_client *client, const struct call *c
     list_init(&ready);
     LIST_FOR_SAFE (item, after, &client->held) {
         struct held *held = CONTAINER_OF(item, struct held, link);
-        held->call = held->call == call ? NULL : held->call;
+        if (held->call == call) {
+            held->call = NULL;
+        }
         if (held->call == NULL && !is_in_exec) {
             list_remove(item);
             list_push_back(&ready, item);

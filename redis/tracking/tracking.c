@@ -110,7 +110,9 @@ static void invalidate_key(struct clients *clients, struct cached_key *entry)
 {
     struct tracking *tracking = clients->tracking;
 
-    tracking->burst_count = tracking->burst_ns == clients->now.ns ? tracking->burst_count : 0;
+    if (tracking->burst_ns != clients->now.ns) {
+        tracking->burst_count = 0;
+    }
     tracking->burst_ns = clients->now.ns;
     tracking->burst_count += entry->readers_count;
     if (tracking->burst_count > BURST_COUNT_MAX) {

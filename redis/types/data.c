@@ -520,7 +520,9 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
 
     if (context->view == NULL && bytes_equal(name, call->argv[call->command->first])) {
         key.found = context->fetched != NULL;
-        key.value = key.found ? *context->fetched : key.value;
+        if (key.found) {
+            key.value = *context->fetched;
+        }
         load_value(call, &key, access);
         context->misses += !key.found;
         return key;

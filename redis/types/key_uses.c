@@ -88,9 +88,11 @@ struct key_access key_uses_foresee(struct data_call *call, struct bytes key,
         const struct key_use *use = (const struct key_use *)(const void *)context->uses->data + i;
         if (is_same_key(use, &wanted)) {
             access.used_ms = context->now_ms - (int64_t)use->idle_s * 1000;
-            access.frequency = use->kind == KEY_USE_RESTORE  ? use->frequency
-                               : use->kind == KEY_USE_FORGET ? KEY_FREQUENCY_NEW
-                                                             : access.frequency;
+            if (use->kind == KEY_USE_RESTORE) {
+                access.frequency = use->frequency;
+            } else if (use->kind == KEY_USE_FORGET) {
+                access.frequency = KEY_FREQUENCY_NEW;
+            }
         }
     }
     data_charge_bytes(call, count * sizeof(wanted));

@@ -379,7 +379,9 @@ static struct member_list scan_large(struct data_call *call, struct collection *
     if (end < first || end > total) {
         collection_fail_corrupt(collection);
     }
-    scan->cursor = end == total ? 0 : scan->cursor;
+    if (end == total) {
+        scan->cursor = 0;
+    }
     struct member_list list = {data_alloc_array(call, end - first, sizeof(struct element)), 0};
     struct member_iterator members = iterate_stored(call, collection, first, end - first);
     for (struct element member; member_next(&members, &member);) {

@@ -361,7 +361,9 @@ static void write_extents(struct string_value *string, struct extent data)
     string->size = MAX(string->size, extent_end(data));
     for (uint64_t at = data.offset, end; at < extent_end(data); at = end) {
         end = MIN(extent_end(data), next_boundary(at, extent_size));
-        end = end < string->size ? round_down(end, WINDOW_SIZE) : end;
+        if (end < string->size) {
+            end = round_down(end, WINDOW_SIZE);
+        }
         if (end > at && (at % WINDOW_SIZE == 0 || is_large_append)) {
             replace(string, extent_slice(data, at, end));
         } else {

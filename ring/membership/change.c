@@ -535,7 +535,10 @@ static void count_outgoing(const struct configuration *configuration, uint32_t *
             uint16_t member = partition->old.members[i];
             counts[member] += !configured_set_has(&partition->new, member);
         }
-        for (unsigned i = 0; i < partition->leaving_count && partition->old.count == 0; i++) {
+        if (partition->old.count != 0) {
+            continue;
+        }
+        for (unsigned i = 0; i < partition->leaving_count; i++) {
             counts[partition->leaving[i]]++;
         }
     }
@@ -626,8 +629,11 @@ static bool begin_moves(const struct configuration *now, struct configuration *n
     uint32_t starting = MIN(budget, count_startable(next, target, room));
     uint32_t fair = (change_moving(next) + starting) / count_senders(next, target);
     const uint32_t most[] = {fair, fair + 1, UINT32_MAX};
-    for (unsigned i = 0; i < ARRAY_COUNT(most) && !next->paused; i++) {
-        changed = begin_moves_limited(next, room, target, most[i], &budget, incoming) || changed;
+    if (!next->paused) {
+        for (unsigned i = 0; i < ARRAY_COUNT(most); i++) {
+            changed =
+                begin_moves_limited(next, room, target, most[i], &budget, incoming) || changed;
+        }
     }
     return changed;
 }
@@ -654,9 +660,11 @@ static bool apply_request(struct configuration *next, const struct change_reques
         change_request_blocker(next, request) != NULL || !change_request_apply(next, request)) {
         return false;
     }
-    for (uint32_t p = 0; p < next->partitions_count && request->kind == CHANGE_CANCEL; p++) {
-        if (next->partitions[p].old.count > 0) {
-            roll_back(&next->partitions[p], next->number);
+    if (request->kind == CHANGE_CANCEL) {
+        for (uint32_t p = 0; p < next->partitions_count; p++) {
+            if (next->partitions[p].old.count > 0) {
+                roll_back(&next->partitions[p], next->number);
+            }
         }
     }
     return true;
@@ -668,7 +676,9 @@ static bool adopt_feature_level(struct configuration *next, const struct change_
     bool adopts = next->feature_level < next->required_level &&
                   (facts->all_have_stored || MUTANT(feature_level_not_awaited));
 
-    next->feature_level = adopts ? next->required_level : next->feature_level;
+    if (adopts) {
+        next->feature_level = next->required_level;
+    }
     return adopts;
 }
 
@@ -774,7 +784,10 @@ void change_find_awaited(const struct configuration *configuration, bool *awaite
                                    ? must_catch_up(configuration, partition, member)
                                    : partition->leaving_count > 0;
         }
-        for (unsigned i = 0; i < partition->leaving_count && partition->old.count == 0; i++) {
+        if (partition->old.count != 0) {
+            continue;
+        }
+        for (unsigned i = 0; i < partition->leaving_count; i++) {
             awaited[partition->leaving[i]] = true;
         }
     }

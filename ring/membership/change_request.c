@@ -171,7 +171,9 @@ static const char *leave_error(const struct configuration *now,
         bool leaves = host_name_covers(name, now->members[i].ring.name);
         bool stores = configured_member_stores(&now->members[i]);
         is_known = is_known || leaves;
-        rack = stores && leaves ? now->members[i].ring.rack : rack;
+        if (stores && leaves) {
+            rack = now->members[i].ring.rack;
+        }
         leaving += stores && leaves;
         remaining += stores && !leaves;
         hosts += stores && !leaves && host_is_first(now->members[i].ring.name);
@@ -218,7 +220,9 @@ static bool spans_regions(const struct configuration *now)
 
     for (unsigned i = 0; i < now->members_count; i++) {
         if (configured_member_stores(&now->members[i])) {
-            first = first == NULL ? now->members[i].ring.rack : first;
+            if (first == NULL) {
+                first = now->members[i].ring.rack;
+            }
             if (!region_is_same(first, now->members[i].ring.rack)) {
                 return true;
             }
@@ -330,11 +334,13 @@ const char *change_request_blocker(const struct configuration *now,
         !same_replication(now, now->settled)) {
         return "a change of n, r or w is already in progress";
     }
-    for (unsigned i = 0; i < now->members_count && request->kind == CHANGE_WEIGHTS; i++) {
-        const struct configured_member *member = &now->members[i];
-        if (request->weights[i] > 0 && request->weights[i] != member->ring.weight &&
-            member->settled > 0 && member->settled != member->ring.weight) {
-            return "a change of this member's weight is already in progress";
+    if (request->kind == CHANGE_WEIGHTS) {
+        for (unsigned i = 0; i < now->members_count; i++) {
+            const struct configured_member *member = &now->members[i];
+            if (request->weights[i] > 0 && request->weights[i] != member->ring.weight &&
+                member->settled > 0 && member->settled != member->ring.weight) {
+                return "a change of this member's weight is already in progress";
+            }
         }
     }
     return NULL;
@@ -411,7 +417,9 @@ static bool apply_leave(struct configuration *next, const char *name, enum membe
 static void apply_weights(struct configuration *next, const uint16_t *weights)
 {
     for (unsigned i = 0; i < next->members_count; i++) {
-        next->members[i].ring.weight = weights[i] > 0 ? weights[i] : next->members[i].ring.weight;
+        if (weights[i] > 0) {
+            next->members[i].ring.weight = weights[i];
+        }
     }
 }
 
@@ -433,7 +441,9 @@ static void apply_cancel(struct configuration *next)
     for (unsigned i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
         member->status = baseline_status(member);
-        member->ring.weight = member->settled > 0 ? member->settled : member->ring.weight;
+        if (member->settled > 0) {
+            member->ring.weight = member->settled;
+        }
     }
 }
 
@@ -501,7 +511,10 @@ static bool lowers_a_region_to_one(const struct region_counts *now,
                                    const struct region_counts *then)
 {
     for (unsigned i = 0; i < then->count; i++) {
-        for (unsigned j = 0; j < now->count && then->items[i].n == 1; j++) {
+        if (then->items[i].n != 1) {
+            continue;
+        }
+        for (unsigned j = 0; j < now->count; j++) {
             if (now->items[j].n > 1 && strcmp(now->items[j].name, then->items[i].name) == 0) {
                 return true;
             }

@@ -96,7 +96,9 @@ int configuration_free_index(const struct configuration *configuration, const ch
     for (int i = 0; i < configuration->members_count; i++) {
         if (members[i].status == MEMBER_GONE) {
             former++;
-            oldest = oldest < 0 || members[i].admitted < members[oldest].admitted ? i : oldest;
+            if (oldest < 0 || members[i].admitted < members[oldest].admitted) {
+                oldest = i;
+            }
         }
     }
     bool may_grow = former < CONFIGURATION_FORMER_MAX &&
@@ -217,7 +219,9 @@ unsigned configuration_voters(const struct configuration *configuration,
         for (unsigned i = 0; i < regions.count && count < CONFIGURATION_VOTERS_MAX; i++) {
             if (round < sizes[i]) {
                 voters[count++] = candidates[i][round];
-                safe_count = 2 * (round + 1) < count ? count : safe_count;
+                if (2 * (round + 1) < count) {
+                    safe_count = count;
+                }
             }
         }
     }
@@ -249,8 +253,20 @@ void configuration_quorums(const struct configuration *configuration,
     bool shrunk = set->count < configuration->n;
     uint8_t majority = (uint8_t)(set->count / 2 + 1);
 
-    *r = set->r > 0 ? set->r : shrunk ? majority : configuration->r;
-    *w = set->w > 0 ? set->w : shrunk ? majority : configuration->w;
+    if (set->r > 0) {
+        *r = set->r;
+    } else if (shrunk) {
+        *r = majority;
+    } else {
+        *r = configuration->r;
+    }
+    if (set->w > 0) {
+        *w = set->w;
+    } else if (shrunk) {
+        *w = majority;
+    } else {
+        *w = configuration->w;
+    }
 }
 
 static void keep_quorums(const struct configuration *before, const struct configuration *after,
@@ -350,8 +366,10 @@ static void put_copysets(struct buf *out, const struct configuration *configurat
 {
     buf_put_u8(out, configuration->settled_uses_copysets);
     buf_put_varint(out, configuration->target_digest);
-    for (uint32_t p = 0; p < configuration->partitions_count && configuration->target_digest != 0;
-         p++) {
+    if (configuration->target_digest == 0) {
+        return;
+    }
+    for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_set *target = &configuration->partitions[p].target;
         const struct configured_set *set = &configuration->partitions[p].new;
         bool is_reached = target->count == set->count &&
@@ -530,17 +548,20 @@ static bool get_copysets(struct reader *in, struct configuration *head)
     head->uses_copysets = true;
     head->settled_uses_copysets = reader_u8(in) != 0;
     head->target_digest = reader_varint(in);
-    for (uint32_t p = 0; p < head->partitions_count && head->target_digest != 0; p++) {
-        struct configured_set *target = &head->partitions[p].target;
-        if (!get_members(in, head, target->members, CONFIGURATION_REPLICAS_MAX, &target->count)) {
-            return false;
-        }
-        if (target->count == 0) {
-            *target = head->partitions[p].new;
-            target->r = target->w = 0;
-        }
-        if (target->count != head->partitions[0].target.count) {
-            return false;
+    if (head->target_digest != 0) {
+        for (uint32_t p = 0; p < head->partitions_count; p++) {
+            struct configured_set *target = &head->partitions[p].target;
+            if (!get_members(in, head, target->members, CONFIGURATION_REPLICAS_MAX,
+                             &target->count)) {
+                return false;
+            }
+            if (target->count == 0) {
+                *target = head->partitions[p].new;
+                target->r = target->w = 0;
+            }
+            if (target->count != head->partitions[0].target.count) {
+                return false;
+            }
         }
     }
     return reader_done(in) && head->feature_level >= FEATURE_LEVEL_2_1;

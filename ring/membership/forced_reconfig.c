@@ -139,8 +139,11 @@ void forced_reconfig_build(const struct configuration *now, const bool *lost,
     for (uint16_t i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
         loss->lost += lost[i] && member->status != MEMBER_GONE;
-        member->status = lost[i] ? MEMBER_GONE : member->status;
-        member->epoch = lost[i] ? member->epoch : epochs[i];
+        if (lost[i]) {
+            member->status = MEMBER_GONE;
+        } else {
+            member->epoch = epochs[i];
+        }
         active += configured_member_stores(member);
     }
     for (uint16_t i = 0; i < next->members_count; i++) {

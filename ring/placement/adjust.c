@@ -186,7 +186,9 @@ static void find_pools(struct adjustment *all)
     }
     for (unsigned m = 0; m < plan->members_count; m++) {
         bool is_full = most[racks->of[m]] >= racks->limit * plan->partitions_count;
-        common = is_full ? common : MIN(common, (unsigned)racks->of[m]);
+        if (!is_full) {
+            common = MIN(common, (unsigned)racks->of[m]);
+        }
         all->pools[m] = (uint16_t)((is_full ? racks->of[m] : common) * all->lanes.count +
                                    all->lanes.of_member[m]);
         ASSERT(all->pools[m] < plan->members_count);
@@ -210,6 +212,15 @@ static int surplus_of(const struct adjustment *all, uint32_t partition, const in
     return sum;
 }
 
+static void vacate_partition(struct adjustment *all, uint32_t partition, int *needs)
+{
+    for (unsigned i = 0; i < all->plan->replicas_count; i++) {
+        uint16_t member = plan_replicas(all->plan, partition)[i];
+        needs[all->pools[member]]--;
+        copysets_move(&all->sets, partition, member, PLAN_VACANT);
+    }
+}
+
 /* Vacate whole partitions, those with the greatest surplus first. A surplus can only fall, so a
  * member whose key in the queue is still correct has the greatest. */
 static void vacate_surplus(struct adjustment *all)
@@ -229,13 +240,14 @@ static void vacate_surplus(struct adjustment *all)
         int most = 0;
         for (unsigned i = 0; i < sets->count; i++) {
             int surplus = surplus_of(all, sets->items[i], needs);
-            best = surplus > most ? sets->items[i] : best;
-            most = MAX(most, surplus);
+            if (surplus > most) {
+                best = sets->items[i];
+                most = surplus;
+            }
         }
         uint64_t key = (uint64_t)(INT32_MAX - most);
-        for (unsigned i = 0; i < plan->replicas_count && item->key == key; i++) {
-            needs[all->pools[plan_replicas(plan, best)[i]]]--;
-            copysets_move(&all->sets, best, plan_replicas(plan, best)[i], PLAN_VACANT);
+        if (item->key == key) {
+            vacate_partition(all, best, needs);
         }
         if (most > 0) {
             heap_insert(&all->queue, item, key);
@@ -291,8 +303,10 @@ static uint16_t choose_replica(struct adjustment *all, uint32_t partition)
 
     for (unsigned i = 0; i < all->plan->replicas_count; i++) {
         uint16_t other = plan_replicas(all->plan, partition)[i];
-        for (unsigned k = 0; other != PLAN_VACANT && k < all->sets.partners[other].count; k++) {
-            best = cheaper_fill(all, partition, all->sets.partners[other].items[k], best);
+        if (other != PLAN_VACANT) {
+            for (unsigned k = 0; k < all->sets.partners[other].count; k++) {
+                best = cheaper_fill(all, partition, all->sets.partners[other].items[k], best);
+            }
         }
         if (best.cost <= COST_MOVE + COST_COPY + COST_COPY / 2) {
             return best.to; /* That is the price of a partner that has room. */
@@ -426,7 +440,10 @@ static void examine_giver(struct adjustment *all, uint16_t member)
         bool is_tried[RING_MEMBERS_MAX] = {false};
         for (unsigned i = 0; i < all->plan->replicas_count; i++) {
             uint16_t other = plan_replicas(all->plan, partition)[i];
-            for (unsigned k = 0; other != member && k < all->sets.partners[other].count; k++) {
+            if (other == member) {
+                continue;
+            }
+            for (unsigned k = 0; k < all->sets.partners[other].count; k++) {
                 uint16_t next = all->sets.partners[other].items[k];
                 if (!is_tried[next]) {
                     relax(all, member, next, partition);
@@ -445,7 +462,10 @@ static void examine_taker(struct adjustment *all, uint16_t member)
         for (unsigned s = 0; s < all->sets.of[partner].count; s++) {
             uint32_t partition = all->sets.of[partner].items[s];
             bool is_open = !plan_holds(all->plan, partition, member);
-            for (unsigned i = 0; is_open && i < all->plan->replicas_count; i++) {
+            if (!is_open) {
+                continue;
+            }
+            for (unsigned i = 0; i < all->plan->replicas_count; i++) {
                 relax(all, member, plan_replicas(all->plan, partition)[i], partition);
             }
         }
@@ -569,8 +589,10 @@ static void balance(struct adjustment *all)
         uint16_t worst = 0;
         for (uint16_t m = 0; m < all->plan->members_count; m++) {
             int error = is_stuck[m] ? 0 : MAX(want(all->plan, m, 1), want(all->plan, m, -1));
-            worst = error > most ? m : worst;
-            most = MAX(most, error);
+            if (error > most) {
+                worst = m;
+                most = error;
+            }
         }
         if (most == 1) {
             return;

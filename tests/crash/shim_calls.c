@@ -59,7 +59,9 @@ static ssize_t write_at(const char *call, int fd, const void *data, size_t size,
     shim_enter();
     ssize_t result = -1;
     enum shim_verdict verdict = shim_judge(SHIM_CLASS_WRITE, call, fd, NULL);
-    size = verdict == SHIM_HALVE ? size / 2 : size;
+    if (verdict == SHIM_HALVE) {
+        size = size / 2;
+    }
     if (verdict == SHIM_HALVE && size == 0) {
         errno = ENOSPC; /* A single byte cannot be written partially. */
     } else if (verdict != SHIM_FAIL) {

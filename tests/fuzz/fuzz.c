@@ -71,7 +71,9 @@ bool pieces_next(struct pieces *pieces, struct bytes *piece)
         /* Parsers often fail at line ends, so split before, inside or after the next one. */
         const uint8_t *end = memchr(left->data, '\r', left->size);
         size_t line = end == NULL ? size : (size_t)(end - left->data);
-        size = left->size > 4000 ? size : line + prng_below(&pieces->prng, 3);
+        if (left->size <= 4000) {
+            size = line + prng_below(&pieces->prng, 3);
+        }
     }
     size = MIN(MAX(size, (size_t)1), left->size);
     *piece = (struct bytes){left->data, size};

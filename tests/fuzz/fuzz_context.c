@@ -199,7 +199,9 @@ static uint32_t dots_of(struct bytes input, struct seen_dot *dots)
         if (actor_step > UINT64_MAX - dot.actor) {
             break;
         }
-        dot.counter = actor_step > 0 ? 0 : dot.counter;
+        if (actor_step > 0) {
+            dot.counter = 0;
+        }
         dot.actor += actor_step;
         uint64_t counter_step = (step & 0x20) == 0 ? 1 + (step & 0x0fU) : UINT64_MAX / 3;
         if (counter_step > DOT_COUNTER_MAX - dot.counter) {

@@ -47,7 +47,9 @@ static struct bytes check_elements(const struct version *shown, struct bytes nam
     ASSERT(value_is_elements(shown->type, shown->payload));
     while (elements_next(&in, &item)) {
         ASSERT(shown->type != VALUE_ZSET || !isnan(elements_score(item.value)));
-        value = bytes_equal(item.name, name) ? item.value : value;
+        if (bytes_equal(item.name, name)) {
+            value = item.value;
+        }
     }
     ASSERT(reader_done(&in));
     return value;

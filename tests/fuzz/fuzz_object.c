@@ -60,7 +60,9 @@ uint16_t fuzz_put_keys(uint8_t *data, size_t size)
             struct bytes good =
                 key_encode(&arena, 0, (struct bytes){key + KEY_PREFIX_SIZE + 1, user});
             memcpy(key, good.data, KEY_PREFIX_SIZE);
-            slot = found ? slot : key_slot(good);
+            if (!found) {
+                slot = key_slot(good);
+            }
             found = true;
             arena_release(&arena);
         }

@@ -395,8 +395,12 @@ static bool try_variant(struct sim *sim, enum excuse excuse, const struct inject
     subject.nodes = 1U << NODE;
     if (variant == ELSEWHERE) {
         subject.key += 2;
-        subject.partitions = scope == SCOPE_PARTITION ? ~subject.partitions : subject.partitions;
-        subject.nodes = scope == SCOPE_NODE ? ~subject.nodes : subject.nodes;
+        if (scope == SCOPE_PARTITION) {
+            subject.partitions = ~subject.partitions;
+        }
+        if (scope == SCOPE_NODE) {
+            subject.nodes = ~subject.nodes;
+        }
     }
     /* A history has its own times, so even a cause that precedes the check can be too late. */
     uint64_t later_ns = injection->check == CHECK_LINEARIZABLE ? sim->now_ns : UINT64_MAX;

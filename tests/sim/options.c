@@ -96,7 +96,9 @@ static bool shape_fits(struct shape *shape)
         (void)fprintf(stderr, "--nodes requires --shape n,r,w\n");
         return false;
     }
-    shape->nodes = shape->nodes == 0 ? shape->n : shape->nodes;
+    if (shape->nodes == 0) {
+        shape->nodes = shape->n;
+    }
     if (shape->r + shape->w <= MIN(shape->n, shape->nodes) || shape->r > shape->nodes ||
         shape->w > shape->nodes) {
         (void)fprintf(stderr,

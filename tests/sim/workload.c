@@ -127,7 +127,9 @@ static bool are_in_step(const struct sim *sim, struct bytes stored)
         uint16_t partition = (uint16_t)invariants_partition(sim, stored);
         bool whole = quorum != NULL && quorum_transfer_reason(quorum, partition) == TRANSFER_NONE;
         const struct dotset *clock = whole ? quorum_dotset(quorum, partition) : NULL;
-        first = first == NULL ? clock : first;
+        if (first == NULL) {
+            first = clock;
+        }
         same = clock != NULL && dotset_equal(clock, first);
     }
     return same;

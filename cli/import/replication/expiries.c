@@ -215,7 +215,9 @@ static void record_restore(struct expiries *expiries, const struct replicated *w
     struct bytes form = BYTES_LITERAL("px");
 
     for (uint32_t i = 4; i < write->argc; i++) {
-        form = bytes_equal_nocase(write->argv[i], "ABSTTL") ? BYTES_LITERAL("pxat") : form;
+        if (bytes_equal_nocase(write->argv[i], "ABSTTL")) {
+            form = BYTES_LITERAL("pxat");
+        }
     }
     bool has_ttl = !bytes_equal(write->argv[2], BYTES_LITERAL("0"));
     expiries_set(expiries, key, has_ttl ? expiry_of(form, write->argv[2], now_ms) : 0);

@@ -148,7 +148,9 @@ static int64_t destination_database(const struct replicated *write)
     int64_t database;
 
     for (uint32_t i = 3; strcmp(write->command->name, "copy") == 0 && i + 1 < write->argc; i++) {
-        index = bytes_equal_nocase(write->argv[i], "DB") ? i + 1 : index;
+        if (bytes_equal_nocase(write->argv[i], "DB")) {
+            index = i + 1;
+        }
     }
     return index != 0 && bytes_to_i64(write->argv[index], &database) ? database : -1;
 }

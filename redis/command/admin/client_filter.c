@@ -206,7 +206,9 @@ static struct bytes host_of(const char *address)
     const char *colon = strrchr(address, ':');
     struct bytes host = bytes_of(address);
 
-    host.size = colon == NULL ? host.size : (size_t)(colon - address);
+    if (colon != NULL) {
+        host.size = (size_t)(colon - address);
+    }
     return host.size >= 2 && address[0] == '[' ? (struct bytes){host.data + 1, host.size - 2}
                                                : host;
 }

@@ -31,7 +31,9 @@ static const struct command *subcommands_of(const struct command_table *commands
     *count = 0;
     for (unsigned i = 0; i < (is_debug ? DEBUG_SUBCOMMANDS_COUNT : commands->count); i++) {
         if (strncmp(table[i].name, name, size) == 0 && table[i].name[size] == '|') {
-            first = first != NULL ? first : &table[i];
+            if (first == NULL) {
+                first = &table[i];
+            }
             ASSERT(&table[i] == first + *count);
             (*count)++;
         }

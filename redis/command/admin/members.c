@@ -39,7 +39,9 @@ static void reply_problem(struct clients *clients, struct reply *reply,
 
     if (request->replication.regions.count > 0) {
         const char *region = change_request_short_region(agreed, &request->replication.regions);
-        name = region != NULL ? region : name;
+        if (region != NULL) {
+            name = region;
+        }
     }
     bool is_risk = request->kind != CHANGE_NONE && change_request_needs_force(agreed, request) &&
                    problem == change_request_risk(agreed, request);

@@ -16,7 +16,9 @@ static bool slots_parse(struct invocation *in, uint32_t *first, uint32_t *last)
     if (in->argc > 1 && !invocation_parse_i64(in, in->argv[1], &from)) {
         return false;
     }
-    to = in->argc == 2 ? from : to;
+    if (in->argc == 2) {
+        to = from;
+    }
     if (in->argc > 2 && !invocation_parse_i64(in, in->argv[2], &to)) {
         return false;
     }

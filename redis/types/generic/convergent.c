@@ -194,7 +194,9 @@ static void build_edit(struct data_call *call, struct merged_run *run, struct by
     if (written.count > 0) {
         check_stored_size(call, run);
     }
-    written = edit->replaces ? all : written;
+    if (edit->replaces) {
+        written = all;
+    }
     size_t checked_count = !call->command->traits.access.denyoom ? run->loaded_count : 0;
     edit->changes = run->changes =
         ARENA_ARRAY(run->arena, struct edit_change, checked_count + written.count);

@@ -61,7 +61,9 @@ static struct collection *open_range(struct data_call *call, unsigned access, ui
     }
     struct collection *list = collection_open(call, call->argv[1], VALUE_LIST, access);
     int64_t length = list != NULL ? (int64_t)collection_count(list) : 0;
-    start = start < 0 ? MAX(start + length, (int64_t)0) : start;
+    if (start < 0) {
+        start = MAX(start + length, (int64_t)0);
+    }
     stop = stop < 0 ? stop + length : MIN(stop, length - 1);
     *first = start <= stop ? (uint64_t)start : 0;
     *count = start <= stop ? (uint64_t)(stop - start) + 1 : 0;

@@ -259,7 +259,9 @@ bool stream_append(struct stream *stream, const struct stream_entry *entry)
     if (!collection_put(stream->collection, entry_key(stream, entry->id), buf_bytes(&value))) {
         collection_fail_corrupt(stream->collection);
     }
-    stream->first_id = stream->length == 0 ? entry->id : stream->first_id;
+    if (stream->length == 0) {
+        stream->first_id = entry->id;
+    }
     stream->last_id = entry->id;
     stream->length++;
     stream->entries_added += stream->entries_added < INT64_MAX;

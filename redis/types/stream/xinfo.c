@@ -158,7 +158,9 @@ void apply_xinfo_stream(struct data_call *call)
     if (has_count && !data_parse_i64(reply, call->argv[5], &count)) {
         return;
     }
-    count = count < 0 ? FULL_COUNT_DEFAULT : count;
+    if (count < 0) {
+        count = FULL_COUNT_DEFAULT;
+    }
     reply_full(reply, stream, count == 0 ? UINT64_MAX : (uint64_t)count);
 }
 

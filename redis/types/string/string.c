@@ -64,7 +64,9 @@ static bool parse_set_options(const struct bytes *argv, uint32_t argc, uint32_t 
             (out->condition == SET_ALWAYS ||
              (out->condition == condition && condition != SET_IFEQ))) {
             out->condition = condition;
-            out->expected = compares(condition) ? argv[++i] : out->expected;
+            if (compares(condition)) {
+                out->expected = argv[++i];
+            }
         } else if (bytes_match_option(word, "GET")) {
             out->get = true;
         } else if (bytes_match_option(word, "KEEPTTL") && out->unit == EXPIRY_NONE) {
@@ -103,7 +105,9 @@ bool string_parse_set(const struct command *command, const struct bytes *argv, u
 static void store(struct data_call *call, const struct set_request *request, struct data_key key,
                   struct txn_value value)
 {
-    value.expiry_ms = request->keep_expiry ? key.value.expiry_ms : value.expiry_ms;
+    if (request->keep_expiry) {
+        value.expiry_ms = key.value.expiry_ms;
+    }
     key.value = value;
     string_value_put(call, &key);
     data_notify(call, NOTIFY_STRING, "set", &key);

@@ -252,7 +252,9 @@ static void save_children(struct tree *tree, struct tree_node *parent)
             continue;
         }
         save_children(tree, child->node);
-        child->page = child->page != 0 ? child->page : tree->next_page++;
+        if (child->page == 0) {
+            child->page = tree->next_page++;
+        }
         child->version = tree->version;
         tree->store->write(
             tree->context, child->page, child->version,
@@ -509,7 +511,9 @@ static void split_child(struct tree *tree, struct tree_node *parent, uint32_t in
     if (left->level == 0) {
         struct bytes last = text_to_compare(tree, left->entries[kept - 1].key, separator);
         separator = shortest_separator(last, text_to_compare(tree, separator, last));
-        separator = separator.size > TREE_INLINE_MAX ? text_new(tree, separator) : separator;
+        if (separator.size > TREE_INLINE_MAX) {
+            separator = text_new(tree, separator);
+        }
     }
     tree_node_splice(right, tree->arena, 0, 0, left->entries + kept, left->count - kept);
     tree_node_splice(left, tree->arena, kept, left->count - kept, NULL, 0);

@@ -211,8 +211,12 @@ static struct cell neighbour(struct cell cell, int east, int north)
 {
     uint32_t mask = (1U << cell.level) - 1;
 
-    cell.column = east == 0 ? cell.column : (cell.column + (uint32_t)east) & mask;
-    cell.row = north == 0 ? cell.row : (cell.row + (uint32_t)north) & mask;
+    if (east != 0) {
+        cell.column = (cell.column + (uint32_t)east) & mask;
+    }
+    if (north != 0) {
+        cell.row = (cell.row + (uint32_t)north) & mask;
+    }
     return cell;
 }
 

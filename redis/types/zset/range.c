@@ -104,7 +104,9 @@ static bool parse_options(struct data_call *call, uint32_t at, bool stores, stru
             error = ERROR_SYNTAX;
         }
     }
-    query->kind = query->kind == RANGE_BY_OPTION ? RANGE_BY_RANK : query->kind;
+    if (query->kind == RANGE_BY_OPTION) {
+        query->kind = RANGE_BY_RANK;
+    }
     if (error == NULL && query->kind == RANGE_BY_RANK && query->limit != -1) {
         error = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or "
                 "BYLEX";

@@ -135,8 +135,12 @@ static enum err harm_all(struct storage *storage, char **arguments)
             keep(file, &entries[i]);
         }
     }
-    err = err == OK ? storage_commit(storage) : err;
-    err = err == OK ? storage_sync(storage) : err;
+    if (err == OK) {
+        err = storage_commit(storage);
+    }
+    if (err == OK) {
+        err = storage_sync(storage);
+    }
     if (file != NULL) {
         fclose(file);
     }

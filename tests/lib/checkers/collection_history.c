@@ -327,8 +327,9 @@ static bool extend(struct search *search, uint64_t ordered, const struct state *
         search->furthest = ordered & search->committed;
     }
     for (uint32_t i = 0; i < history->count; i++) {
-        first_return =
-            (left >> i & 1) != 0 ? MIN(first_return, history->txns[i].ret) : first_return;
+        if ((left >> i & 1) != 0) {
+            first_return = MIN(first_return, history->txns[i].ret);
+        }
     }
     const uint64_t candidates[] = {left, search->unknown & ~ordered};
     for (uint32_t i = 0; i < 2 * history->count; i++) {

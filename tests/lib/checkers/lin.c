@@ -181,7 +181,9 @@ static uint64_t hazard_of(const struct search *s, const struct config *c)
     uint64_t hazard = NONE;
     for (uint64_t left = s->risky & ~c->linear; left != 0; left &= left - 1) {
         uint64_t not_after = s->steps[s->slots[lowest(left)]].not_after;
-        hazard = not_after >= c->time ? MIN(hazard, not_after) : hazard;
+        if (not_after >= c->time) {
+            hazard = MIN(hazard, not_after);
+        }
     }
     return hazard;
 }
@@ -330,7 +332,9 @@ static void remove_helped(struct search *s, const struct config *c, const struct
             continue;
         }
         if (write->not_before == NONE && alike) {
-            first = first == NULL || write->block_ret < first->block_ret ? write : first;
+            if (first == NULL || write->block_ret < first->block_ret) {
+                first = write;
+            }
         } else {
             become_after(s, *c, write, time, UNREAD, step);
         }
@@ -443,7 +447,9 @@ static void expand(struct search *s, struct config c)
         const struct step *step = &s->steps[s->slots[slot]];
         bool concerns_due = (step->head->block & s->due) != 0;
         if (step->observes == SOME && alike) {
-            remove = remove == NULL || step->ret < remove->ret ? step : remove;
+            if (remove == NULL || step->ret < remove->ret) {
+                remove = step;
+            }
             continue;
         }
         if ((blocks >> slot & 1) != 0 && !concerns_due) {
@@ -477,8 +483,9 @@ static void survey(struct search *s)
     for (uint64_t left = s->open; left != 0; left &= left - 1) {
         size_t slot = lowest(left);
         const struct step *step = &s->steps[s->slots[slot]];
-        s->removes_from =
-            step->observes == SOME ? MIN(s->removes_from, step->invoke) : s->removes_from;
+        if (step->observes == SOME) {
+            s->removes_from = MIN(s->removes_from, step->invoke);
+        }
     }
     s->complete = s->traceless = s->absorbs = s->risky = 0;
     for (uint64_t left = s->open & ~s->keeping; left != 0; left &= left - 1) {
@@ -833,7 +840,9 @@ static void sort_out(struct search *s)
     uint64_t last_remove = 0;
     for (size_t i = 0; i < s->steps_count; i++) {
         const struct step *step = &s->steps[i];
-        last_remove = step->observes == SOME ? MAX(last_remove, step->ret) : last_remove;
+        if (step->observes == SOME) {
+            last_remove = MAX(last_remove, step->ret);
+        }
     }
     s->invokes = keys_of(s->arena, s->steps_count);
     s->returns = keys_of(s->arena, s->steps_count);
@@ -888,7 +897,9 @@ enum lin_verdict lin_check(const struct lin_op *ops, size_t count, struct arena 
     struct lin_report narrow;
 
     for (size_t width = 16; verdict == LIN_GAVE_UP && width <= 1024; width *= 4) {
-        verdict = search_within(width, ops, count, arena, &narrow) == LIN_OK ? LIN_OK : verdict;
+        if (search_within(width, ops, count, arena, &narrow) == LIN_OK) {
+            verdict = LIN_OK;
+        }
     }
     return verdict;
 }

@@ -156,7 +156,9 @@ static enum serial_verdict place_list(struct checker *checker, uint32_t txn,
             return report(checker, SERIAL_ABORTED_READ, txn, id);
         }
         bool begins = i == 0 && element->op->kind == SERIAL_REPLACE;
-        chain = begins ? id : chain;
+        if (begins) {
+            chain = id;
+        }
         if ((element->position != 0 && element->position != i + 1) ||
             (element->chain != NONE && element->chain != chain)) {
             return report(checker, SERIAL_DUPLICATE, txn, id);
@@ -164,7 +166,9 @@ static enum serial_verdict place_list(struct checker *checker, uint32_t txn,
         if (!begins && *link != 0 && *link != id) {
             return report(checker, SERIAL_FORK, txn, id);
         }
-        *link = begins ? *link : id;
+        if (!begins) {
+            *link = id;
+        }
         link = &element->next;
         element->applied = true;
         element->position = i + 1;
@@ -181,7 +185,9 @@ static enum serial_verdict check_internal(const struct checker *checker, uint32_
     for (uint32_t i = 1; i < txn->ops_count; i++) {
         const struct serial_op *op = &txn->ops[i], *before = NULL;
         for (uint32_t j = 0; j < i; j++) {
-            before = txn->ops[j].key == op->key ? &txn->ops[j] : before;
+            if (txn->ops[j].key == op->key) {
+                before = &txn->ops[j];
+            }
         }
         if (before == NULL || op->kind == SERIAL_REPLACE) {
             continue;
@@ -209,7 +215,9 @@ static enum serial_verdict place_reads(struct checker *checker)
             verdict =
                 txn->ops[i].kind == SERIAL_READ ? place_list(checker, t, &txn->ops[i]) : SERIAL_OK;
         }
-        verdict = verdict == SERIAL_OK ? check_internal(checker, t) : verdict;
+        if (verdict == SERIAL_OK) {
+            verdict = check_internal(checker, t);
+        }
     }
     return verdict;
 }
@@ -415,7 +423,9 @@ enum serial_verdict serial_check(const struct serial_history *history, struct bu
     for (uint32_t t = 0; t < history->count && verdict == SERIAL_OK; t++) {
         add_real_time_edges(&checker, t);
     }
-    verdict = verdict == SERIAL_OK ? find_cycle(&checker) : verdict;
+    if (verdict == SERIAL_OK) {
+        verdict = find_cycle(&checker);
+    }
     arena_release(&checker.arena);
     return verdict;
 }

@@ -239,7 +239,9 @@ static inline void fake_write(struct fake *fake, const struct op *op, struct fak
         struct bytes copy = fake_copy(op->value);
         value->value = (uint8_t *)(uintptr_t)copy.data;
         value->value_size = copy.size;
-        value->expiry_ms = op->keep_expiry ? value->expiry_ms : op->expiry_ms;
+        if (!op->keep_expiry) {
+            value->expiry_ms = op->expiry_ms;
+        }
     }
     value->timestamp = ++fake->clock << 16;
 }
@@ -294,15 +296,18 @@ static inline void fake_do(struct fake *fake, const struct op *op, struct callba
         result.removed = 1;
         old = fake_copy((struct bytes){value->value, value->value_size});
         result.omitted_size = op->omitted_size_min > 0 ? fake->omitted_size : 0;
-        result.value = result.omitted_size == 0 ? old : result.value;
+        if (result.omitted_size == 0) {
+            result.value = old;
+        }
     }
     if (key_is_range_tombstone(op->key) && !fails) {
         fake_clear(fake, op->key);
     } else if (!fails && op->kind != OP_GET && op->kind != OP_CAUSAL_GET &&
                op->kind != OP_EXPLAIN) {
         fake_write(fake, op, value);
-        result.value =
-            op->kind == OP_INCREMENT ? op->value : result.value; /* Every counter starts at 0. */
+        if (op->kind == OP_INCREMENT) {
+            result.value = op->value; /* Every counter starts at 0. */
+        }
         result.timestamp = fake->clock << 16;
     }
     callback_run(&waiter, &result);
@@ -726,7 +731,9 @@ static inline void fake_answer(struct fake *fake, unsigned index)
     ck_assert(index < fake->pending_count);
     for (unsigned i = 0; i < index; i++) {
         uint64_t stream = fake->pending[index].stream;
-        index = stream != 0 && fake->pending[i].stream == stream ? i : index;
+        if (stream != 0 && fake->pending[i].stream == stream) {
+            index = i;
+        }
     }
     struct fake_pending pending = fake->pending[index];
     memmove(fake->pending + index, fake->pending + index + 1,

@@ -212,7 +212,9 @@ static enum err read_fault(struct memory *memory)
     if (!fires(&memory->faults.read_in)) {
         return OK;
     }
-    memory->failure = memory->is_failed ? memory->failure : "read: injected failure";
+    if (!memory->is_failed) {
+        memory->failure = "read: injected failure";
+    }
     return memory->faults.read_err;
 }
 

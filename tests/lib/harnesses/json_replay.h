@@ -295,7 +295,9 @@ static inline void act_collect(struct replay *replay, struct replica *replica, c
 
     for (unsigned i = 0; i < count; i++) {
         unsigned node = node_of(json_array_get(nodes, i));
-        self = replica == &replay->replicas[node] ? i : self;
+        if (replica == &replay->replicas[node]) {
+            self = i;
+        }
         vnode_discard_report(&replica->partition, i);
         if (replica->reported_valid[node]) {
             vnode_set_report(&replica->partition, i, &replica->reported[node], 0);

@@ -95,7 +95,9 @@ static bool set_option(struct options *options, struct bytes word)
     /* Both limit the tails of the dot logs. With log-bytes, older entries are not archived. */
     if (strcmp(text, "log-bytes") == 0 || strcmp(text, "log-tail-bytes") == 0) {
         options->log_tail_bytes = strtoull(value, NULL, 10);
-        options->log_max_bytes = strcmp(text, "log-bytes") == 0 ? 0 : options->log_max_bytes;
+        if (strcmp(text, "log-bytes") == 0) {
+            options->log_max_bytes = 0;
+        }
         return true;
     }
     if (strcmp(text, "clock-exchange") == 0) {
@@ -439,7 +441,9 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
         struct commit_marker commit_marker = host->directory.marker;
         print_line(world, "%s is given the copy of its %s", it->name, all ? "directory" : "store");
         world_disk_restore(host, it);
-        host->directory.marker = store ? commit_marker : host->directory.marker;
+        if (store) {
+            host->directory.marker = commit_marker;
+        }
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("commit-marker"))) {
@@ -464,7 +468,9 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
             bool flush = bytes_equal(line->words[2], BYTES_LITERAL("*"));
             struct bytes key = flush ? key_encode_range_tombstone(&world->step, KEY_DATABASE_ALL, 0)
                                      : key_encode(&world->step, 0, line->words[2]);
-            key = is_payload ? key_of_payload(&world->step, key) : key;
+            if (is_payload) {
+                key = key_of_payload(&world->step, key);
+            }
             print_line(world, "the record of %s on the disk of %s is %s", format_key(world, key),
                        it->name, DAMAGES[i].words);
             return memory_corrupt(host->directory.storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);

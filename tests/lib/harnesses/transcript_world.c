@@ -95,7 +95,9 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
                    token ? "<context>" : (const char *)word.data);
     }
     for (size_t i = 0; i < text.size; i++) {
-        text.data[i] = text.data[i] == '\n' ? ' ' : text.data[i];
+        if (text.data[i] == '\n') {
+            text.data[i] = ' ';
+        }
     }
     /* Encode first, because printing resets the arena of `args`. */
     encode_command(&bytes, args, count);
@@ -217,7 +219,9 @@ bool world_disk_begin_scrub(struct storage *storage)
         be32_set(value.data, 0);
         storage_put(storage, STORAGE_META, name, buf_bytes(&value));
         err = storage_commit(storage);
-        err = err == OK ? storage_sync(storage) : err;
+        if (err == OK) {
+            err = storage_sync(storage);
+        }
     }
     buf_release(&value);
     return err == OK;
@@ -303,7 +307,9 @@ static void on_send(struct world *world, unsigned from, uint64_t id, struct byte
 
     if (to != HOST_NONE) {
         print_frames(world, from, to, *bytes);
-        *bytes = world->nodes[to].older ? as_older(world, *bytes) : *bytes;
+        if (world->nodes[to].older) {
+            *bytes = as_older(world, *bytes);
+        }
     }
 }
 

@@ -253,7 +253,9 @@ static void recover(struct txn_cluster_node *node)
         }
         mem_free(all);
     }
-    err = err != OK ? err : quorum_recover_locks(node->quorum);
+    if (err == OK) {
+        err = quorum_recover_locks(node->quorum);
+    }
     ASSERT(err == OK);
     quorum_recover_sequence(node->quorum, node->synced);
 }
@@ -445,7 +447,9 @@ static uint64_t step_nodes(struct txn_cluster *cluster)
             timers_run(node->timers, now_of(node));
             next_ns = MIN(next_ns, timers_deadline_ns(node->timers));
         }
-        next_ns = quorum_batch_is_open(node->quorum) ? cluster->now_ns : next_ns;
+        if (quorum_batch_is_open(node->quorum)) {
+            next_ns = cluster->now_ns;
+        }
     }
     return cluster->queue_first < cluster->queue_end ? cluster->now_ns
                                                      : MAX(next_ns, cluster->now_ns);

@@ -173,7 +173,9 @@ static void connect_to_any(struct sim *sim, struct cache *cache, struct connecti
 static void connect_cache(struct sim *sim, struct cache *cache)
 {
     cache->mode = (enum mode)prng_below(&sim->caches->prng, MODES_COUNT);
-    cache->mode = cache == sim->caches->items ? MODE_BCAST : cache->mode;
+    if (cache == sim->caches->items) {
+        cache->mode = MODE_BCAST;
+    }
     cache->has_noloop = prng_chance(&sim->caches->prng, 3);
     connect_to_any(sim, cache, cache->mode == MODE_REDIRECT ? &cache->target : &cache->data);
 }

@@ -353,7 +353,9 @@ void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
     buf_init(&record, SIZE_MAX);
     buf_init(&checkpoint, SIZE_MAX);
     enum err err = storage_get(storage, STORAGE_DATA, stored, STORAGE_TIER_ALL, &record);
-    err = err == OK ? object_decode_metadata(buf_bytes(&record), stored, arena, &object) : err;
+    if (err == OK) {
+        err = object_decode_metadata(buf_bytes(&record), stored, arena, &object);
+    }
     bool is_read = (err == OK || err == ERR_NOT_FOUND) &&
                    storage_get(storage, STORAGE_META, (struct bytes){name, sizeof(name)},
                                STORAGE_TIER_ALL, &checkpoint) == OK;

@@ -66,7 +66,9 @@ static void send_step(struct sim *sim, struct writer *writer)
     };
     struct sim_evictions *evictions = sim->evictions;
 
-    writer->key = writer->step == STEP_CREATE ? ++evictions->keys_count : writer->key;
+    if (writer->step == STEP_CREATE) {
+        writer->key = ++evictions->keys_count;
+    }
     arena_reset(&evictions->arena);
     const char *line =
         writer->step == STEP_FILL
@@ -152,7 +154,9 @@ void evictions_on_bytes(struct sim *sim, unsigned index, struct bytes bytes)
     struct resp_value reply;
     enum err err = resp_client_feed(&writer->parser, bytes);
 
-    err = err == OK ? resp_client_next(&writer->parser, &sim->evictions->arena, &reply) : err;
+    if (err == OK) {
+        err = resp_client_next(&writer->parser, &sim->evictions->arena, &reply);
+    }
     if (err == OK) {
         writer->step = next_step(sim, writer, &reply);
         pause_writer(sim, writer);
@@ -193,7 +197,9 @@ static const char *find_unsettled(const struct sim *sim)
         /* The call only brings the figures up to date. */
         struct quorum *quorum = (struct quorum *)(uintptr_t)node_quorum(sim->nodes[i].core);
         const struct database_size *sizes = quorum_dataset(quorum)->databases;
-        first = first != NULL ? first : sizes;
+        if (first == NULL) {
+            first = sizes;
+        }
         if (memcmp(first, sizes, QUORUM_DATABASES * sizeof(*sizes)) != 0) {
             return "the nodes disagree about the sizes of the databases";
         }

@@ -454,7 +454,9 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *replicas
     }
     unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers +
                                                   (sim->members.returned != 0));
-    wanted = replica_moves_enabled(sim) ? replica_moves_count(sim, partition) : wanted;
+    if (replica_moves_enabled(sim)) {
+        wanted = replica_moves_count(sim, partition);
+    }
     if (first != NULL && (unsigned)__builtin_popcount(*replicas) != wanted) {
         (void)snprintf(detail, size,
                        "partition %u is stored on nodes %x (bit mask), expected %u nodes",

@@ -357,7 +357,9 @@ void scans_on_bytes(struct sim *sim, struct bytes bytes)
     enum err err = resp_client_feed(&scans->parser, bytes);
 
     arena_reset(&scans->arena);
-    err = err == OK ? resp_client_next(&scans->parser, &scans->arena, &reply) : err;
+    if (err == OK) {
+        err = resp_client_next(&scans->parser, &scans->arena, &reply);
+    }
     if (err == OK && scans->kind != NONE) {
         on_reply(sim, &reply);
     } else if (err != ERR_INCOMPLETE) {

@@ -209,7 +209,9 @@ static void check_flush(struct sim *sim, struct flush_reader *reader, const stru
     } else if (!must_be_complete) {
         return;
     }
-    reading.overtaken = must_be_complete ? 0 : reading.overtaken;
+    if (must_be_complete) {
+        reading.overtaken = 0;
+    }
     if (must_be_complete && reading.lacking != 0) {
         sim_fail(sim, CHECK_UNDO, "without faults, an undo lacks the partitions %#x",
                  reading.lacking);
@@ -393,7 +395,9 @@ void undo_on_bytes(struct sim *sim, struct bytes bytes)
     struct resp_value reply;
     enum err err = resp_client_feed(&sim->undo->parser, bytes);
 
-    err = err == OK ? resp_client_next(&sim->undo->parser, &sim->undo->arena, &reply) : err;
+    if (err == OK) {
+        err = resp_client_next(&sim->undo->parser, &sim->undo->arena, &reply);
+    }
     if (err == OK) {
         on_reply(sim, &reply);
     } else if (err != ERR_INCOMPLETE) {

@@ -327,7 +327,9 @@ static struct configured_replication layout_replication(const struct sim *sim, b
     struct region_counts counts;
 
     regions_counts(sim, sim->swarm.layout.count - removes_region(sim), &counts);
-    counts.items[0].n = other ? MIN(counts.items[0].n, 2) : counts.items[0].n;
+    if (other) {
+        counts.items[0].n = MIN(counts.items[0].n, 2);
+    }
     return configured_replication_of(&counts);
 }
 

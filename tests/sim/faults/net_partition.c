@@ -147,7 +147,9 @@ void net_partition_inject(struct sim *sim)
     if (nodes < 2) {
         return;
     }
-    shape = nodes < SHAPES[shape].nodes_min ? 0 : shape;
+    if (nodes < SHAPES[shape].nodes_min) {
+        shape = 0;
+    }
     if (prng_chance(&sim->prng, 2)) { /* Otherwise the new partition adds to the existing one. */
         net_partition_end(sim);
         net_heal(sim);

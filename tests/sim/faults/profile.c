@@ -123,7 +123,9 @@ static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     only_keys(swarm, prng_chance(prng, 2) ? KEY_PLAIN : KEY_CAUSAL, 6);
     /* A replica that is only behind takes part in flushes and transactions. */
     bool flush = swarm->keys[KEY_PLAIN] > 0 && prng_chance(prng, 3);
-    swarm->keys[KEY_PLAIN] = flush ? 4 : swarm->keys[KEY_PLAIN];
+    if (flush) {
+        swarm->keys[KEY_PLAIN] = 4;
+    }
     swarm->flush_percent = flush ? 2 : 0;
     swarm->keys[KEY_LIST] = !flush && prng_chance(prng, 3) ? 3 : 0;
     only_faults(swarm, 1U << FAULT_RESET | 1U << FAULT_STALL | 1U << FAULT_KILL |
@@ -352,7 +354,9 @@ static void profile_flushes(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->flush_percent = 1 + (unsigned)prng_below(prng, 3);
     swarm->think_ns = 20 * NS_PER_MS;
     swarm->log_small = prng_chance(prng, 3);
-    swarm->log_bytes = swarm->log_small ? 256 : swarm->log_bytes;
+    if (swarm->log_small) {
+        swarm->log_bytes = 256;
+    }
     swarm->moves_gap_ns = (20 + prng_below(prng, 200)) * NS_PER_MS;
 }
 
@@ -521,12 +525,16 @@ static void profile_corruption(struct swarm *swarm, struct prng *prng, bool any_
     busy_partition(swarm, 15000);
     swarm->delete_percent = (unsigned)(prng_chance(prng, 2) ? 40 : 10);
     swarm->log_small = prng_chance(prng, 4);
-    swarm->log_bytes = swarm->log_small ? 256 : swarm->log_bytes;
+    if (swarm->log_small) {
+        swarm->log_bytes = 256;
+    }
     swarm->down_max = 1;
     swarm->faults_gap_ns = (20 + prng_below(prng, 200)) * NS_PER_MS;
     swarm->outage_ns = (50 + prng_below(prng, 300)) * NS_PER_MS;
     swarm->net = (struct delay){200 * NS_PER_US, 5 * NS_PER_MS, 10, 20};
-    swarm->cache_bytes = prng_chance(prng, 2) ? 0 : swarm->cache_bytes;
+    if (prng_chance(prng, 2)) {
+        swarm->cache_bytes = 0;
+    }
     swarm->anti_entropy_interval_ms = 50;
     swarm->moves_gap_ns = prng_chance(prng, 2) ? (100 + prng_below(prng, 1000)) * NS_PER_MS : 0;
 }
@@ -690,7 +698,9 @@ static void profile_transactions(struct swarm *swarm, struct prng *prng, bool an
     swarm->keys[KEY_SEQUENCE] = (unsigned)prng_below(prng, 2);
     swarm->keys[KEY_PLAIN] = (unsigned)prng_below(prng, 2);
     swarm->one_slot = prng_chance(prng, 5);
-    swarm->cluster_mode_percent = swarm->one_slot ? swarm->cluster_mode_percent : 0;
+    if (!swarm->one_slot) {
+        swarm->cluster_mode_percent = 0;
+    }
     swarm->ttl_percent = 15;
 }
 
@@ -1064,7 +1074,9 @@ static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->keys[KEY_ACCOUNT] = prng_chance(prng, 2) ? 3 : 0;
     swarm->keys[KEY_COUNTER] = prng_chance(prng, 4);
     swarm->once_max = 24;
-    swarm->raised_percent = layout->change == LAYOUT_FIXED ? swarm->raised_percent : 0;
+    if (layout->change != LAYOUT_FIXED) {
+        swarm->raised_percent = 0;
+    }
     swarm->clients_count = 4;
     swarm->ops_max = 200;
     swarm->load_ns = (8000 + prng_below(prng, 10000)) * NS_PER_MS;

@@ -163,7 +163,9 @@ static void end_fault(struct sim *sim)
 
     trace_line(&sim->trace, sim->now_ns, "the fault of the regions ends");
     for (unsigned r = 0; r < sim->swarm.layout.count; r++) {
-        regions->lacked_ns[r] = reaches_quorum(sim, r) ? regions->lacked_ns[r] : sim->now_ns;
+        if (!reaches_quorum(sim, r)) {
+            regions->lacked_ns[r] = sim->now_ns;
+        }
     }
     for (unsigned a = 0; a < sim->swarm.layout.count; a++) {
         for (unsigned b = 0; b < a; b++) {

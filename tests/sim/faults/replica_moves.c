@@ -147,7 +147,9 @@ static void draw_set(struct sim *sim, struct replica_set *set)
         count = 1 + (unsigned)prng_below(prng, MIN(shape->nodes, own ? shape->n : 5U));
         /* With faults, use two replicas or more: an unreadable single copy would block the
          * handoff. */
-        count = sim->swarm.faults_any ? MAX(count, MIN(shape->nodes, 2U)) : count;
+        if (sim->swarm.faults_any) {
+            count = MAX(count, MIN(shape->nodes, 2U));
+        }
         sim_mark(sim, MARK_MOVE_SHAPE);
     }
     for (uint16_t i = 0; i < shape->nodes; i++) {

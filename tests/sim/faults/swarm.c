@@ -441,7 +441,9 @@ static void draw_actor_gc(struct swarm *swarm, enum profile profile)
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x524554495245ULL);
     uint32_t actors = (uint32_t)PICK(&prng, 0, 1, 1, 3);
-    actors = profile == PROFILE_ACTOR_GC ? 1 : actors;
+    if (profile == PROFILE_ACTOR_GC) {
+        actors = 1;
+    }
     swarm->actor_gc_threshold = swarm->moves_gap_ns > 0 ? 0 : actors;
 }
 

@@ -132,7 +132,9 @@ static void expect_number(struct churn *churn, struct resp_value reply, int64_t 
     bool is_number = reply.type == RESP_INTEGER || reply.type == RESP_NIL ||
                      (reply.type == RESP_BULK && bytes_to_i64(reply.text, &number));
 
-    number = reply.type == RESP_NIL ? 0 : number;
+    if (reply.type == RESP_NIL) {
+        number = 0;
+    }
     check(churn, is_number && number == expected, "%s is %lld '%.*s', expected %lld", what,
           (long long)number, (int)reply.text.size,
           reply.text.size > 0 ? (const char *)reply.text.data : "", (long long)expected);
@@ -304,7 +306,9 @@ static void report(const struct churn *churn)
     const struct node *core = NULL;
 
     for (unsigned i = 0; i < HOSTS; i++) {
-        core = churn->is_member[i] ? churn->cluster.hosts[i].core : core;
+        if (churn->is_member[i]) {
+            core = churn->cluster.hosts[i].core;
+        }
     }
     ASSERT(core != NULL);
     printf("%u joins, %u under a former name; %u former directories refused; configuration %llu "

@@ -200,7 +200,9 @@ static bool report_phase(struct sizing *sizing, const char *name)
         const struct usage *usage = &sizing->usages[i];
         most.frames = MAX(most.frames, usage->frames);
         most.cpu_ns = MAX(most.cpu_ns, usage->cpu_ns);
-        slowest = usage->longest_ns > slowest->longest_ns ? usage : slowest;
+        if (usage->longest_ns > slowest->longest_ns) {
+            slowest = usage;
+        }
     }
     printf("| %-14s | %7.2f | %10.0f | %5.2f%% | %10.2f%% | %6.1f ms, %s\n", name, seconds,
            (double)most.frames / seconds, (double)most.cpu_ns / 1e7 / seconds,
@@ -269,7 +271,9 @@ static bool form(struct sizing *sizing)
     for (unsigned i = 0; i < nodes; i++) {
         size_t used = mem_used();
         start(sizing, i);
-        sizing->heap_bytes = i == LOAD_OBSERVED ? mem_used() - used : sizing->heap_bytes;
+        if (i == LOAD_OBSERVED) {
+            sizing->heap_bytes = mem_used() - used;
+        }
         /* Real nodes do not tick in step. If they did, both ends would send each heartbeat. */
         cluster_pause(cluster, i, cluster->now_ns + (1 + i % 40) * NS_PER_MS);
         if (!in_time(sizing, "starting nodes", i, nodes)) {

@@ -1069,7 +1069,9 @@ enum data_loss disk_lose_data(struct sim *sim, unsigned index, enum data_loss ki
         copy->epoch = (uint32_t)meta_number(storage, (struct bytes){epoch, sizeof(epoch)}, 4);
         bool turned = loss.lost_synced > 0 &&
                       (kind == DATA_LOSS_TAIL || marker_roll_back(disk, copy->commit));
-        kind = turned ? kind : DATA_LOSS_MARKER;
+        if (!turned) {
+            kind = DATA_LOSS_MARKER;
+        }
     }
     if (kind == DATA_LOSS_STORE || kind == DATA_LOSS_ALL) {
         memory_wipe(storage);

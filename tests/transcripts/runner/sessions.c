@@ -218,7 +218,9 @@ static void learn_set(struct knowledge *key, unsigned number, const char *reply,
 {
     if (reply[0] != '-') {
         key->least = number * NUMBER_STEP;
-        key->expiry = keeps ? key->expiry : 0;
+        if (!keeps) {
+            key->expiry = 0;
+        }
     } else if (strncmp(reply, "-UNCERTAIN", 10) == 0 && key->late == 0) {
         key->late = number * NUMBER_STEP; /* Later SETs write higher values. */
     }
@@ -256,7 +258,9 @@ static bool ttl_holds(const struct knowledge *key, const char *reply)
 /* Record a TTL update. `applies` is whether the reply reports a change. */
 static void learn_expiry(struct knowledge *key, unsigned number, const char *reply, bool applies)
 {
-    key->expiry = applies ? number : key->expiry;
+    if (applies) {
+        key->expiry = number;
+    }
     key->expiry_vague = key->expiry_vague || strncmp(reply, "-UNCERTAIN", 10) == 0;
 }
 

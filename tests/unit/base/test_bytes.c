@@ -103,7 +103,9 @@ TEST(a_number_has_exactly_one_spelling)
     prng_init(&prng, 7);
     for (int i = 0; i < 20000; i++) {
         int64_t value = (int64_t)(prng_next(&prng) >> prng_below(&prng, 64));
-        value = prng_chance(&prng, 2) ? value : (int64_t)(0 - (uint64_t)value);
+        if (!prng_chance(&prng, 2)) {
+            value = (int64_t)(0 - (uint64_t)value);
+        }
         (void)snprintf(text, sizeof(text), "%" PRId64, value);
         ck_assert(parses_to(text, value));
     }

@@ -46,7 +46,9 @@ static const struct heap_item *dumb_first(const struct heap_item *items, size_t 
         const struct heap_item *item = &items[i];
         bool less = first == NULL || item->key < first->key ||
                     (item->key == first->key && item->order < first->order);
-        first = item->place != 0 && less ? item : first;
+        if (item->place != 0 && less) {
+            first = item;
+        }
     }
     return first;
 }

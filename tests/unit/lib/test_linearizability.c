@@ -83,7 +83,9 @@ static bool brute_effect(const struct brute *b, unsigned left, size_t item, uint
     const struct lin_op *op = &b->ops[b->subject[item]];
     bool known = op->ret != LIN_NEVER && op->result != LIN_ANY;
     if (item >= b->count) {
-        *state = *state == op->value ? 0 : *state;
+        if (*state == op->value) {
+            *state = 0;
+        }
         return true;
     }
     uint64_t before = *state;
@@ -107,7 +109,9 @@ static bool brute_go(struct brute *b, unsigned left, uint64_t state)
     for (size_t i = 0; i < b->items; i++) {
         const struct lin_op *op = &b->ops[b->subject[i]];
         uint64_t end = i < b->count ? op->ret : op->expire_not_after;
-        first = (left >> i & 1) != 0 ? MIN(first, end) : first;
+        if ((left >> i & 1) != 0) {
+            first = MIN(first, end);
+        }
     }
     for (size_t i = 0; i < b->items && first != LIN_NEVER; i++) {
         const struct lin_op *op = &b->ops[b->subject[i]];
@@ -366,7 +370,9 @@ static void world_op(struct world *w, struct lin_op *op, uint64_t value, struct 
         op->ret = LIN_NEVER;
         point->key = op->invoke + prng_below(prng, 2 * w->longest);
         /* Half of the unknown operations never take effect. */
-        point->key = prng_chance(prng, 2) ? LIN_NEVER : point->key;
+        if (prng_chance(prng, 2)) {
+            point->key = LIN_NEVER;
+        }
     }
 }
 
@@ -391,11 +397,15 @@ static void world_run(struct world *w, struct lin_op *ops, size_t count)
         struct lin_op *op = &ops[at % count];
         if (at >= count) {
             expired[at - count] = true;
-            state = state == op->value ? 0 : state;
+            if (state == op->value) {
+                state = 0;
+            }
             continue;
         }
         op->result = op->kind == LIN_DEL ? state != 0 : state;
-        state = op->kind == LIN_GET ? state : expired[at] ? 0 : op->value;
+        if (op->kind != LIN_GET) {
+            state = expired[at] ? 0 : op->value;
+        }
     }
 }
 

@@ -112,7 +112,9 @@ static void add_random(struct serial_history *history, struct prng *prng, uint64
         op->kind = prng_chance(prng, 12) ? SERIAL_REPLACE : (enum serial_kind)prng_below(prng, 2);
         op->element = op->kind == SERIAL_READ ? 0 : serial_new_element(history);
         if (applies && op->kind != SERIAL_READ) {
-            lengths[op->key] = op->kind == SERIAL_REPLACE ? 0 : lengths[op->key];
+            if (op->kind == SERIAL_REPLACE) {
+                lengths[op->key] = 0;
+            }
             lists[op->key][lengths[op->key]++] = op->element;
         }
         op->length = lengths[op->key];

@@ -205,7 +205,9 @@ TEST(earlier_scans_do_not_shrink_the_pages_of_a_later_one)
     for (unsigned i = 0; i < 20; i++) {
         records_requested = 0;
         ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, 100);
-        first = i == 0 ? records_requested : first;
+        if (i == 0) {
+            first = records_requested;
+        }
     }
     ck_assert_uint_gt(first, 0);
     ck_assert_uint_eq(records_requested, first);

@@ -75,7 +75,9 @@ TEST(binary_keys_match_the_bitwise_crc)
         struct bytes key = {data, prng_below(&prng, sizeof(data) + 1)};
         for (size_t k = 0; k < key.size; k++) {
             data[k] = (uint8_t)prng_next(&prng);
-            data[k] = data[k] == '{' ? 0 : data[k]; /* No tag: the whole key counts. */
+            if (data[k] == '{') {
+                data[k] = 0; /* No tag: the whole key counts. */
+            }
         }
         ck_assert_uint_eq(slot_of(key), crc16_by_bits(key) % SLOTS_COUNT);
     }

@@ -110,7 +110,9 @@ static bool put_partitions(struct layer_writer *writer, bool is_full, bool may_s
         }
         ck_assert(layer_writer_end(writer, p, BYTES_LITERAL("cursor")));
         for (unsigned i = 0; i < KEYS; i++) {
-            ended.values[i] = partition_of(i) == p ? world.cluster.values[i] : ended.values[i];
+            if (partition_of(i) == p) {
+                ended.values[i] = world.cluster.values[i];
+            }
         }
         if (--open_count == 0 || one_in(4)) {
             ck_assert(layer_writer_commit(writer, open_count == 0));

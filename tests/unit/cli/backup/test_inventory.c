@@ -187,7 +187,9 @@ static uint64_t advice_for(int64_t period_ms, const uint64_t keys[4])
     for (int64_t i = 0; i < 4; i++) {
         snprintf(option, sizeof(option), "`--at %s`",
                  layer_format_time(world.start_ms + i * period_ms, time));
-        advised = strstr(text, option) != NULL ? (uint64_t)i + 1 : advised;
+        if (strstr(text, option) != NULL) {
+            advised = (uint64_t)i + 1;
+        }
     }
     ck_assert(is_good == (advised == 0));
     (void)close(saved);

@@ -352,7 +352,9 @@ static void send_all_http(struct world *world)
     for (unsigned i = 0; routes_path(i) != NULL; i++) {
         char path[128];
         snprintf(path, sizeof(path), "%s", routes_path(i));
-        path[strlen(path) - 1] = path[strlen(path) - 1] == '*' ? 'k' : path[strlen(path) - 1];
+        if (path[strlen(path) - 1] == '*') {
+            path[strlen(path) - 1] = 'k';
+        }
         for (unsigned j = 0; j < ARRAY_COUNT(METHODS) * ARRAY_COUNT(BODIES); j++) {
             (void)send_http(world, METHODS[j % ARRAY_COUNT(METHODS)], path,
                             BODIES[j / ARRAY_COUNT(METHODS)]);

@@ -42,7 +42,9 @@ static void on_broken(struct tcp_stream *from, const char *reason)
 static void on_drained(struct tcp_stream *from)
 {
     struct event event = {.type = EVENT_PEER_BLOCKED, .peer_blocked = {.id = 7}};
-    drained_first = drained == 0 ? from : drained_first;
+    if (drained == 0) {
+        drained_first = from;
+    }
     drained++;
     if (steps_when_drained) {
         loop_event(&loop, &event);

@@ -40,7 +40,9 @@ static void on_send(void *context, uint16_t member, const struct message *messag
 
     ck_assert(member > 0 && member < MEMBERS);
     f->sent[member] = message_copy(message, &f->arena);
-    f->queried = message->type == MESSAGE_READ ? member : f->queried;
+    if (message->type == MESSAGE_READ) {
+        f->queried = member;
+    }
 }
 
 static void on_read(void *context, uint64_t id, int family, struct bytes key)

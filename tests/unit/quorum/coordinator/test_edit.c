@@ -30,7 +30,9 @@ static void on_edit(void *context, const struct edit_input *input, struct arena 
         return;
     }
     while (value_is_elements(input->type, input->value) && elements_next(&in, &item)) {
-        old = bytes_equal(item.name, name) ? item.value : old;
+        if (bytes_equal(item.name, name)) {
+            old = item.value;
+        }
     }
     *change = (struct edit_change){program.data[0] == '-' ? EDIT_REMOVE : EDIT_PUT,
                                    {name, {program.data + 2, program.size - 2}}};
@@ -75,7 +77,9 @@ static struct bytes key_of(struct txn_cluster *cluster)
 /* Start an operation on the key. Node C needs no other replica, like a region of its own. */
 static const struct outcome_of *start(struct txn_cluster *cluster, uint16_t node, struct op op)
 {
-    op.key = op.key.size > 0 ? op.key : key_of(cluster);
+    if (op.key.size == 0) {
+        op.key = key_of(cluster);
+    }
     op.one_round = true;
     op.r = op.w = node == C ? 1 : 2;
     return txn_cluster_start(cluster, node, op);

@@ -86,7 +86,9 @@ static struct version version_of(const json_t *json, struct arena *arena)
                               .kind = is(json, "kind", "string")};
 
     if (type_of(json) == VALUE_STRING) {
-        version.kind = is(json, "kind", "counter") ? VERSION_COUNTER : version.kind;
+        if (is(json, "kind", "counter")) {
+            version.kind = VERSION_COUNTER;
+        }
         return version;
     }
     struct buf out = arena_buf(arena, PAYLOAD_SIZE_MAX);
@@ -274,8 +276,9 @@ TEST(every_step_of_the_model_has_the_same_effect_here_and_kills_the_mutants)
             ck_abort_msg("step %zu differs: %.1500s", steps, text);
         }
         for (size_t i = 0; i < ARRAY_COUNT(alive); i++) {
-            alive[i] =
-                alive[i] != MUTANT_none && agrees(step, alive[i], &arena) ? alive[i] : MUTANT_none;
+            if (alive[i] == MUTANT_none || !agrees(step, alive[i], &arena)) {
+                alive[i] = MUTANT_none;
+            }
         }
         json_decref(step);
     }

@@ -78,7 +78,9 @@ static void must_be(struct world world, const struct dotset *vector, uint64_t bi
     for (unsigned actor = 0; actor < world.actors; actor++) {
         uint64_t last = 0;
         for (unsigned counter = 1; counter <= world.counters; counter++) {
-            last = bits >> (actor * world.counters + counter - 1) & 1 ? counter : last;
+            if (bits >> (actor * world.counters + counter - 1) & 1) {
+                last = counter;
+            }
         }
         good = good && dotset_last(vector, 10 * (actor + 1)) == last;
         good = good && dotset_last(vector, 10 * (actor + 1) - 5) == 0;

@@ -207,7 +207,9 @@ void txn_commit(struct txn_protocol *protocol, struct txn_accesses source, uint6
     event->blocker = QUORUM_MEMBER_NONE;
     for (uint32_t i = 0; i < count; i++) {
         uint16_t lock = cell_of(accesses[i].read.key)->lock;
-        event->blocker = lock != 0 ? (uint16_t)(lock - 1) : event->blocker;
+        if (lock != 0) {
+            event->blocker = (uint16_t)(lock - 1);
+        }
     }
     for (uint32_t i = 0; event->blocker == QUORUM_MEMBER_NONE && i < count; i++) {
         cell_of(accesses[i].read.key)->lock = accesses[i].writes ? (uint16_t)(event->from + 1) : 0;
@@ -233,7 +235,9 @@ static inline void end_commit(const struct event *event)
             refusals[i] = (struct txn_refusal){true, true, cell->bytes};
             result.refusals = refusals;
         }
-        cell->lock = event->blocker == QUORUM_MEMBER_NONE ? 0 : cell->lock;
+        if (event->blocker == QUORUM_MEMBER_NONE) {
+            cell->lock = 0;
+        }
         if (world.failing_key != 0 &&
             bytes_equal(access->read.key, letter_key(world.failing_key))) {
             result.outcome = world.failure;

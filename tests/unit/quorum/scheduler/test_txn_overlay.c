@@ -33,7 +33,9 @@ static void write_some_keys(struct world *world)
         }
         ck_assert(type == 0 ? txn_view_delete(view, key)
                             : txn_view_put(view, key, &(struct txn_value){.type = type}));
-        world->expected[i] = database == 0 ? type : world->expected[i];
+        if (database == 0) {
+            world->expected[i] = type;
+        }
     }
 }
 

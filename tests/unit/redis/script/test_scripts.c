@@ -66,7 +66,9 @@ static const char *finish(struct fixture *f, struct started *s)
             const struct txn_view_entry *entry =
                 f->stored != NULL ? txn_view_find(f->stored, f->wanted) : NULL;
             struct txn_record record = {.key = f->wanted, .live = entry != NULL && entry->live};
-            record.value = record.live ? entry->value->bytes : record.value;
+            if (record.live) {
+                record.value = entry->value->bytes;
+            }
             txn_view_supply(f->host.context.view, &record);
             f->wanted.size = 0;
         }
@@ -657,7 +659,9 @@ static clock_t run_with_strings(const char *source, bool is_json, bool is_simila
         buf_printf(&json, "%c\"%.*s\\/\\/\"", i == 0 ? '[' : ',', SIMILAR_SIZE, text);
     }
     buf_put_u8(&json, ']');
-    argv[3] = is_json ? buf_bytes(&json) : argv[3];
+    if (is_json) {
+        argv[3] = buf_bytes(&json);
+    }
     clock_t start_time = clock();
     ck_assert_str_eq(run_bytes(f, argv, is_json ? 4 : 3 + SIMILAR_COUNT), ":20000");
     clock_t time = clock() - start_time;

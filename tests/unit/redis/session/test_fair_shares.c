@@ -179,7 +179,9 @@ static unsigned ms_in_turns(bool is_same_node, unsigned gap_ms, unsigned latency
 
     LIST_FOR (item, accounts_all(here->clients)) {
         const struct account *account = CONTAINER_OF(item, struct account, link);
-        heavy = bytes_equal(account->user->name, BYTES_LITERAL("heavy")) ? account : heavy;
+        if (bytes_equal(account->user->name, BYTES_LITERAL("heavy"))) {
+            heavy = account;
+        }
     }
     there->second = is_same_node ? NULL : here;
     for (unsigned ms = 0; ms < 10000; ms++) {

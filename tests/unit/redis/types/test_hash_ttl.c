@@ -92,7 +92,9 @@ static void check_hash(struct world *world, const int64_t *expiries)
 
     for (unsigned i = 0; i < FIELDS; i++) {
         count += expiries[i] == 0 || expiries[i] > now_ms;
-        first_ms = expiries[i] > now_ms ? MIN(first_ms, expiries[i]) : first_ms;
+        if (expiries[i] > now_ms) {
+            first_ms = MIN(first_ms, expiries[i]);
+        }
     }
     ck_assert_int_eq(atoi(world_run(world, "HLEN h") + 1), count);
     ck_assert_int_eq(atoi(world_run(world, "EXISTS h") + 1), count > 0);

@@ -23,7 +23,9 @@ static struct bytes ask(struct world *world, struct bytes value, const char *for
     va_end(arguments);
     uint32_t argc = world_split(&line, argv);
     for (uint32_t i = 0; i < argc; i++) {
-        argv[i] = bytes_equal(argv[i], BYTES_LITERAL("%")) ? value : argv[i];
+        if (bytes_equal(argv[i], BYTES_LITERAL("%"))) {
+            argv[i] = value;
+        }
     }
     world_compile(world, "");
     program_add(&world->program, 0, argv, argc);

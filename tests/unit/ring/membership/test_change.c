@@ -871,7 +871,9 @@ TEST(no_host_has_two_replicas_of_a_key_in_any_step_of_a_change)
                 check_racks_differ(&now, &now.partitions[p].old);
                 check_racks_differ(&now, &now.partitions[p].new);
             }
-            before = change_moving(&now) + now.copies > 0 ? 0 : before;
+            if (change_moving(&now) + now.copies > 0) {
+                before = 0;
+            }
         }
         ck_assert_uint_eq(configuration_count_racks(&now, NULL, 3), 3);
     }

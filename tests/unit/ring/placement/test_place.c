@@ -355,7 +355,9 @@ static int unavoidable(const struct shape *shape, const struct place *old)
                 arc(&network, 2 + (int)p, base + (int)rack_of[m], limit, 0);
             }
             for (unsigned k = 0; k < m && rack_before(shape, m) > 0; k++) {
-                rack_of[m] = same_rack(shape, k, m) ? rack_of[k] : rack_of[m];
+                if (same_rack(shape, k, m)) {
+                    rack_of[m] = rack_of[k];
+                }
             }
             arc(&network, base + (int)rack_of[m], members + (int)m, 1,
                 !owned_before(old, p, shape->members[m].name));

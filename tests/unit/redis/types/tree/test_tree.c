@@ -171,8 +171,9 @@ static void change_at_random(struct model *model, struct tree *tree, bool has_ke
 {
     struct prng *prng = &model->prng;
     size_t size = prng_chance(prng, 100) ? prng_below(prng, 9000) : prng_below(prng, 200);
-    size =
-        model->large_size > 0 && prng_chance(prng, 2) ? prng_below(prng, model->large_size) : size;
+    if (model->large_size > 0 && prng_chance(prng, 2)) {
+        size = prng_below(prng, model->large_size);
+    }
     struct element element = {.value = text_of(&model->arena, (uint32_t)prng_next(prng), size)};
     size_t rank = prng_chance(prng, 3) ? 0 : prng_below(prng, model->count + 1);
 
@@ -188,7 +189,9 @@ static void change_at_random(struct model *model, struct tree *tree, bool has_ke
         element.key = text_of(&model->arena, (uint32_t)prng_below(prng, 5000), padding);
         add_by_key(model, tree, element);
     } else {
-        rank = prng_chance(prng, 3) ? model->count : rank;
+        if (prng_chance(prng, 3)) {
+            rank = model->count;
+        }
         tree_insert_at(tree, rank, element);
         model_splice(model, rank, 0, &element);
     }

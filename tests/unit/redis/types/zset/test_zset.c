@@ -77,7 +77,9 @@ TEST(both_indexes_follow_a_model_across_pages)
         if (step % 200 == 0) {
             EXPECT_INTEGER(equal, "ZREMRANGEBYSCORE z %d %d", score, score);
             for (int i = 0; i < MEMBERS; i++) {
-                scores[i] = scores[i] == score ? ABSENT : scores[i];
+                if (scores[i] == score) {
+                    scores[i] = ABSENT;
+                }
             }
         } else if (step % 5 == 0) {
             EXPECT_INTEGER(below, "ZCOUNT z -inf (%d", score);
