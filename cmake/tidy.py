@@ -25,6 +25,8 @@ TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "config", "redis",
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
 CYCLE_FILES_MAX = 6
+# No file in these folders may be part of any call cycle.
+ACYCLIC_FOLDERS = ("ring/", "storage/", "redis/session/", "redis/pubsub/", "redis/discovery/", "redis/tracking/")
 
 # Libraries, and the only files that may include them.
 LIBRARIES = (
@@ -62,6 +64,9 @@ SIDE_EFFECT = re.compile(r"\+\+|--|(?:<<|>>|[-+*/%&|^]|(?<![=!<>]))=(?!=)|"
 NUMBER_AS_LEVEL = re.compile(r"\b(?:env_log|node_env_log|clients_log)\([^,()]+,\s*\d")
 PRIVATE_UNIT = re.compile(r"\b(?:US|MS|MILLI|SECOND|(?:MS|SECOND)_NS|NS_PER_(?:US|MS|SECOND)) = \d")
 BARE_UNIT = re.compile(r"[*/%] (?:\(\w+\))?1000000(?:000)?U?L*\b")
+
+# A statement that assigns to a variable, a field or an element, and has a `?`.
+CONDITIONAL_ASSIGNMENT = re.compile(r"(?<=[;{}:=])\s*([*(\w][^;{}=?]*?)\s=\s(?=([^;]*\?[^;]*);)")
 
 COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|\'(?:[^\'\\\n]|\\.)*\'', re.S)
 FUNCTION_BODY = re.compile(r"^\{\n.*?^\}", re.S | re.M)
@@ -227,6 +232,28 @@ def check_macro_arguments(source):
                    f"`{effect[0]}` in an argument of {macro[1]}, which is not evaluated exactly once")
 
 
+def results_of(expression):
+    """Return the operands that a chain of `?:` can evaluate to, without white space."""
+    results, operand, depth = [], "", 0
+    for character in "".join(expression.split()):
+        depth += (character in "([{") - (character in ")]}")
+        if depth == 0 and character in "?:":
+            if character == ":":
+                results.append(operand)
+            operand = ""
+        else:
+            operand += character
+    return [*results, operand]
+
+
+def check_self_assignments(source):
+    """`x = c ? y : x` hides a branch from readers and from line coverage."""
+    for found in CONDITIONAL_ASSIGNMENT.finditer(source.code):
+        target = "".join(found[1].split())
+        if target in results_of(found[2]):
+            yield source.line_at(found.start(1)), f"{target} is assigned to itself by `?:`; use if, MIN or MAX"
+
+
 def check_product(source, layers):
     if os.path.dirname(source.path) not in layers.below:
         yield 1, "the folder is not listed in cmake/layers.txt"
@@ -275,7 +302,8 @@ def violations(sources, symbols, layers):
     """Yield (path, line, message)."""
     graph = call_graph(symbols)
     for path, source in sources.items():
-        found = [*check_includes(source, layers), *check_lines(source), *check_macro_arguments(source)]
+        found = [*check_includes(source, layers), *check_lines(source), *check_macro_arguments(source),
+                 *check_self_assignments(source)]
         if source.is_product:
             found += check_product(source, layers)
         if source.is_product and path.endswith(".c"):
@@ -290,6 +318,8 @@ def violations(sources, symbols, layers):
         if len(cycle) > CYCLE_FILES_MAX:
             yield (cycle[0], 1,
                    f"{len(cycle)} files call each other in a cycle, at most {CYCLE_FILES_MAX}: {' '.join(cycle)}")
+        elif len(cycle) > 1 and any(path.startswith(ACYCLIC_FOLDERS) for path in cycle):
+            yield cycle[0], 1, f"a call cycle in a folder that allows none: {' '.join(cycle)}"
 
 
 def report(sources, symbols):

@@ -30,6 +30,9 @@ CLEAN = {
     "node/io/disk.h": '#include "storage/storage.h"\n#include <uv.h>\n',
     "node/io/log.h": '/* strcpy(a, b) */\nstatic const char text[] = "malloc(1)";\n',
     "base/limits.h": "int f(void) { return MIN(a == b, c <= d ? reader_left(in) : -e) + n++; }\n",
+    "base/choices.h": "void f(void) { a = a ? b : c; d = e ? d + 1 : g(e ? d : 0); h = h->i ? j : h->i; }\n",
+    **calls("gossip/ping", "pong"),
+    **calls("gossip/pong", "ping"),
     "storage/rocks_open.h": "#include <rocksdb/c.h>\n",
 }
 
@@ -67,6 +70,10 @@ CASES = [
     ({"ring/unbuilt.c": "\n"}, "ring/unbuilt.c:1: the file has not been built"),
     ({path: text for i in range(7) for path, text in calls(f"gossip/f{i}", f"f{(i + 1) % 7}").items()},
      "gossip/f0.c:1: 7 files call each other in a cycle"),
+    ({**calls("storage/up", "down"), **calls("storage/down", "up")}, "storage/down.c:1: a call cycle in a folder"),
+    ({"ring/m.h": "void f(void) { x = c ? y : x; }"}, "ring/m.h:1: x is assigned to itself"),
+    ({"ring/n.h": "void f(void) { g();\n a->b[i] = c ? a->b[i]\n : 0; }"}, "ring/n.h:2: a->b[i] is assigned to itself"),
+    ({"tests/e.h": "void f(void) { *x = c ? 1 : d ? *x : 2; }"}, "tests/e.h:1: *x is assigned to itself"),
     (calls("quorum/dice", "rand"), "quorum/dice.c:1: rand in pure code"),
     (calls("redis/resp/runs", "uv_run"), "redis/resp/runs.c:1: uv_run in pure code"),
     (module("base/talks", 'return printf("%d", 1);', "int printf(const char *, ...);"),
