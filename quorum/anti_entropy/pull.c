@@ -488,7 +488,12 @@ static bool is_unexplained(const struct message_key *key, const struct object *o
 
 /* Merge one key, and add the dots that its versions and the sender's log name for it. Return false
  * if some dots were left for another replica to supply. `last_source` means that no other replica
- * is left to ask. */
+ * is left to ask.
+ *
+ * For example, n1 has missed the write A of a key, and the write B that replaced it. It pulls from
+ * n2, which sends the version B and the log entries of both. n1 stores B and adds both dots, so it
+ * will ignore A if that arrives late. If n2 may have lost versions of the key, n1 adds neither dot.
+ * The dots are then still missing when n1 pulls from n3, which sends the key again. */
 static bool merge_key(struct anti_entropy *anti_entropy, const struct message *response,
                       const struct logged_index *index, const struct message_key *key,
                       const struct object *before, bool last_source)
@@ -563,7 +568,11 @@ static bool replaces_others(const struct version *version)
 }
 
 /* Return true if the sender has logged a write to the key that nothing later in its record accounts
- * for. `first` begins the key's chain in `index`. */
+ * for. `first` begins the key's chain in `index`.
+ *
+ * For example, n1 pulls from n2, whose log has the write B of a key. If the record that n2 sends
+ * holds B, or a later write, all is well. If it holds only the earlier version A, then the disk of
+ * n2 may have returned an outdated record, and the result is true. */
 static bool omits_logged_write(const struct vnode *partition, const struct message *response,
                                const struct logged_index *index, uint32_t first,
                                const struct message_key *key, const struct object *own)

@@ -556,6 +556,12 @@ static enum forward_answer classify_result(enum outcome outcome, bool is_copy)
     return FORWARD_FAILED;
 }
 
+/* Handle the result of a request that this node has forwarded to a replica.
+ *
+ * For example, n4 is no replica of k, and has forwarded a request to n1. If n1 replies
+ * OUTCOME_BUSY, that is a refusal, and the request may go on to n2. If n1 has served the request,
+ * n4 passes the result to its client. If n1 has served only the query of a write, n4 continues with
+ * the write. But if n1 has ceased to be a replica meanwhile, the request starts again. */
 static void on_forward_result(struct forward *forward, uint16_t from, const struct message *message)
 {
     struct coordinator *coordinator = forward->owner;

@@ -193,6 +193,11 @@ static struct tally causal_need(const struct request *request)
     return tally_of_count(request->round.r, needs_second ? 2 : 1);
 }
 
+/* For example, the replica n1 coordinates GET k. With R = 2, it asks n2, and the request goes on
+ * when n2 responds. With R = 1, its own record usually completes the round, and the request is
+ * decided within this call. But if the TTL of k is about to end, n1 prefers a majority even with R
+ * = 1. Otherwise n1 could report k as expired, and n2, whose clock is behind, could return it
+ * afterwards. */
 void query_start(struct coordinator *coordinator, struct request *request,
                  const struct local_record *local)
 {

@@ -217,7 +217,12 @@ static void notify_collected(struct sweep *sweep, struct bytes key, const struct
 }
 
 /* Expire a key's versions, and collect the tombstones that no replica needs. The record is in the
- * cache. */
+ * cache.
+ *
+ * For example, n1 and n2 hold the tombstone of k, but n3 was down during the DEL and still holds
+ * the value. Without the tombstone, nothing would tell n3 to drop that value. n1 therefore changes
+ * nothing, and schedules another visit. Once all replicas have reported the tombstone's dot, a
+ * visit collects the tombstone and saves the empty record. */
 static void clean_key(struct sweep *sweep, struct bytes key, struct object *before)
 {
     struct env *env = sweep->env;

@@ -61,6 +61,10 @@ static enum explanation explains(const struct version *held, const struct versio
     return certain ? EXPLAINS_CERTAINLY : EXPLAINS_NOTHING;
 }
 
+/* For example, n2 has applied the write of A, but `copy`, its record, does not list A. If A is a
+ * plain value and n2 holds a value or tombstone that outranks it, that explains the absence. If n2
+ * holds nothing, A may be lost. If A is a sibling and n2 holds the later sibling B, then B may have
+ * replaced A. That explanation fails if `holder` shows that n1 has applied B and still holds A. */
 bool version_may_be_lost(const struct version *version, const struct message_key *copy,
                          bool may_lack, const struct dotset *holder)
 {
@@ -227,7 +231,17 @@ enum denial {
  * replacing write or a successor, unless that was a tombstone and has been collected; in that case
  * no replica that has applied the same writes still holds the version. A holder that has applied
  * the supposed replacement contradicts it, but may only have missed a write between the two. See
- * model/silent_loss_model.py. */
+ * model/silent_loss_model.py.
+ *
+ * For example, n1 holds A, and n2 has applied the write of A but denies it:
+ *
+ *     n2 holds                       n1 has applied           The denial is
+ *     a plain value that outranks A  anything                 trusted
+ *     nothing                        every write that n2 has  refuted
+ *     nothing                        not all of those         unconfirmed
+ *     B, a later sibling of A        B, but not all of those  plausible
+ *
+ * In the last row, a write that n1 has missed may have replaced A before B was written. */
 static enum denial weigh_denial(const struct denial_evidence *evidence,
                                 const struct denial_copy *denier, const struct version *version)
 {
@@ -319,7 +333,12 @@ static void blame_deniers(const struct denial_evidence *evidence, const struct v
 }
 
 /* A record that has lost a version cannot be told from an outdated one that still has it, so the
- * majority decides, and a tie keeps the version. */
+ * majority decides, and a tie keeps the version.
+ *
+ * For example, n1 holds the value A, which has no TTL. n2 holds nothing, although it has applied
+ * the write of A, and n1 has applied every write that n2 has. That is one holder against one
+ * denier, so A is kept and marked as disputed, and the round asks n3. If n3 holds A too, n2 has
+ * lost data. If n3 denies A as n2 does, the two outvote n1, and A is obsolete. */
 enum fate denial_judge(const struct denial_evidence *evidence, const struct version *version,
                        struct merged *out)
 {

@@ -987,6 +987,12 @@ static void on_drain(struct pending_request *pending)
     }
 }
 
+/* Adapt a running round to a member that has become reachable or unreachable.
+ *
+ * For example, n1 has asked n2 in a query, and n2 becomes unreachable before it responds. n1 marks
+ * n2 as failed, and asks n3 instead. A write has already gone to all live replicas, so it goes on
+ * waiting. When n2 returns on a new connection, the write may have been lost with the old one, so
+ * n1 sends it again unless n2 has acknowledged it. */
 static void on_member(struct pending_request *pending, struct member_change change)
 {
     struct round *round = round_of(pending);

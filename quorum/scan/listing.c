@@ -133,7 +133,12 @@ static void drop_before(struct listing *listing, uint64_t position)
     listing->begin = MAX(listing->begin, position);
 }
 
-/* Find the end of a page, which is at most `limit`. Keys with the same position stay together. */
+/* Find the end of a page, which is at most `limit`. Keys with the same position stay together.
+ *
+ * For example, n1 asks n2 for two keys, and the listing of n2 begins with keys at the positions 5,
+ * 7, 7 and 9. The page cannot end between the two keys at 7, because the cursor is a position. The
+ * first cut with enough keys is therefore before 9, and has three. It is used only if the listing
+ * has over LISTING_SLACK keys more than were asked for. Otherwise the page takes them all. */
 static struct cut find_cut(struct listing *listing, const struct listing_request *request,
                            uint64_t limit)
 {

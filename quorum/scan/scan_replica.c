@@ -432,6 +432,13 @@ static bool reads_on(const struct key_scans *scans, const struct local_scan *sca
            scan->listing.keys.size < LISTING_PAGE_SIZE;
 }
 
+/* Handle the records that a scan has read from the disk.
+ *
+ * For example, n1 asks n2 for a page of keys. n2 has not listed them yet, so it starts a fresh
+ * read, and responds here. A read that n2 has started ahead of the next request only extends the
+ * listing, and resumes that request if it has arrived meanwhile. If a fresh read ends among the
+ * keys that share the page's first position, no position can mark the end of the page, so the
+ * response names the last key. */
 static void on_read(void *context, uint64_t id, enum err err, const struct quorum_scanned *entries,
                     size_t count, bool more)
 {

@@ -529,7 +529,13 @@ static void note_load_sizes(struct txn_executor *executor)
     }
 }
 
-/* Run the current program once. Return false if it has to wait for records or for its next turn. */
+/* Run the current program once. Return false if it has to wait for records or for its next turn.
+ *
+ * For example, a batch on n1 has two jobs: INCR a, and then a script that reads a and b. Both run
+ * in one view, so the script sees the incremented value. If b has not been loaded, the script
+ * yields, and a later call resumes it. If the first job had made the view larger than
+ * VIEW_SIZE_MAX, the second would be evicted from the batch before it starts, and the first would
+ * commit without it. */
 static bool execute(struct txn_executor *executor)
 {
     struct txn_job *job = current_job(executor);

@@ -303,6 +303,11 @@ static bool is_disputed(const struct decoded *copies, unsigned count, const stru
     return false;
 }
 
+/* For example, n1, n2 and n3 each have a copy of the key. Usually the three records have the same
+ * bytes and no lock changes them, so only the first is decoded, and it is the result. If n3 has
+ * missed a write, the copies are merged. If the record of n3 cannot be decoded, n1 and n2 still
+ * form a quorum, but the result is SNAPSHOT_MERGED_SOME. With n1 alone, it is
+ * SNAPSHOT_MERGED_TOO_FEW. */
 enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *sources,
                                            const struct snapshot_copies *copies, struct bytes key,
                                            struct arena *arena, struct object *out)

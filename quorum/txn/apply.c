@@ -208,7 +208,14 @@ bool apply_is_news(const struct attempt_item *it, const struct object *object)
 }
 
 /* Return false if the item has to wait. A quarantined record serves nobody until it is rebuilt from
- * the other replicas, so it needs no version. */
+ * the other replicas, so it needs no version.
+ *
+ * For example, a transaction that writes k has committed on n1, n2 and n3. The item of n1 needs its
+ * own dot, so n1 issues one, stores the version, and adds the dot to those that it sends. n2 stores
+ * the version under the dot that it has received. If the transaction changed only the TTL of k, the
+ * item has no payload, and each replica takes the value from its own record. If n3 lacks that
+ * value, it stores nothing. If n3 has also voted yes and holds nothing newer, it has lost the value
+ * since. */
 static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
                        const struct attempt_group *group, struct entry_item *item)
 {

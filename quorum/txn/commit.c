@@ -755,7 +755,12 @@ static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_g
     return false;
 }
 
-/* Return false if more votes are needed. */
+/* Return false if more votes are needed.
+ *
+ * For example, the voters are n1, n2 and n3, and a quorum is two of them. If n1 says yes and n2
+ * reports a conflict, n3 could still make the quorum, so it is awaited briefly. If n3 says no too,
+ * the attempt fails. If n1 and n2 say yes, the quorum is reached. An attempt that may take the fast
+ * path still waits for n3 until that is late, because a unanimous vote saves a round. */
 static bool count_votes(struct transaction *txn)
 {
     const struct attempt_header *header = &txn->header;

@@ -687,6 +687,12 @@ static void back_off(struct txn_decision *decision)
     wake_in(decision, (yields ? patience_ns(decision) : 1) + prng_below(&env->prng, most_ns));
 }
 
+/* Move to the next phase if the answers so far allow it. This may free the decision.
+ *
+ * For example, the coordinator n1 fails after the votes, and n2 recovers the attempt. n2 inquires
+ * until its quorums have promised, proposes an outcome, and spreads it once it is chosen. When the
+ * attempt is done, n2 frees the decision. If n3 has begun a recovery with a higher ballot, n2 backs
+ * off. If n3 answers that it knows the outcome already, n2 spreads that one at once. */
 static void evaluate(struct txn_decision *decision)
 {
     if (decision->is_sending) {

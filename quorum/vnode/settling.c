@@ -45,6 +45,11 @@ static bool is_late(const struct env *env, struct rank rank)
     return rank_is_plain(rank) && rank.timestamp < settling_horizon(env);
 }
 
+/* For example, SET k A reaches only n1, which is then cut off. A transaction on n2 and n3 reads the
+ * earlier value of k, and writes B, which outranks A. When n1 returns and sends A to n2, A is
+ * behind the horizon of n2, and n2 holds B. The transaction has skipped A, so n2 must not
+ * acknowledge it. If k had not been touched meanwhile, n2 would hold A after applying it, and would
+ * acknowledge it. */
 bool settling_refuses(const struct locks *locks, const struct message *write,
                       const struct object *object)
 {

@@ -85,6 +85,13 @@ static bool joins_stream(const struct invocation *in)
            in->keyed && !in->exclusive && path_may_stream(in) && has_transactions(in);
 }
 
+/* For example, a client sends n1 these commands in one pipeline, and none has ended yet:
+ *
+ *     INCR a     A transaction, which starts in the session's stream.
+ *     GET b      A plain read. The stream uses only the key a, so the read starts at once.
+ *     GET a      It must see the INCR. Instead of waiting, it joins the stream as a transaction.
+ *
+ * Without the INCR, both GETs would be plain reads. */
 void path_choose(struct invocation *in)
 {
     in->path = lone_path(in);

@@ -138,6 +138,10 @@ static bool is_majority(const struct proposal *proposal, uint32_t mask)
     return 2 * votes > proposal->voters_count;
 }
 
+/* For example, n1 proposes the configuration X to the voters n1, n2 and n3, in round 5. Its own
+ * promise reports nothing, but that of n2 reports that n2 has accepted Y in round 3. n3 may have
+ * accepted Y too, which would have chosen it. So n1 gives up X, and asks the voters to accept Y in
+ * round 5. Two acceptances then choose Y. */
 enum proposal_step proposal_on_answer(struct proposal *proposal, unsigned voter,
                                       const struct paxos_message *answer)
 {

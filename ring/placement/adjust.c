@@ -222,7 +222,12 @@ static void vacate_partition(struct adjustment *all, uint32_t partition, int *ne
 }
 
 /* Vacate whole partitions, those with the greatest surplus first. A surplus can only fall, so a
- * member whose key in the queue is still correct has the greatest. */
+ * member whose key in the queue is still correct has the greatest.
+ *
+ * For example, n7, n8 and n9 join n1 to n6, with N = 3. A partition on {n1, n2, n3} loses all three
+ * replicas if each of them can spare a vnode. Step 2 can then give it to {n7, n8, n9}, so that no
+ * old member gets a new partner. A partition on {n4, n5, n6} stays if n4 would fall below its
+ * share. Vacating ends when the pool needs fewer than three more vnodes. */
 static void vacate_surplus(struct adjustment *all)
 {
     const struct plan *plan = all->plan;
