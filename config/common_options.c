@@ -8,7 +8,8 @@
 #define DATABASE(i) "db." #i ".r", "db." #i ".w", "db." #i ".sloppy-quorum", "db." #i ".scope", \
     "db." #i ".maxmemory", "db." #i ".maxmemory-policy"
 
-/* The cluster's configuration (ring/membership/configuration.h) has partitions, n, r, w and consistency. */
+/* The cluster's configuration (ring/membership/configuration.h) has partitions, n, r, w and
+ * consistency. */
 static const char *const KEYS[] = {
     "cluster-name", "max-value-bytes", "scope", "sloppy-quorum", "notify-keyspace-events",
     "quorum-collection-max-bytes", "sentinel-master-names", "txn-token-ttl-s",

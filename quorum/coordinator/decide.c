@@ -9,7 +9,6 @@
 #include "quorum/coordinator/read_repair.h"
 #include "quorum/coordinator/replicate.h"
 #include "quorum/env/env.h"
-#include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/locks.h"
 #include "quorum/vnode/store.h"

@@ -8,6 +8,7 @@
 #include "quorum/coordinator/replicate.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/settling.h"
 

@@ -136,16 +136,14 @@ void lost_record_on_repair(struct health *health, const struct message *repair,
                                      .versions_count = object->versions_count};
 
     ASSERT(repair->type == MESSAGE_REPAIR);
-    if (repair->repair.loss_detected) {
-        for (uint32_t i = 0; i < object->versions_count; i++) {
-            if (object->versions[i].kind != VERSION_TOMBSTONE &&
-                !repair_lists(&repair->repair, object->versions[i].dot)) {
-                health_suspect_loss(health, repair->partition, false /* sure */);
-            }
-        }
-    }
     if (!repair->repair.loss_detected) {
         return;
+    }
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (object->versions[i].kind != VERSION_TOMBSTONE &&
+            !repair_lists(&repair->repair, object->versions[i].dot)) {
+            health_suspect_loss(health, repair->partition, false /* sure */);
+        }
     }
     for (uint32_t i = 0; i < repair->repair.versions_count; i++) {
         const struct version *version = &repair->repair.versions[i];

@@ -1,5 +1,6 @@
 #include "quorum/round/feedback.h"
 
+#include "quorum/env/env.h"
 #include "quorum/env/members.h"
 
 /* A refusal counts as a response for replica selection. REFUSE_BUSY makes the member slow. */
