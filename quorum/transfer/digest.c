@@ -97,8 +97,9 @@ static struct slot_difference compare_slots(const struct vnode_layer *layer,
     uint32_t at = 0;
 
     for (uint32_t slot = all.first; slot < all.end; slot++) {
+        bool listed = at < list->slots_count && list->slots[at].slot == slot;
         uint64_t digest = DIGEST_EMPTY, cost = 0;
-        if (at < list->slots_count && list->slots[at].slot == slot) {
+        if (listed) {
             digest = list->slots[at].digest;
             cost = list->slots[at].cost;
             at++;
