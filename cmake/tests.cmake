@@ -91,6 +91,8 @@ add_test(NAME heartbeat_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/mod
 add_test(NAME heartbeat_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/heartbeat_model.py --mutants)
 add_test(NAME bulk_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/bulk_model.py)
 add_test(NAME bulk_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/bulk_model.py --mutants)
+add_test(NAME upload_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/upload_model.py)
+add_test(NAME upload_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/upload_model.py --mutants)
 add_test(NAME script_cache_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/script_cache_model.py)
 add_test(NAME script_cache_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/script_cache_model.py --mutants)
 add_test(NAME message_order_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/message_order_model.py)

@@ -7,7 +7,7 @@
  *
  * An upload has no part in the protocols. The receiver restores the whole message before any module
  * sees it, and refuses one whose upload it lacks. It forgets an upload when the sender says so, or
- * when their connection ends. */
+ * when their connection ends. model/upload_model.py is the specification. */
 #pragma once
 
 #include "base/callback.h"
