@@ -313,6 +313,8 @@ enum message_order message_order_of(enum message_type type)
     case MESSAGE_TXN_RESULT:
     case MESSAGE_PULL_RESPONSE:
     case MESSAGE_CHUNK:
+    case MESSAGE_SCAN_PAGE:
+    case MESSAGE_CHANGES_PAGE:
         return MESSAGE_YIELDING_RESPONSE;
     default:
         return MESSAGE_IN_ORDER;

@@ -1018,6 +1018,23 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
     request_of(pending)->enough_ns += paused_ns;
 }
 
+/* The table has moved the deadline, and only a client waits for the request. */
+static void on_request_transit(struct pending_request *pending)
+{
+    (void)pending;
+}
+
+/* A target whose page waits for the link is not late, and the request gets more time. */
+static void on_part_transit(struct pending_request *pending)
+{
+    struct key_scans *scans = pending->context;
+    struct scan_part *part = part_of(pending);
+    struct env *env = scans->env;
+
+    pending_on_transit(env, part->request->pending.id);
+    part->late_ns = MAX(part->late_ns, env->now.ns + time_left_ns(env, part->request) / 2);
+}
+
 /* -- The events of a batch. */
 
 /* End a batch with the responses so far. It fails if they make no progress. The part may be freed.
@@ -1076,12 +1093,14 @@ static const struct pending_kind BATCH = {
     .on_response = on_batch_page,
     .on_wake = on_batch_wake,
     .on_member = on_batch_member,
+    .on_transit = on_part_transit,
 };
 
 static const struct pending_kind REQUEST = {
     .holds_trace = true,
     .on_timeout = on_timeout,
     .on_resume = on_resume,
+    .on_transit = on_request_transit,
 };
 
 static const struct pending_kind PART = {
@@ -1089,4 +1108,5 @@ static const struct pending_kind PART = {
     .on_response = on_page,
     .on_wake = on_wake,
     .on_member = on_member,
+    .on_transit = on_part_transit,
 };
