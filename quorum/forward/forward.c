@@ -347,13 +347,15 @@ static void on_timeout(struct pending_request *request)
     forward_expire(forward_of(request));
 }
 
-/* The member is at work, so the request does not lose its patience. */
+/* The member is at work, so the request does not lose its patience. Nor is the member abandoned,
+ * because its large frames delay the probes. */
 static void on_transit(struct pending_request *request)
 {
     struct forward *forward = forward_of(request);
     struct env *env = forward->vnodes->env;
 
     forward->sent_ns = MIN(env->now.ns, request->deadline_ns);
+    forward->plan.abandons = false;
     forward_note_transit(env, forward->parent);
 }
 

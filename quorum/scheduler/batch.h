@@ -63,3 +63,6 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields);
 bool txn_batches_have_work(const struct txn_batches *batches);
 /* Make the batches that wait for a reservation check it again. */
 void txn_batches_unblock(struct txn_batches *batches);
+/* The attempt whose first job is `first` waits for a link. Tell the peers that have forwarded its
+ * jobs to keep waiting. The terms of the jobs do not change. */
+void txn_batches_on_transit(struct txn_batches *batches, const struct txn_job *first);

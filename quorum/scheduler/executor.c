@@ -118,6 +118,15 @@ static void supply(struct txn_executor *executor, uint32_t index,
     end_load(executor, result->disk_us);
 }
 
+/* Return the id of the job that learns when the attempt waits for a link, or 0 if none is left. */
+static uint64_t first_job_id(const struct txn_executor *executor)
+{
+    if (list_empty(executor->jobs)) {
+        return 0;
+    }
+    return CONTAINER_OF(executor->jobs->next, struct txn_job, link)->pending.id;
+}
+
 static void on_read(void *context, uint64_t index, const struct txn_read_result *result)
 {
     supply(context, (uint32_t)index, result, TXN_UNCONFIRMED);
@@ -134,7 +143,7 @@ static void on_lookup_copy(void *context, uint64_t index, const struct txn_read_
 static void look_up_copy(struct txn_executor *executor, uint64_t index, struct bytes key)
 {
     txn_read(executor->protocol, key, deadline_ns(executor, 0),
-             (struct txn_read_waiter){on_lookup_copy, executor, index});
+             (struct txn_read_waiter){on_lookup_copy, executor, index, first_job_id(executor)});
 }
 
 static void on_lookup(void *context, uint64_t index, const struct txn_read_result *result)
@@ -150,8 +159,9 @@ static void on_lookup(void *context, uint64_t index, const struct txn_read_resul
 static void look_up(struct txn_executor *executor, uint32_t index, struct bytes key)
 {
     if (vnode_has_quorum(executor->protocol->vnodes, partition_of_key(executor->env, key))) {
-        txn_read_latest(executor->protocol, key, deadline_ns(executor, 0),
-                        (struct txn_read_waiter){on_lookup, executor, index});
+        txn_read_latest(
+            executor->protocol, key, deadline_ns(executor, 0),
+            (struct txn_read_waiter){on_lookup, executor, index, first_job_id(executor)});
     } else {
         look_up_copy(executor, index, key);
     }
@@ -173,7 +183,7 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     if (entry->loaded) {
         txn_read_range(executor->protocol, entry->key, entry->details->range, wants_latest,
                        deadline_ns(executor, 0),
-                       (struct txn_read_waiter){on_read, executor, index});
+                       (struct txn_read_waiter){on_read, executor, index, first_job_id(executor)});
         return;
     }
     if (entry->is_lookup) {
@@ -182,7 +192,7 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     }
     (wants_latest ? txn_read_latest : txn_read)(
         executor->protocol, entry->key, deadline_ns(executor, 0),
-        (struct txn_read_waiter){.on_read = on_read, .context = executor, .token = index});
+        (struct txn_read_waiter){on_read, executor, index, first_job_id(executor)});
 }
 
 static void on_record_needed(void *context, uint32_t index, struct bytes key)
@@ -855,7 +865,8 @@ static void commit(struct txn_executor *executor)
                                           .context = executor,
                                           .time_ms = time_ms,
                                           .publication = publication,
-                                          .may_propose = may_propose});
+                                          .may_propose = may_propose,
+                                          .parent = first_job_id(executor)});
 }
 
 /* -- The attempt. */

@@ -45,6 +45,17 @@ static void submit(void *context, struct txn_job *job)
 
 /* -- Finishing. */
 
+/* A TXN_RESULT cannot be refused if the queue of its link is full. The origin of a job that only
+ * reads can run it too, and then loads no more values at a time than fit in its memory. */
+static bool would_crowd_link(const struct env *env, const struct txn_job *job)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    return job->read_only &&
+           message_size_is_large(job->output.size, env->config->large_value_bytes) &&
+           io->link_room != NULL && io->link_room(io->context, job->origin.member) == 0;
+}
+
 static void send_reply(struct env *env, struct forward_origin origin, const struct txn_job *job,
                        struct message_txn_result reply)
 {
@@ -184,6 +195,7 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     unlink_job(scheduler, job);
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
     if (job->origin.member != QUORUM_MEMBER_NONE) {
+        reply.declined |= would_crowd_link(scheduler->env, job);
         send_reply(scheduler->env, job->origin, job, reply);
     }
     struct buf output =
@@ -515,7 +527,7 @@ static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, ui
                                     .owner = scheduler,
                                     .vnodes = scheduler->routes.vnodes,
                                     .plan = txn_route_plan(env, job),
-                                    .parent = job->origin};
+                                    .parent = {QUORUM_MEMBER_NONE, job->pending.id}};
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
     forward_start(&job->forward, target, answer_ns);
     tracer_leave(&scheduler->env->tracer, outer);
@@ -653,11 +665,30 @@ static void on_job_drain(struct pending_request *pending)
     }
 }
 
+/* A peer reports only the waits for a link, and not the steps between them. After each report, it
+ * is therefore awaited for as long as after the job was sent. */
+static void on_job_transit(struct pending_request *pending)
+{
+    struct txn_scheduler *scheduler = pending->context;
+    struct txn_job *job = CONTAINER_OF(pending, struct txn_job, pending);
+    struct env *env = scheduler->env;
+
+    if (job->state != TXN_JOB_FORWARDED) {
+        txn_batches_on_transit(&scheduler->batches, job);
+    } else if (job->forward.pending.id != 0) {
+        uint64_t answer_ns = term_end_ns(env, job) + commit_ns(job);
+        pending_set_deadline(env, &job->forward.pending,
+                             MAX(job->forward.pending.deadline_ns, answer_ns));
+        forward_note_transit(env, job->origin);
+    }
+}
+
 static const struct pending_kind JOB = {
     .on_timeout = on_job_timeout,
     .on_wake = on_job_wake,
     .on_member = on_job_member,
     .on_resume = on_job_resume,
+    .on_transit = on_job_transit,
     .on_drain = on_job_drain,
 };
 

@@ -96,6 +96,7 @@ struct txn_commit_waiter {
     /* Optional: return false if it has become too late to apply the writes. The outcome is then
      * OUTCOME_CONFLICT. It must not call the protocol. */
     bool (*may_propose)(void *context);
+    uint64_t parent; /* 0, or a request that gets pending_on_transit when the attempt does. */
 };
 
 /* Apply all writes atomically if all records that were read are still current. A set without

@@ -339,7 +339,8 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                              .repeatable = true,
                              .patience_ns = (deadline_ns - MIN(deadline_ns, env->now.ns)) /
                                             FORWARD_PATIENCE_SHARES},
-                    .name = wants_latest ? "refresh key" : "read key"},
+                    .name = wants_latest ? "refresh key" : "read key",
+                    .parent = {QUORUM_MEMBER_NONE, waiter.parent}},
         .key = {memcpy(read + 1, key.data, key.size), key.size},
         .latest_hlc = wants_latest ? hlc_next(env, 0) : 0,
         .range = range,

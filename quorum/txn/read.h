@@ -22,6 +22,7 @@ struct txn_read_waiter {
     void (*on_read)(void *context, uint64_t token, const struct txn_read_result *result);
     void *context;
     uint64_t token;
+    uint64_t parent; /* 0, or a request that gets pending_on_transit when the read does. */
 };
 
 /* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the
