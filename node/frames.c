@@ -8,6 +8,12 @@
 
 /* -- Messages of the quorum layer. */
 
+/* The quorum layer has extended its own requests. Others wait for the link too. */
+static void on_in_transit(struct node *node, const struct message_in_transit *notice)
+{
+    peer_query_on_transit(&node->queries, notice);
+}
+
 static void inbox_flush(struct node *node, uint16_t member)
 {
     const struct link_peer *peer = &node->links.peers[member];
@@ -26,6 +32,9 @@ static void inbox_flush(struct node *node, uint16_t member)
             step_profile_enter(env->profile, "peer message", message_row(message->type)->name);
             clock_skew_on_message(&node->clock_skew, message);
             quorum_on_message(env->quorum, env->now, member, message);
+            if (message->type == MESSAGE_IN_TRANSIT) {
+                on_in_transit(node, &message->in_transit);
+            }
         }
     }
     frames->inbox_count = 0;
@@ -107,7 +116,28 @@ static void on_pong(struct node *node, struct connection *connection, const stru
     }
 }
 
-/* The fragments together must be exactly one frame with a data message. */
+static void on_member_frame(struct node *node, struct connection *connection,
+                            const struct frame *frame);
+
+/* Return true for the frames that can wait for the window of their sender. */
+static bool may_be_fragmented(const struct frame *frame)
+{
+    return message_row(frame->type) != NULL || frame->type == WIRE_PUBLISH ||
+           frame->type == WIRE_PUBLISH_CHUNK || frame->type == WIRE_BARRIER ||
+           frame->type == WIRE_SNAPSHOT_RESPONSE;
+}
+
+/* Give an empty buffer the capacity for the frame that begins with `start`, because a buffer that
+ * grows copies its contents. A frame begins with the size of its remainder. */
+static void reserve_frame(struct buf *buf, struct bytes start, size_t size_max)
+{
+    if (start.size >= sizeof(uint32_t)) {
+        (void)buf_reserve(buf, MIN(sizeof(uint32_t) + be32_at(start.data), size_max));
+        buf_clear(buf);
+    }
+}
+
+/* The fragments together must be exactly one frame. */
 static void on_fragment(struct node *node, struct connection *connection,
                         const struct control *control)
 {
@@ -115,17 +145,25 @@ static void on_fragment(struct node *node, struct connection *connection,
     struct frame frame;
     size_t size = 0;
 
+    if (fragments->size == 0) {
+        reserve_frame(fragments, control->fragment.data, connection->in.size_max);
+    }
     buf_put_bytes(fragments, control->fragment.data);
     enum err err = wire_next(buf_bytes(fragments), connection->in.size_max, &frame, &size);
     if (err == ERR_INCOMPLETE) {
         return;
     }
-    if (err != OK || size != fragments->size || !inbox_add(node, connection->member, &frame)) {
+    if (err != OK || size != fragments->size || !may_be_fragmented(&frame)) {
         link_close_malformed(&node->links, connection, control->type);
         return;
     }
-    inbox_flush(node, connection->member);
-    buf_release(fragments);
+    /* The frame may close the connection, which would free its buffer. */
+    struct buf whole = *fragments;
+    uint16_t member = connection->member;
+    buf_init(fragments, whole.size_max);
+    on_member_frame(node, connection, &frame);
+    inbox_flush(node, member);
+    buf_release(&whole);
 }
 
 /* The frame is one of a newer version, or belongs to the handshake. */

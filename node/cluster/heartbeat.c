@@ -195,7 +195,8 @@ static void send_pong(struct heartbeat *heartbeat, struct connection *connection
     struct control_pong pong = {.wall_ms = heartbeat->clock_skew->own_ms,
                                 .monotonic_ns = heartbeat->env->now.ns,
                                 .confirmed_ms = clock_skew_confirmed_ms(heartbeat->clock_skew),
-                                .unpublished_ms = pubsub_bus_unpublished_ms(heartbeat->bus)};
+                                .unpublished_ms =
+                                    pubsub_bus_unpublished_ms(heartbeat->bus, connection)};
 
     pong.grants_lease = barriers_grant_lease(heartbeat->barriers, connection);
     pong.established =

@@ -145,7 +145,7 @@ static bool ask(struct barriers *barriers, struct barrier_wait *wait, uint16_t m
         return false;
     }
     bool has_all = subscribers_send(barriers->subscribers, connection);
-    link_send_control(barriers->links, connection, *control);
+    link_send_publication(barriers->links, connection, *control, UINT64_MAX /* published_ns */);
     if (barriers->peers[member].is_slow || MUTANT(publish_not_awaited)) {
         return false;
     }

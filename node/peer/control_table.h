@@ -307,7 +307,7 @@ CONTROL(139, SNAPSHOT_RESPONSE, snapshot_response, peer_query_on_response, &node
     FIELD_BYTES(1, body)
     FIELD_BYTES(2, error, .max = 255) /* Empty unless the request has failed. */)
 
-/* The next bytes of the frame of a large data message. From feature level 2. */
+/* The next bytes of a frame that exceeds the window. From feature level 2. */
 CONTROL(140, FRAGMENT, fragment, on_fragment, node, true,
     FIELD_BYTES(1, data, .min = 1))
 

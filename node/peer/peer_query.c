@@ -130,6 +130,26 @@ void peer_query_on_response(struct peer_queries *queries, const struct connectio
     }
 }
 
+static void restart_timeout(struct peer_queries *queries, uint64_t number)
+{
+    LIST_FOR (item, &queries->queries) {
+        struct query *query = CONTAINER_OF(item, struct query, link);
+        if (query->number == number && query->pending > 0) {
+            timer_set(queries->env->timers, &query->timer,
+                      node_env_after_ns(queries->env, query->request.timeout_ms));
+        }
+    }
+}
+
+void peer_query_on_transit(struct peer_queries *queries, const struct message_in_transit *notice)
+{
+    for (uint32_t i = 0; i < notice->ids_count; i++) {
+        if ((notice->ids[i] & REQUEST_BIT) != 0) {
+            restart_timeout(queries, notice->ids[i]);
+        }
+    }
+}
+
 void peer_query_on_closed(struct peer_queries *queries, const struct connection *connection)
 {
     LIST_FOR (item, &queries->queries) {

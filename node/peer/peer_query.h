@@ -40,5 +40,8 @@ void peer_query_notify(struct peer_queries *queries, const struct peer_query_req
 /* Record a copy of a response, which may be WIRE_UNSUPPORTED. Ignore one that no query awaits. */
 void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
                             const struct control *control);
+/* Restart the timeouts of the queries that `notice` names, because their responses are on the way.
+ * Other ids are ignored. */
+void peer_query_on_transit(struct peer_queries *queries, const struct message_in_transit *notice);
 /* Stop waiting for responses on a connection. A timer finishes the affected queries. */
 void peer_query_on_closed(struct peer_queries *queries, const struct connection *connection);

@@ -174,8 +174,9 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
 static void send_small(struct pubsub_bus *bus, uint16_t member,
                        const struct control_publish *publish)
 {
-    link_send_control(bus->links, connection_of(bus, member),
-                      (struct control){.type = WIRE_PUBLISH, .publish = *publish});
+    link_send_publication(bus->links, connection_of(bus, member),
+                          (struct control){.type = WIRE_PUBLISH, .publish = *publish},
+                          bus->published_ns);
     bus->streams[member].sent += window_size_of(publish);
 }
 
@@ -330,8 +331,9 @@ static void send_chunk(struct pubsub_bus *bus, struct connection *connection)
     if (body.offset + chunk.size == body.total) {
         body.order = bus->large.order;
     }
-    link_send_control(bus->links, connection,
-                      (struct control){.type = WIRE_PUBLISH_CHUNK, .publish_chunk = body});
+    link_send_publication(bus->links, connection,
+                          (struct control){.type = WIRE_PUBLISH_CHUNK, .publish_chunk = body},
+                          bus->large.published_ns);
     stream->large_sent += chunk.size;
     stream->chunks_sent += chunk.size;
 }
@@ -584,11 +586,13 @@ static uint64_t published_until_ns(const struct pubsub_bus *bus)
     return MIN(oldest_ns, bus->env->now.ns);
 }
 
-/* A PONG overtakes the large messages that are still being sent. */
-uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus)
+/* A PONG overtakes the large messages that are still being sent, and the frames that wait for the
+ * window of the link. */
+uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus,
+                                   const struct connection *connection)
 {
     uint64_t until_ns = bus->large.size > 0 ? bus->large.published_ns : published_until_ns(bus);
-    uint64_t age_ns = bus->env->now.ns - until_ns;
+    uint64_t age_ns = bus->env->now.ns - MIN(until_ns, link_published_ns(connection));
 
     return (uint32_t)MIN((age_ns + NS_PER_MS - 1) / NS_PER_MS, (uint64_t)UINT32_MAX);
 }
@@ -661,16 +665,20 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
         if (!stream->is_slow && full_ms >= SLOW_MS) {
             stream->is_slow = any_change = true;
         }
+        /* A member cannot acknowledge the messages that wait behind other large frames. */
+        uint64_t idle_ms =
+            MIN(full_ms, node_env_since_ms(env, link_publications_advanced_ns(connection)));
         if (!link_is_up(bus->links, i) ||
-            full_ms >= (uint64_t)STALL_FACTOR * env->options.peer_alive_ms) {
+            idle_ms >= (uint64_t)STALL_FACTOR * env->options.peer_alive_ms) {
             node_env_log(env, LOG_WARNING,
                          "%s does not acknowledge pub/sub messages: some will be dropped",
                          member_table_name(bus->members, i));
             stream->full_since_ns = 0;
             stream->stalled = any_change = true;
             if (abandon_large(bus, stream)) {
-                link_send_control(bus->links, connection,
-                                  (struct control){.type = WIRE_PUBLISH_CHUNK});
+                link_send_publication(bus->links, connection,
+                                      (struct control){.type = WIRE_PUBLISH_CHUNK},
+                                      UINT64_MAX /* published_ns */);
             }
         }
     }

@@ -1,10 +1,10 @@
 /* node/peer/pubsub_bus.h - sends pub/sub messages to the nodes that need them.
  *
  * Messages share the peer connections with data, and arrive in order and at most once. A sliding
- * window per connection limits the unacknowledged bytes, so that data never waits long behind
- * messages. A publisher waits while a window is full, and a window that stays full for a moment is
- * widened. A message is dropped only if that is not enough, for a node that is not live or has
- * acknowledged nothing for three times peer-alive-ms.
+ * window per connection limits the unacknowledged bytes. A publisher waits while a window is full,
+ * and a window that stays full for a moment is widened. A message is dropped only if that is not
+ * enough, for a node that is not live or has acknowledged nothing for three times peer-alive-ms. On
+ * their way, large frames also wait for the window of the link (window.h).
  *
  * A large message is stored once and sent in chunks at each node's pace. Small messages pass
  * between the chunks, and the next large message waits. The messages of a transaction that has
@@ -116,7 +116,8 @@ bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
  * live members can end that. */
 bool pubsub_bus_needs_pongs(const struct pubsub_bus *bus);
 /* Return the `unpublished_ms` of a PONG that is sent now. */
-uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus);
+uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus,
+                                   const struct connection *connection);
 /* Record the `unpublished_ms` and the lease with which a member has answered a PING that was sent
  * at `sent_ns`. */
 void pubsub_bus_on_pong(struct pubsub_bus *bus, uint16_t member, uint64_t sent_ns,

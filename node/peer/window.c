@@ -18,10 +18,7 @@ struct queued_frame {
     struct list link;
     struct buf bytes;
     size_t sent_size;
-    enum message_type type;
-    uint16_t partition;
-    uint64_t request;
-    uint64_t upload; /* The result of message_upload_id. */
+    struct window_label label;
 };
 
 static struct queued_frame *frame_at(const struct list *link)
@@ -29,8 +26,11 @@ static struct queued_frame *frame_at(const struct list *link)
     return CONTAINER_OF(link, struct queued_frame, link);
 }
 
-static void frame_free(struct queued_frame *frame)
+static void frame_free(struct window *window, struct queued_frame *frame)
 {
+    if (frame->label.user == WINDOW_PUBLICATION) {
+        window->publications_count--;
+    }
     list_remove(&frame->link);
     buf_release(&frame->bytes);
     mem_free(frame);
@@ -52,7 +52,7 @@ void window_init(struct window *window, const struct options *options)
 void window_release(struct window *window)
 {
     LIST_FOR_SAFE (link, after, &window->queue) {
-        frame_free(frame_at(link));
+        frame_free(window, frame_at(link));
     }
 }
 
@@ -185,26 +185,38 @@ static void move_bytes(struct buf *from, size_t start, struct buf *to)
     }
 }
 
-void window_push(struct window *window, const struct message *message, struct buf *out,
-                 size_t start)
+void window_push(struct window *window, struct window_label label, struct buf *out, size_t start)
 {
     struct queued_frame *frame = mem_alloc(sizeof(*frame));
 
-    *frame = (struct queued_frame){.type = message->type,
-                                   .partition = message->partition,
-                                   .request = message->request,
-                                   .upload = message_upload_id(message)};
+    *frame = (struct queued_frame){.label = label};
     buf_init(&frame->bytes, SIZE_MAX);
     move_bytes(out, start, &frame->bytes);
     window->queued_size += frame->bytes.size;
+    if (label.user == WINDOW_PUBLICATION) {
+        window->publications_count++;
+    }
     list_push_back(&window->queue, &frame->link);
+}
+
+uint64_t window_published_ns(const struct window *window)
+{
+    uint64_t lowest_ns = UINT64_MAX;
+
+    LIST_FOR (link, &window->queue) {
+        const struct window_label *label = &frame_at(link)->label;
+        if (label->user == WINDOW_PUBLICATION) {
+            lowest_ns = MIN(lowest_ns, label->published_ns);
+        }
+    }
+    return lowest_ns;
 }
 
 static struct queued_frame *last_of_upload(const struct window *window, uint64_t id)
 {
     ASSERT(id != 0);
     for (const struct list *link = window->queue.prev; link != &window->queue; link = link->prev) {
-        if (frame_at(link)->upload == id) {
+        if (frame_at(link)->label.upload == id) {
             return frame_at(link);
         }
     }
@@ -220,9 +232,9 @@ void window_cancel_upload(struct window *window, uint64_t id)
 {
     struct queued_frame *frame = last_of_upload(window, id);
 
-    if (frame != NULL && frame->type == MESSAGE_UPLOAD && frame->sent_size == 0) {
+    if (frame != NULL && frame->label.carries_upload && frame->sent_size == 0) {
         window->queued_size -= frame->bytes.size;
-        frame_free(frame);
+        frame_free(window, frame);
     }
 }
 
@@ -244,7 +256,7 @@ void window_pop(struct window *window, bool all, struct buf *out)
         window->queued_size -= size;
         window->sent += size;
         if (size == left) {
-            frame_free(frame);
+            frame_free(window, frame);
         }
     }
 }
@@ -261,13 +273,19 @@ struct window_waiters window_waiters(const struct window *window, struct arena *
     uint16_t *pulls = ARENA_ARRAY(arena, uint16_t, count);
     struct window_waiters waiters = {.own.ids = own, .peer = {.ids = peer, .pulls = pulls}};
     LIST_FOR (link, &window->queue) {
-        const struct queued_frame *frame = frame_at(link);
-        if (frame->type == MESSAGE_PULL_RESPONSE) {
-            pulls[waiters.peer.pulls_count++] = frame->partition;
-        } else if (message_order_of(frame->type) == MESSAGE_YIELDING_RESPONSE) {
-            peer[waiters.peer.ids_count++] = frame->request;
-        } else {
-            own[waiters.own.ids_count++] = frame->request;
+        const struct window_label *label = &frame_at(link)->label;
+        switch (label->user) {
+        case WINDOW_OWN_REQUEST:
+            own[waiters.own.ids_count++] = label->request;
+            break;
+        case WINDOW_PEER_REQUEST:
+            peer[waiters.peer.ids_count++] = label->request;
+            break;
+        case WINDOW_PEER_PULL:
+            pulls[waiters.peer.pulls_count++] = label->partition;
+            break;
+        case WINDOW_PUBLICATION:
+            break;
         }
     }
     return waiters;

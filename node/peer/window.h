@@ -18,9 +18,28 @@ struct window {
     const struct options *options;
     struct list queue;
     uint64_t queued_size;          /* The unsent bytes of the queue. */
+    uint32_t publications_count;   /* The queued frames of WINDOW_PUBLICATION. */
     uint64_t sent, probed, echoed; /* Totals of large bytes since the connection opened. */
     uint64_t size;                 /* In bytes. */
     uint64_t round_trip_ns;        /* Without the delay that large frames cause. */
+};
+
+/* What waits for a queued frame. */
+enum window_user {
+    WINDOW_OWN_REQUEST,
+    WINDOW_PEER_REQUEST,
+    WINDOW_PEER_PULL,
+    WINDOW_PUBLICATION, /* The frame belongs to pub/sub, whose frames stay in order. */
+};
+
+/* What the window knows of a queued frame. */
+struct window_label {
+    enum window_user user;
+    uint64_t request;
+    uint16_t partition;    /* Of WINDOW_PEER_PULL. */
+    uint64_t upload;       /* The result of message_upload_id. */
+    bool carries_upload;   /* The frame has the value of that upload. */
+    uint64_t published_ns; /* Of WINDOW_PUBLICATION: see link_send_publication. */
 };
 
 /* The requests to which the queued frames belong. */
@@ -42,9 +61,10 @@ uint64_t window_room(const struct window *window);
 /* Return true if the queue needs more than request-timeout-ms at the measured rate. */
 bool window_is_behind(const struct window *window);
 
-/* Move the frame of `message`, which is the part of `out` from `start` on, to the queue. */
-void window_push(struct window *window, const struct message *message, struct buf *out,
-                 size_t start);
+/* Move a frame, which is the part of `out` from `start` on, to the queue. */
+void window_push(struct window *window, struct window_label label, struct buf *out, size_t start);
+/* Return the lowest `published_ns` of the queued publications, or UINT64_MAX if there are none. */
+uint64_t window_published_ns(const struct window *window);
 /* Return true if a queued frame carries or names this node's upload `id` (quorum/env/upload.h). */
 bool window_has_upload(const struct window *window, uint64_t id);
 /* Remove the frame that carries upload `id`, unless it has begun or another frame needs it. */

@@ -13,6 +13,7 @@ struct origin {
     uint64_t connection;    /* 0 for this node. */
     uint64_t number;        /* Of another member's request. */
     struct callback waiter; /* Of this node's request. */
+    bool is_urgent;         /* The reply must not wait for the window of the link. */
 };
 
 /* A request of a member, which can be this node, to this node's snapshots. */
@@ -50,11 +51,16 @@ static void answer(struct snapshot_peers *peers, const struct origin *origin,
     }
     struct connection *connection = link_find(peers->links, origin->connection);
     const struct bytes error = bytes_of(reply->error != NULL ? reply->error : "");
-    if (connection != NULL) {
-        link_send_control(peers->links, connection,
-                          (struct control){.type = WIRE_SNAPSHOT_RESPONSE,
-                                           .request = origin->number,
-                                           .snapshot_response = {reply->body, error}});
+    const struct control response = {.type = WIRE_SNAPSHOT_RESPONSE,
+                                     .request = origin->number,
+                                     .snapshot_response = {reply->body, error}};
+    if (connection == NULL) {
+        return;
+    }
+    if (origin->is_urgent) {
+        link_send_control(peers->links, connection, response);
+    } else {
+        link_send_response(peers->links, connection, response);
     }
 }
 
@@ -123,9 +129,12 @@ void snapshot_peers_on_request(struct snapshot_peers *peers, struct connection *
                                const struct control *control)
 {
     const struct control_snapshot_request *body = &control->snapshot_request;
+    /* The barriers of a new snapshot hold up writes until all members have replied. */
+    const struct origin origin = {.connection = connection->id,
+                                  .number = control->request,
+                                  .is_urgent = body->action == SNAPSHOT_CREATE};
 
-    enqueue(peers, (struct origin){.connection = connection->id, .number = control->request},
-            body->client,
+    enqueue(peers, origin, body->client,
             &(struct snapshot_request){(enum snapshot_action)body->action, body->key, body->end,
                                        body->options});
 }

@@ -351,6 +351,7 @@ TEST(a_flood_without_subscribers_costs_a_few_pings)
     ck_assert_uint_le(frames[WIRE_PING], 14);
     cluster_pause(&cluster, 1, cluster.now_ns + NS_PER_SECOND);
     flood(&cluster);
+    cluster_run(&cluster, NS_PER_SECOND); /* Most of the frames wait for the window of the link. */
     ck_assert_uint_ge(frames[WIRE_PUBLISH], 100); /* The room for a silent member is limited. */
     stop(&cluster);
 }
