@@ -12,6 +12,9 @@
 static void on_in_transit(struct node *node, const struct message_in_transit *notice)
 {
     peer_query_on_transit(&node->queries, notice);
+    if (quorum_transit_concerns_clients(node->env.quorum, notice)) {
+        clients_on_transit(node->clients, node->env.now);
+    }
 }
 
 static void inbox_flush(struct node *node, uint16_t member)

@@ -53,6 +53,17 @@ static void on_in_transit(struct quorum *quorum, uint16_t from, const struct mes
     }
 }
 
+bool quorum_transit_concerns_clients(const struct quorum *quorum,
+                                     const struct message_in_transit *notice)
+{
+    for (uint32_t i = 0; i < notice->ids_count; i++) {
+        if (!pending_is_background(&quorum->env, notice->ids[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void message_dispatch(void *context, uint16_t from, const struct message *message)
 {
     struct quorum *quorum = context;

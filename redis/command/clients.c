@@ -501,6 +501,13 @@ void clients_on_suspect_wait(struct clients *clients)
     schedule_turn(clients);
 }
 
+void clients_on_transit(struct clients *clients, struct now now)
+{
+    enter(clients, now);
+    inflight_on_transit(clients);
+    leave(clients);
+}
+
 void clients_on_member_down(struct clients *clients)
 {
     routing_check_soon(clients);

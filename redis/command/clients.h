@@ -116,6 +116,9 @@ void clients_on_member_down(struct clients *clients);
 /* Report that an operation has begun to wait for a suspect replica, and so makes room for another.
  */
 void clients_on_suspect_wait(struct clients *clients);
+/* A peer has reported that responses to the requests of clients wait for its link. This can make
+ * room for queued sessions (redis/session/inflight.h). */
+void clients_on_transit(struct clients *clients, struct now now);
 
 /* ---- Graceful shutdown ---- */
 

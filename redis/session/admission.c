@@ -312,8 +312,10 @@ static uint64_t command_ready_ns(const struct clients *clients, const struct acc
     struct inflight_load load = inflight_load(clients, is_regional);
     uint32_t window = clients->admission->window;
     uint32_t limit = window + admission_stalled_count(clients);
-    bool has_room = (is_large ? load.weight : load.running) < limit;
 
+    /* The operations that wait for a link hold back only large requests, which would join them. */
+    load.running -= inflight_link_waits(clients, is_regional);
+    bool has_room = (is_large ? load.weight : load.running) < limit;
     if (!account_has_rivals(clients, account)) {
         return has_room ? 0 : UINT64_MAX;
     }

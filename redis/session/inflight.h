@@ -2,7 +2,13 @@
  *
  * The table has requests-max entries. The replication layer identifies an entry by a token,
  * generation << 32 | index, so a repeated result cannot complete a later call. Admission control
- * uses the number and the weight of the entries. Pure. */
+ * uses the number and the weight of the entries.
+ *
+ * The size of a reply is unknown when its operation is admitted. On a slow link, large replies take
+ * seconds, and their operations would fill the window of admission control. The table therefore
+ * divides time into intervals, which end when a peer reports that responses wait for its link. An
+ * operation that has outlasted a whole interval is taken to wait for bandwidth, be it for its own
+ * response or behind another operation. Without such reports, no interval ends. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -12,7 +18,8 @@ struct inflight_entry {
     uint32_t part;     /* Passed back to call->on_op. */
     uint32_t weight;   /* 0 for a barrier, or if another entry's operation serves this one. */
     uint32_t generation, next_free;
-    bool is_regional; /* The call uses regional quorums. */
+    uint32_t interval; /* In which the entry was added. */
+    bool is_regional;  /* The call uses regional quorums. */
     /* The handler of a query, or NULL for an operation on one key. */
     void (*on_result)(struct call *call, const void *result);
     /* The state of an operation on one key. The pointers are owned and may be NULL. */
@@ -49,6 +56,15 @@ struct inflight_entry *inflight_find(const struct clients *clients, uint64_t tok
 struct inflight_entry inflight_remove(struct clients *clients, struct inflight_entry *entry);
 /* Change the weight of an entry. */
 void inflight_set_weight(struct clients *clients, struct inflight_entry *entry, uint32_t weight);
+
+/* Record that responses for this node wait for a link. This ends the current interval, unless that
+ * has only just begun. */
+void inflight_on_transit(struct clients *clients);
+/* Return true if the operation of `entry` is taken to wait for bandwidth. */
+bool inflight_awaits_link(const struct clients *clients, const struct inflight_entry *entry);
+/* Return the number of such operations among the regional ones, or among the others. It is at most
+ * half of the capacity. */
+uint32_t inflight_link_waits(const struct clients *clients, bool is_regional);
 
 /* Return the weight of a write of `size` bytes: 1, plus 1 for each 8 KiB. */
 uint32_t inflight_weight_of(size_t size);

@@ -735,7 +735,10 @@ void operation_on_result(struct clients *clients, struct inflight_entry *entry, 
         return;
     }
     const struct op_result *op_result = result;
-    admission_on_result(clients, op_result->waited_ms);
+    /* A slow link is no sign of overload. */
+    if (op_result->outcome != OUTCOME_DONE || !inflight_awaits_link(clients, entry)) {
+        admission_on_result(clients, op_result->waited_ms);
+    }
     if (entry->op.group != NULL) {
         coalesce_on_result(clients, entry->op.group, op_result);
     } else {
