@@ -37,8 +37,9 @@ struct world {
     uint64_t bytes_per_s, one_way_ns;
     unsigned thin_host; /* Only its links are thin, unless it is HOST_NONE. */
     uint64_t busy_until_ns[NODES_COUNT][NODES_COUNT];
-    uint64_t packet_delay_ns; /* Of the packet that is being sent. */
-    uint64_t sent_size;       /* On all links. */
+    uint64_t packet_delay_ns;  /* Of the packet that is being sent. */
+    uint64_t longest_delay_ns; /* Of any packet. */
+    uint64_t sent_size;        /* On all links. */
     unsigned waiting_count, small_count;
     struct sent_command commands[CONNECTIONS_MAX]; /* By connection. */
 };
@@ -106,6 +107,7 @@ static void transmit(struct world *world, unsigned from, struct connection_bytes
         uint64_t *busy_ns = &world->busy_until_ns[from][to];
         *busy_ns = MAX(*busy_ns, cluster->now_ns) + size * NS_PER_SECOND / bytes_per_s;
         world->packet_delay_ns = *busy_ns - cluster->now_ns;
+        world->longest_delay_ns = MAX(world->longest_delay_ns, world->packet_delay_ns);
         world->sent_size += size;
         cluster_transmit(cluster, sent.id, (struct bytes){sent.bytes.data + at, size});
     }
@@ -227,7 +229,29 @@ static void run_together(struct world *world, unsigned count, const char *patter
     await_replies(world);
 }
 
-enum variant { LINEARIZABLE, QUORUM_DATABASE, SLOPPY_QUORUM, RELEASE_2_1 };
+/* Return the host that is no replica of the key k, which must have a value of 100 KB. */
+static unsigned host_without_key(struct world *world)
+{
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        uint64_t before = world->sent_size;
+        run_command(world, host, "GET k =100000");
+        if (world->sent_size - before >= 100000) {
+            return host;
+        }
+    }
+    ck_abort_msg("every node has the key");
+    return HOST_NONE;
+}
+
+static void run_on_one(struct world *world, unsigned host, unsigned count, const char *pattern)
+{
+    for (unsigned i = 0; i < count; i++) {
+        (void)send_command(world, host, pattern);
+    }
+    await_replies(world);
+}
+
+enum variant { LINEARIZABLE, QUORUM_DATABASE, SLOPPY_QUORUM, SMALL_QUEUES, RELEASE_2_1 };
 
 static struct world *world_new(enum variant variant)
 {
@@ -243,6 +267,9 @@ static struct world *world_new(enum variant variant)
     if (variant == QUORUM_DATABASE || variant == SLOPPY_QUORUM) {
         cluster->options->consistency = CONSISTENCY_QUORUM;
         cluster->options->sloppy_quorum = variant == SLOPPY_QUORUM;
+    }
+    if (variant == SMALL_QUEUES) {
+        cluster->options->peer_queue_max_bytes = 2 * 1024 * 1024;
     }
     cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
     cluster->hooks = (struct cluster_hooks){.route = route, .effect = observe};
@@ -416,6 +443,131 @@ TEST(forwarded_transactions_do_not_fill_a_link)
     world_free(world);
 }
 
+TEST(reads_that_wait_for_a_link_do_not_fill_admission)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned host = host_without_key(world);
+    run_on_one(world, host, 400, "GET k =100000");
+    run_command(world, 0, "SET k ~250000");
+    run_on_one(world, host, 200, "GET k =250000");
+    run_command(world, 0, "SET k ~1000000");
+    run_on_one(world, host, 200, "GET k =1000000");
+    world_free(world);
+}
+
+TEST(reads_of_large_siblings_are_not_shed)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned host = host_without_key(world);
+    run_together(world, 2, "RF.SET k ~50000");
+    run_on_one(world, host, 400, "RF.GET k =50000");
+    world_free(world);
+}
+
+/* The responses are several times as large as the queue. */
+TEST(reads_take_turns_if_the_queue_of_a_link_is_full)
+{
+    struct world *world = world_new(SMALL_QUEUES);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned host = host_without_key(world);
+    run_on_one(world, host, 200, "GET k =100000");
+    run_on_one(world, host, 200, "EVAL_RO return\tredis.call('GET',KEYS[1]) 1 k =100000");
+    world_free(world);
+}
+
+/* The upload takes longer than the term of a forwarded job. */
+TEST(a_forwarded_transaction_outlasts_its_term)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned host = host_without_key(world);
+    world->bytes_per_s = 400 * 1000;
+    run_command(world, 0, "SET k ~4000000");
+    run_command(world, host, "COPY k j#");
+    run_command(world, host, "RENAME k j");
+    run_command(world, host, "GET j =4000000");
+    run_command(world, 0, "SET k ~8000000");
+    send_command(world, host, "COPY k j#")->due_ns += LARGE_MAX_MS * NS_PER_MS;
+    run_seconds(world, LARGE_MAX_MS / 1000);
+    await_replies(world);
+    world_free(world);
+}
+
+/* SYNC reads the snapshots of all members through one node. */
+TEST(pages_of_snapshots_share_the_window)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_together(world, 16, "SET k# ~3000000");
+    run_seconds(world, 10);
+    world->sent_size = 0;
+    world->longest_delay_ns = 0;
+    cluster_send(&world->cluster, 0, cluster_connect(&world->cluster, 0, LISTENER_STANDALONE),
+                 BYTES_LITERAL("REPLCONF capa eof\r\nSYNC\r\n"));
+    run_seconds(world, 30);
+    ck_assert_uint_gt(world->sent_size, 3000000);
+    ck_assert_uint_lt(world->longest_delay_ns, 300 * NS_PER_MS);
+    world_free(world);
+}
+
+TEST(pages_of_keys_share_the_window)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    for (unsigned i = 0; i < 300; i++) {
+        run_command(world, i % NODES_COUNT,
+                    "EVAL for\ti=1,10\tdo\tredis.call('SET',ARGV[1]..ARGV[2]..i,1)\tend 0 ~1000 #");
+    }
+    run_together(world, NODES_COUNT, "KEYS *");
+    run_together(world, 16, "SCAN 0 COUNT 3000");
+    world_free(world);
+}
+
+TEST(pages_of_changes_share_the_window)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "RF.CHANGES CREATE consumer NOW");
+    run_together(world, 200, "SET k# ~30000");
+    run_seconds(world, 3);
+    run_together(world, 24, "RF.CHANGES READ consumer");
+    world_free(world);
+}
+
+/* Await one more reply on the connection of `command`, which must contain a value of `size`. */
+static void expect_message(struct world *world, struct sent_command *command, size_t size)
+{
+    *command = (struct sent_command){.pattern = "a message",
+                                     .due_ns = world->cluster.now_ns + LARGE_MAX_MS * NS_PER_MS,
+                                     .value_size = size};
+    resp_client_init(&command->parser, SIZE_MAX);
+    world->waiting_count++;
+}
+
+/* The second message waits behind values that need longer than a stalled member is awaited. */
+TEST(published_messages_share_the_window)
+{
+    struct world *world = world_new(LINEARIZABLE);
+    struct sent_command *subscriber = send_command(world, 1, "SUBSCRIBE channel");
+
+    await_replies(world);
+    expect_message(world, subscriber, 8000000);
+    run_command(world, 0, "PUBLISH channel ~8000000");
+
+    for (unsigned i = 0; i < 8; i++) {
+        (void)send_command(world, 0, "SET k# ~2000000");
+    }
+    expect_message(world, subscriber, 12000000);
+    run_command(world, 0, "PUBLISH channel ~12000000");
+    world_free(world);
+}
+
 /* While a disk hangs, some quorums need the thin node, and others do not. */
 TEST(a_transaction_waits_for_a_thin_node_that_it_needs)
 {
@@ -481,5 +633,10 @@ UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
           siblings_and_quorum_databases_have_large_records, a_read_waits_for_its_repair,
           hints_and_pulls_are_not_repeated, one_thin_node_does_not_delay_the_writes_of_others,
           a_new_link_is_not_assumed_to_be_fast, forwarded_transactions_do_not_fill_a_link,
-          a_transaction_waits_for_a_thin_node_that_it_needs, the_window_follows_the_link,
-          a_write_is_invisible_until_its_value_has_arrived, a_cluster_of_release_2_1_uses_pages)
+          reads_that_wait_for_a_link_do_not_fill_admission, reads_of_large_siblings_are_not_shed,
+          reads_take_turns_if_the_queue_of_a_link_is_full,
+          a_forwarded_transaction_outlasts_its_term, pages_of_keys_share_the_window,
+          pages_of_changes_share_the_window, pages_of_snapshots_share_the_window,
+          published_messages_share_the_window, a_transaction_waits_for_a_thin_node_that_it_needs,
+          the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
+          a_cluster_of_release_2_1_uses_pages)
