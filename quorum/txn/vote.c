@@ -288,6 +288,21 @@ static void check_record(struct check *check, const struct attempt_item *it,
         MAX(check->part->sequence, store_read_sequence(&layer->store, it->key, sequence));
 }
 
+/* Start to read the records of the items that follow the current one in this turn. */
+static void prefetch(struct check *check)
+{
+    struct entry_part *part = check->part;
+
+    if (part->has_prefetched) {
+        return;
+    }
+    part->has_prefetched = true;
+    for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
+        struct attempt_item scratch;
+        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
+    }
+}
+
 /* Return false if the item has to wait. After the first objection nothing waits, and the other
  * items are only checked so that the next attempt reads all that are stale. */
 static bool check_item(struct check *check, const struct attempt_item *it)
@@ -311,6 +326,9 @@ static bool check_item(struct check *check, const struct attempt_item *it)
     } else if (store_peek_for(&voter->layer->store, it->key, LOAD_METADATA, &object, &sequence)) {
         check_record(check, it, &object, sequence);
     } else if (may_wait) {
+        /* This record is requested last, so the others have usually arrived when the check goes on.
+         * The check would otherwise stop again at each of them. */
+        prefetch(check);
         if (voter_load(voter, check->entry, it->key, LOAD_METADATA, &object, &sequence) ==
             VOTER_LOAD_WAITING) {
             return false;
@@ -324,21 +342,6 @@ static void note_expiry(struct entry *entry, int64_t expiry_ms)
 {
     if (expiry_ms != 0 && (entry->expiry_ms == 0 || expiry_ms < entry->expiry_ms)) {
         entry->expiry_ms = expiry_ms;
-    }
-}
-
-/* Start to read the records of the items that follow the current one in this turn. */
-static void prefetch(struct check *check)
-{
-    struct entry_part *part = check->part;
-
-    if (part->has_prefetched) {
-        return;
-    }
-    part->has_prefetched = true;
-    for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
-        struct attempt_item scratch;
-        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
     }
 }
 
