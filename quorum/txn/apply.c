@@ -16,6 +16,9 @@
 
 enum {
     TURN_SIZE_MAX = 1024 * 1024, /* Other events pass after so many bytes of values. */
+    /* They also pass after so many keys of a large entry. Applying a key takes several times as
+     * long as checking it. */
+    SLICE_ITEMS_MAX = VOTER_ITEMS_PER_TURN / 2,
 };
 
 static struct entry_part *part_at(struct list *link)
@@ -86,8 +89,8 @@ void apply_learn(struct txn_voter *voter, struct entry *entry, enum txn_verdict 
     const struct attempt_header header = entry->decoded;
     LIST_FOR (link, &entry->parts) {
         struct entry_part *part = part_at(link);
-        for (struct entry_item *item = part->items; item < part->items + part->written_count;
-             item++) {
+        for (struct entry_item *item = part->items + part->finished;
+             item < part->items + part->written_count; item++) {
             if (item->state == ITEM_AWAITS_DOT &&
                 (key_is_job(item->it.key) ||
                  !has_other_issuer(voter->env, &header, &header.groups[item->it.group], issuers,
@@ -283,25 +286,35 @@ static bool has_caught_up_with_reads(struct txn_voter *voter, const struct entry
            store_is_loading(&voter->layer->store, part->items[index].it.key);
 }
 
+/* Return true if the entry has so many keys here that it is applied in slices. */
+static bool is_large(const struct entry *entry)
+{
+    return entry->parts_count > 1 || (!list_empty(&entry->parts) &&
+                                      txn_is_bulk(txn_cost(part_at(entry->parts.next)->count, 0)));
+}
+
 static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
 {
     const struct attempt_header header = entry->decoded;
     /* An attempt of ordinary size is applied before its client has the reply. Client-side
      * caching relies on that order to recognise the client's own writes (NOLOOP). */
-    bool is_sliced =
-        entry->parts_count > 1 || txn_is_bulk(txn_cost(part_at(entry->parts.next)->count, 0));
+    bool is_sliced = is_large(entry);
     uint64_t size = 0;
     uint32_t count = 0;
 
     LIST_FOR (link, &entry->parts) {
         struct entry_part *part = part_at(link);
-        for (uint32_t i = 0; part->ready_count > 0; i++) {
+        while (part->finished < part->written_count &&
+               part->items[part->finished].state == ITEM_FINISHED) {
+            part->finished++;
+        }
+        for (uint32_t i = part->finished; part->ready_count > 0; i++) {
             struct entry_item *item = &part->items[i];
             if (!is_ready(item)) {
                 continue;
             }
-            bool ends_slice = count == VOTER_ITEMS_PER_TURN ||
-                              (count > 0 && has_caught_up_with_reads(voter, part, i));
+            bool ends_slice =
+                count == SLICE_ITEMS_MAX || (count > 0 && has_caught_up_with_reads(voter, part, i));
             if ((is_sliced && ends_slice) || size >= TURN_SIZE_MAX) {
                 voter_run_later(voter, entry);
                 return;
@@ -317,7 +330,7 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
         }
     }
     /* Several messages with further dots can arrive together, and must not each get a turn. */
-    if (is_sliced && count > 0 && entry->unfinished_count >= VOTER_ITEMS_PER_TURN) {
+    if (is_sliced && count > 0 && entry->unfinished_count >= SLICE_ITEMS_MAX) {
         voter_run_later(voter, entry);
     }
 }
@@ -360,7 +373,7 @@ void apply_continue(struct txn_voter *voter, struct entry *entry)
     /* The writes can share a later sync, because the log can repeat them. They do not if the
      * attempt is large, since the syncs pace it, or if the node stops and has no later batch. */
     bool defers =
-        group_commit_defer(commit, entry->parts_count <= 1 && voter->env->drain_ns == UINT64_MAX);
+        group_commit_defer(commit, !is_large(entry) && voter->env->drain_ns == UINT64_MAX);
 
     ASSERT(entry->outcome != TXN_UNDECIDED);
     if (entry->outcome == TXN_COMMIT && entry->unfinished_count > 0 && voter_may_run(entry)) {

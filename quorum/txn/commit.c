@@ -975,6 +975,12 @@ static bool step(struct transaction *txn)
         }
         enter(txn, SENDING);
         txn->failure = plan(txn);
+        /* Planning has visited every key, so the first of several parts gets a turn of its own. */
+        if (txn->is_split && txn->failure == OUTCOME_DONE &&
+            txn_is_bulk(txn_cost(txn->accesses.count, 0))) {
+            pending_wake_at(txn->protocol->env, &txn->pending, txn->protocol->env->now.ns + 1);
+            return false;
+        }
     } else if (txn->phase == VOTING) {
         return count_votes(txn);
     } else if (txn->phase == WRITING) {

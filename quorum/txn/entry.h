@@ -60,6 +60,7 @@ struct entry_part {
     uint64_t span;
 
     uint32_t prefetched;  /* The loads for applying the items before this one have begun. */
+    uint32_t finished;    /* The items before this one need no further work. */
     uint32_t ready_count; /* The items that can be applied now. */
     struct bytes encoded; /* Follows the struct. */
     uint32_t count, written_count;

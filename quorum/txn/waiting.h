@@ -4,7 +4,7 @@
 #include "quorum/txn/voter.h"
 #include "quorum/vnode/store.h"
 
-/* The voter checks or applies so many items of an entry before it lets other events pass. That
+/* The voter checks so many items of an entry before it lets other events pass. That
  * takes a millisecond or two. The locks hide from other requests how far the entry has come. */
 enum { VOTER_ITEMS_PER_TURN = 256 };
 
