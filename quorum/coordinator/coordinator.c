@@ -309,7 +309,18 @@ static void start_upload(struct coordinator *coordinator, struct request *reques
 
 /* -- The main path. */
 
-void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
+static bool repeat_read(struct coordinator *coordinator, const struct request *request)
+{
+    if (op_is_write(request->op.kind) ||
+        !coordinator_awaits_transaction(coordinator, request->op.key)) {
+        return false;
+    }
+    coordinator_start_for_client(coordinator, &request->op, request->waiter);
+    return true;
+}
+
+static void start(struct coordinator *coordinator, const struct op *op, struct callback waiter,
+                  bool is_of_client)
 {
     struct env *env = coordinator->env;
 
@@ -322,11 +333,29 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op, str
     }
     struct request *request = request_new(coordinator, op, env->options.self);
     request->waiter = waiter;
+    request->repeat = is_of_client ? repeat_read : NULL;
     if (needs_upload(coordinator, request)) {
         start_upload(coordinator, request);
     } else {
         begin(coordinator, request);
     }
+}
+
+void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
+{
+    start(coordinator, op, waiter, false /* is_of_client */);
+}
+
+void coordinator_start_for_client(struct coordinator *coordinator, const struct op *op,
+                                  struct callback waiter)
+{
+    start(coordinator, op, waiter, true /* is_of_client */);
+}
+
+bool coordinator_awaits_transaction(const struct coordinator *coordinator, struct bytes key)
+{
+    return coordinator->env->drain_ns == UINT64_MAX && coordinator->is_reserved != NULL &&
+           coordinator->is_reserved(coordinator->reservations, key);
 }
 
 /* Load the local record, unless the request is rejected or forwarded to a replica. */

@@ -267,6 +267,11 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     struct op_result *result = &request->result;
 
     unregister(coordinator, request);
+    if (outcome == OUTCOME_SLOW_QUORUM && request->repeat != NULL &&
+        request->repeat(coordinator, request)) {
+        recycle(coordinator, request);
+        return;
+    }
     if (outcome == OUTCOME_DONE && request->queried != NULL) {
         join_steps(request);
     } else if (request->may_be_issued && !MUTANT(forward_lost_means_failed)) {

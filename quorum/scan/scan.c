@@ -1001,16 +1001,24 @@ static void on_member(struct pending_request *pending, struct member_change chan
 
 static void on_timeout(struct pending_request *pending)
 {
+    struct key_scans *scans = pending->context;
     struct scan_request *request = request_of(pending);
 
     if (request->position > request->query.position) {
-        finish(pending->context, request, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
-    } else {
-        const struct scan_part *part = first_part(request);
-        bool is_refused = part->awaits_retry || part->refusers_count > 0;
-        finish(pending->context, request, is_refused ? OUTCOME_NO_QUORUM : OUTCOME_SLOW_QUORUM,
-               MAX(part->needed, 1U), 0);
+        finish(scans, request, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
+        return;
     }
+    struct scan_part *part = first_part(request);
+    bool is_refused = part->awaits_retry || part->refusers_count > 0;
+    if (!is_refused && !part->is_complete &&
+        coordinator_awaits_transaction(scans->coordinator, (struct bytes){0})) {
+        pending_set_deadline(scans->env, pending,
+                             scans->env->now.ns + request->query.timeout_ms * NS_PER_MS);
+        page_restart(scans, part); /* A replica keeps a waiting request only for some time. */
+        return;
+    }
+    finish(scans, request, is_refused ? OUTCOME_NO_QUORUM : OUTCOME_SLOW_QUORUM,
+           MAX(part->needed, 1U), 0);
 }
 
 static void on_resume(struct pending_request *pending, uint64_t paused_ns)

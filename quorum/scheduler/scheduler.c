@@ -849,7 +849,7 @@ static void start_op(void *context, const struct op *op, struct callback waiter)
 {
     struct txn_scheduler *scheduler = context;
 
-    coordinator_start(scheduler->coordinator, op, waiter);
+    coordinator_start_for_client(scheduler->coordinator, op, waiter);
 }
 
 void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
