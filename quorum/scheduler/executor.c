@@ -253,7 +253,7 @@ static void allow_for_loads(const struct txn_executor *executor, struct txn_job 
     uint64_t count = txn_view_count(executor->view) - executor->declared;
     uint64_t allowed_ns = MAX(count * ALLOWANCE_PER_KEY_NS, executor->loads_ns);
 
-    if (allowed_ns > job->allowed_ns) {
+    if (allowed_ns > job->allowed_ns && !job->has_fixed_deadline) {
         txn_job_set_deadline(job, executor->env, job->deadline_ns + (allowed_ns - job->allowed_ns));
         job->allowed_ns = allowed_ns;
     }
@@ -276,6 +276,14 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
     }
     if (event == TXN_WAIT_FOR_OTHERS) {
         executor->awaits_others = true;
+        return OUTCOME_DONE;
+    }
+    if (event == TXN_WAIT_FIXED_DEADLINE) {
+        job->has_fixed_deadline = true;
+        return OUTCOME_DONE;
+    }
+    if (event == TXN_WAIT_UNTIL_APPLIED) {
+        executor->awaits_applied = true;
         return OUTCOME_DONE;
     }
     if (event == TXN_WAIT_END) {
@@ -865,6 +873,7 @@ static void commit(struct txn_executor *executor)
                                           .context = executor,
                                           .time_ms = time_ms,
                                           .publication = publication,
+                                          .awaits_applied = executor->awaits_applied,
                                           .may_propose = may_propose,
                                           .parent = first_job_id(executor)});
 }

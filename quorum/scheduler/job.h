@@ -113,11 +113,12 @@ struct txn_job {
     struct list all;                /* In the list of all jobs. */
     uint64_t stream;                /* txn_request.stream. */
     struct txn_job *next_in_stream; /* It is submitted when this job has finished. */
-    bool sealed;          /* The job has run or was forwarded, and takes no more programs. */
-    bool runs_first;      /* The job reads stamps, so it must precede the writes of a batch. */
-    uint8_t requeues;     /* How often the job left a batch because of an undeclared key. */
-    uint64_t allowed_ns;  /* The time that loads and undeclared keys have added to the deadline. */
-    bool has_large_claim; /* The job has had a large claim, or has waited for memory. */
+    bool sealed;         /* The job has run or was forwarded, and takes no more programs. */
+    bool runs_first;     /* The job reads stamps, so it must precede the writes of a batch. */
+    uint8_t requeues;    /* How often the job left a batch because of an undeclared key. */
+    uint64_t allowed_ns; /* The time that loads and undeclared keys have added to the deadline. */
+    bool has_fixed_deadline; /* They add no time: see txn_view_fix_deadline. */
+    bool has_large_claim;    /* The job has had a large claim, or has waited for memory. */
     bool has_awaited_memory; /* The job has had its turn after such a wait. */
     struct forward forward;  /* Valid in state TXN_JOB_FORWARDED. */
     uint64_t forwarded_ns;

@@ -759,6 +759,16 @@ void txn_view_await_others(struct txn_view *view)
     (void)report_wait(view, TXN_WAIT_FOR_OTHERS);
 }
 
+void txn_view_fix_deadline(struct txn_view *view)
+{
+    (void)report_wait(view, TXN_WAIT_FIXED_DEADLINE);
+}
+
+void txn_view_await_applied(struct txn_view *view)
+{
+    (void)report_wait(view, TXN_WAIT_UNTIL_APPLIED);
+}
+
 void txn_view_fail(struct txn_view *view, enum outcome outcome)
 {
     (void)fail(view, outcome);

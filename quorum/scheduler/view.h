@@ -152,6 +152,12 @@ void txn_view_end_wait(struct txn_view *view);
  * must end with TXN_EXECUTION_YIELD at once, and need not be called until one of those has ended.
  */
 void txn_view_await_others(struct txn_view *view);
+/* Keep undeclared keys and the wait for records from adding time to the job of the running program,
+ * which is not trusted to keep other transactions waiting. */
+void txn_view_fix_deadline(struct txn_view *view);
+/* Have a large commit of the view end only when the voters have applied it, and have therefore
+ * reported its changes to the feeds (notify/feeds.h). */
+void txn_view_await_applied(struct txn_view *view);
 /* Fail the running program with `outcome`, which is not OUTCOME_DONE. */
 void txn_view_fail(struct txn_view *view, enum outcome outcome);
 /* Return OUTCOME_DONE, or the reason why the running program has failed. */
@@ -171,7 +177,14 @@ void *txn_view_continuation(const struct txn_view *view);
 
 /* -- For the owner of a view. */
 
-enum txn_wait_event { TXN_WAIT_BEGIN, TXN_WAIT_CONTINUE, TXN_WAIT_END, TXN_WAIT_FOR_OTHERS };
+enum txn_wait_event {
+    TXN_WAIT_BEGIN,
+    TXN_WAIT_CONTINUE,
+    TXN_WAIT_END,
+    TXN_WAIT_FOR_OTHERS,
+    TXN_WAIT_FIXED_DEADLINE,
+    TXN_WAIT_UNTIL_APPLIED,
+};
 
 struct txn_view_options {
     int64_t now_ms;
@@ -188,7 +201,7 @@ struct txn_view_options {
     /* Called when txn_view_memory or the output may have grown. An outcome other than OUTCOME_DONE
      * fails the running program. May be NULL. */
     enum outcome (*claim)(void *context);
-    /* Called for txn_view_begin_wait and the three functions after it. An outcome other than
+    /* Called for txn_view_begin_wait and the five functions after it. An outcome other than
      * OUTCOME_DONE fails the running program. May be NULL. */
     enum outcome (*wait)(void *context, enum txn_wait_event event);
     /* Answers txn_view_has_space. If NULL, there always is space. */

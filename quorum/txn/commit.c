@@ -17,7 +17,7 @@
  * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
  * without items.
  *
- * A long commit passes from DECIDING through APPLYING, in which it waits for its locks to go. */
+ * A long commit passes through APPLYING before it ends, and waits there for its locks to go. */
 #include "quorum/txn/commit.h"
 
 #include "base/mutant.h"
@@ -52,7 +52,8 @@ enum phase { UPLOADING, SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, APPLY
 /* An attempt with direct writes or a time is two-round, so it is aborted without DECIDING. */
 static const unsigned TRANSITIONS[] = {
     [UPLOADING] = TO(SENDING) | TO(ENDED),
-    [SENDING] = TO(VOTING) | TO(WRITING) | TO(AWAITING_TIME) | TO(DECIDING) | TO(ENDED),
+    [SENDING] =
+        TO(VOTING) | TO(WRITING) | TO(AWAITING_TIME) | TO(DECIDING) | TO(APPLYING) | TO(ENDED),
     [VOTING] = TO(SENDING) | TO(DECIDING) | TO(ENDED),
     [WRITING] = TO(SENDING) | TO(ENDED),
     [AWAITING_TIME] = TO(SENDING) | TO(ENDED),
@@ -203,14 +204,26 @@ static enum outcome outcome_of_failure(const struct transaction *txn)
 }
 
 /* The waiter of a long commit is called only when the voters have applied it. The client's next
- * command, and the writers that have waited, would otherwise time out at its locks. */
-static void on_decided(void *context, enum txn_verdict outcome)
+ * command, and the writers that have waited, would otherwise time out at its locks. A waiter can
+ * ask for the same if the voters apply the commit in slices. */
+static bool must_await_applied(const struct transaction *txn)
 {
-    struct transaction *txn = context;
+    if (txn->phase != SENDING && txn->phase != DECIDING) {
+        return false;
+    }
+    return txn->accesses.count >= TXN_LONG_COMMIT_KEYS ||
+           (txn->waiter.awaits_applied &&
+            (txn->is_split || txn_is_bulk(txn_cost(txn->accesses.count, 0))));
+}
+
+static void on_decided(void *context, enum txn_verdict outcome);
+
+/* End an attempt whose outcome is known, or begin to wait until its commit has been applied. */
+static void end_decided(struct transaction *txn, enum txn_verdict outcome)
+{
     struct env *env = txn->protocol->env;
 
-    if (outcome == TXN_COMMIT && txn->phase == DECIDING &&
-        txn->accesses.count >= TXN_LONG_COMMIT_KEYS) {
+    if (outcome == TXN_COMMIT && must_await_applied(txn)) {
         txn->decision = txn_decisions_await_applied(&txn->protocol->decisions, txn->header.id,
                                                     (struct txn_decision_waiter){on_decided, txn});
         if (txn->decision != NULL) {
@@ -222,7 +235,12 @@ static void on_decided(void *context, enum txn_verdict outcome)
         }
     }
     end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
-    advance(txn);
+}
+
+static void on_decided(void *context, enum txn_verdict outcome)
+{
+    end_decided(context, outcome);
+    advance(context);
 }
 
 static void conclude(struct transaction *txn, enum txn_verdict outcome)
@@ -243,7 +261,7 @@ static void conclude(struct transaction *txn, enum txn_verdict outcome)
          i++) {
         txn_decisions_note_done(decisions, txn->header.voters[i].member, txn->header.id);
     }
-    end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
+    end_decided(txn, outcome);
 }
 
 static void propose(struct transaction *txn, enum txn_verdict proposal)

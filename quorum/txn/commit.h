@@ -93,6 +93,9 @@ struct txn_commit_waiter {
      * `stale_ms` is later. The commit waits for this time between its rounds (rule 18). */
     int64_t time_ms;
     uint64_t publication; /* The id of the last publication of the transaction, or 0. */
+    /* A commit with many keys calls `on_done` only when the voters have applied it, even if it is
+     * not a long one. */
+    bool awaits_applied;
     /* Optional: return false if it has become too late to apply the writes. The outcome is then
      * OUTCOME_CONFLICT. It must not call the protocol. */
     bool (*may_propose)(void *context);

@@ -721,6 +721,16 @@ bool acl_may_write_keys(const struct acl_user *user)
     return false;
 }
 
+bool acl_has_read_only_keys(const struct acl_user *user)
+{
+    LIST_FOR (item, &user->selectors) {
+        if (acl_selector_has_read_only_keys(CONTAINER_OF(item, struct acl_selector, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget)
 {

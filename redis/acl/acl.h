@@ -124,6 +124,8 @@ bool acl_may_read_all_keys(const struct acl_user *user, const struct command *co
                            const struct bytes *argv, uint32_t argc);
 /* Return whether one selector allows a command that writes keys, and a key for it to write. */
 bool acl_may_write_keys(const struct acl_user *user);
+/* Return whether one selector has keys that it does not allow to write. */
+bool acl_has_read_only_keys(const struct acl_user *user);
 /* Return whether the user may subscribe to a channel, or to a pattern, which must equal one in
  * the rules. Matching consumes `*budget` (base/glob.h); the result is false if the budget
  * runs out. */

@@ -535,12 +535,26 @@ bool acl_selector_writes_keys(const struct acl_selector *selector)
         const struct command *command = &table->rows[i];
         /* Scripts lack the flag. They write only through the commands that the user may call. */
         if (command->traits.access.writes && command->key_flags != NULL &&
-            command_has_word(command->flags, BYTES_LITERAL("write")) &&
-            acl_selector_has_command(selector, acl_command_id(table, command))) {
+            acl_selector_has_command(selector, acl_command_id(table, command)) &&
+            command_has_word(command->flags, BYTES_LITERAL("write"))) {
             return true;
         }
     }
     return false;
+}
+
+bool acl_selector_has_read_only_keys(const struct acl_selector *selector)
+{
+    struct acl_entry entry = {0};
+    bool has_key = selector->any_key;
+
+    while (!selector->any_key && acl_next_entry(&selector->keys, &entry)) {
+        if ((entry.tag & ACL_WRITE) == 0) {
+            return true;
+        }
+        has_key = true;
+    }
+    return has_key && !acl_selector_writes_keys(selector);
 }
 
 bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,

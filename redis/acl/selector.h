@@ -68,6 +68,9 @@ bool acl_selector_is_unconfined(const struct acl_selector *selector);
 bool acl_selector_reads_all_keys(const struct acl_selector *selector);
 /* Return whether the selector allows a command that writes keys, and a key for it to write. */
 bool acl_selector_writes_keys(const struct acl_selector *selector);
+/* Return whether the selector has a key pattern whose keys it does not allow to write, because of
+ * the pattern's own permissions or because it allows no command that writes. */
+bool acl_selector_has_read_only_keys(const struct acl_selector *selector);
 /* Return whether the selector allows a channel or pattern; see acl_may_subscribe. */
 bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,
                                  bool is_pattern, uint64_t *budget);

@@ -21,6 +21,8 @@ enum {
 
 struct held {
     struct list link;
+    /* With a `key`: the ring of those with the same hash, from the oldest in `held_by_key`. */
+    struct list same_key;
     const struct call *call; /* NULL: the end of the running EXEC. */
     struct invalidation invalidation;
 };
@@ -211,6 +213,43 @@ static size_t size_of(const struct invalidation *invalidation)
     return invalidation->key.size > 0 ? invalidation->key.size : invalidation->names.size;
 }
 
+static uint64_t hash_of(const struct tracking_client *client, struct bytes key)
+{
+    return hash_seeded(key, client->session->clients->seed);
+}
+
+static void add_to_index(struct tracking_client *client, struct held *held)
+{
+    uint64_t hash = hash_of(client, held->invalidation.key);
+    struct held *oldest = map_get(&client->held_by_key, hash);
+
+    if (oldest != NULL) {
+        list_insert_before(&oldest->same_key, &held->same_key);
+    } else {
+        (void)map_set(&client->held_by_key, hash, held);
+    }
+}
+
+static struct held *next_of_key(const struct held *held)
+{
+    return CONTAINER_OF(held->same_key.next, struct held, same_key);
+}
+
+static void remove_from_index(struct tracking_client *client, struct held *held)
+{
+    uint64_t hash = hash_of(client, held->invalidation.key);
+
+    if (list_empty(&held->same_key)) {
+        (void)map_remove(&client->held_by_key, hash);
+    } else if (map_get(&client->held_by_key, hash) == held) {
+        (void)map_set(&client->held_by_key, hash, next_of_key(held));
+    }
+    list_remove(&held->same_key);
+    if (client->held_by_key.count == 0) {
+        map_release(&client->held_by_key);
+    }
+}
+
 static void hold(struct tracking_client *client, struct call *call,
                  const struct invalidation *invalidation)
 {
@@ -225,8 +264,10 @@ static void hold(struct tracking_client *client, struct call *call,
     struct held *held = mem_alloc(sizeof(*held) + size);
     *held = (struct held){.call = call, .invalidation = *invalidation};
     held->invalidation.share = NULL;
+    list_init(&held->same_key);
     if (invalidation->key.size > 0) {
         held->invalidation.key.data = memcpy(held + 1, invalidation->key.data, size);
+        add_to_index(client, held);
     } else if (size > 0) {
         held->invalidation.names.data = memcpy(held + 1, invalidation->names.data, size);
     }
@@ -240,10 +281,26 @@ static void hold(struct tracking_client *client, struct call *call,
 
 static void free_held(struct tracking_client *client, struct held *held)
 {
+    if (held->invalidation.key.size > 0) {
+        remove_from_index(client, held);
+    }
     client->held_count--;
     client->session->clients->tracking->held_size -= sizeof(*held) + size_of(&held->invalidation);
     list_remove(&held->link);
     mem_free(held);
+}
+
+/* Each reply searches all held invalidations, so their number is limited. Those that NOLOOP may yet
+ * omit must not be replaced, however many keys the transaction writes. They are exempt while its
+ * reply is the next one. */
+static bool may_hold_more(const struct tracking_client *client, const struct call *call)
+{
+    const struct session *session = client->session;
+    bool may_be_own = client->options.noloop && call != NULL && call->path == PATH_TRANSACTION &&
+                      session->calls.list.next == &call->link;
+
+    return (client->held_count < HELD_COUNT_MAX || may_be_own) &&
+           session->clients->tracking->held_size < HELD_SIZE_MAX;
 }
 
 void invalidations_send(struct tracking_client *client, const struct invalidation *invalidation)
@@ -260,8 +317,7 @@ void invalidations_send(struct tracking_client *client, const struct invalidatio
         deliver(client, names.size > 0 ? buf_bytes(&names) : invalidation->names,
                 invalidation->share);
         buf_release(&names);
-    } else if (client->held_count < HELD_COUNT_MAX &&
-               session->clients->tracking->held_size < HELD_SIZE_MAX) {
+    } else if (may_hold_more(client, call)) {
         hold(client, call, invalidation);
     } else {
         hold(client, newest_call(session, ALL.key), &ALL);
@@ -273,12 +329,16 @@ bool invalidations_drop(struct tracking_client *client, struct bytes key,
                                             const void *context),
                         const void *context)
 {
-    LIST_FOR (item, &client->held) {
-        struct held *held = CONTAINER_OF(item, struct held, link);
+    struct held *oldest = map_get(&client->held_by_key, hash_of(client, key));
+
+    for (struct held *held = oldest; held != NULL; held = next_of_key(held)) {
         if (bytes_equal(held->invalidation.key, key) &&
             is_needless(&held->invalidation, held->call, context)) {
             free_held(client, held);
             return true;
+        }
+        if (next_of_key(held) == oldest) {
+            break;
         }
     }
     return false;

@@ -711,6 +711,7 @@ static struct tracking_client *new_client(struct session *session)
     *client = (struct tracking_client){.session = session, .id = ++tracking->id_last};
     list_init(&client->prefixes);
     list_init(&client->held);
+    map_init(&client->held_by_key);
     list_push_back(&tracking->clients, &client->link);
     (void)map_set(&tracking->by_id, client->id, client);
     return client;

@@ -49,6 +49,7 @@ struct tracking_client {
     /* Written by invalidations.c. */
     bool is_redirect_broken;
     struct list held;
+    struct map held_by_key;
     uint32_t held_count;
 };
 

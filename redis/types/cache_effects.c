@@ -77,6 +77,8 @@ void cache_effects_report_writes(struct data_context *context)
     uint32_t count;
     const uint32_t *used = txn_view_used(context->view, &count);
 
+    /* NOLOOP recognizes the reports of a transaction's writes only if they precede its result. */
+    txn_view_await_applied(context->view);
     for (uint32_t i = 0; i < count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(context->view, used[i]);
         if (entry->written && !key_is_internal(entry->key)) {

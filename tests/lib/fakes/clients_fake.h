@@ -444,6 +444,9 @@ static inline void fake_load(void *context, uint32_t index, struct bytes key)
 static inline enum outcome fake_refuse_wait(void *context, enum txn_wait_event event)
 {
     MAYBE(context == NULL);
+    if (event == TXN_WAIT_FIXED_DEADLINE || event == TXN_WAIT_UNTIL_APPLIED) {
+        return OUTCOME_DONE;
+    }
     ck_assert_int_eq(event, TXN_WAIT_BEGIN);
     return OUTCOME_BUSY;
 }

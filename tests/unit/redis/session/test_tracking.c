@@ -47,19 +47,24 @@ static bool on_effect(struct cluster *cluster, unsigned index, struct effect *ef
     return true;
 }
 
-static struct world *world_new(void)
+static struct world *world_new(unsigned nodes_count)
 {
     struct world *world = mem_alloc_zero(1, sizeof(*world));
     struct cluster *cluster = &world->cluster;
 
     arena_init(&world->arena, 64 * 1024);
-    cluster_init(cluster, 1);
-    cluster_set_members(cluster, 1);
-    cluster->options->partitions = 1;
-    cluster->options->n = cluster->options->r = cluster->options->w = 1;
+    cluster_init(cluster, nodes_count);
+    cluster_set_members(cluster, nodes_count);
+    cluster->options->partitions = 16;
+    if (nodes_count == 1) {
+        cluster->options->partitions = 1;
+        cluster->options->n = cluster->options->r = cluster->options->w = 1;
+    }
     cluster->hooks.effect = on_effect;
-    cluster_start(cluster, 0);
-    cluster_run(cluster, NS_PER_SECOND);
+    for (unsigned i = 0; i < nodes_count; i++) {
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, 3 * NS_PER_SECOND);
     for (unsigned i = 0; i < CLIENTS_MAX; i++) {
         resp_client_init(&world->inboxes[i].parser, 1 << 20);
         ASSERT(cluster_connect(cluster, 0, LISTENER_STANDALONE) == i + 1);
@@ -99,7 +104,7 @@ static void send_keys(struct world *world, unsigned client, const char *name, co
 
 TEST(a_prefix_announces_the_keys_of_one_write_in_one_message)
 {
-    struct world *world = world_new();
+    struct world *world = world_new(1);
 
     for (unsigned i = 0; i < CLIENTS_MAX; i++) {
         send_text(world, i, "HELLO 3\r\nCLIENT TRACKING ON BCAST NOLOOP PREFIX key:\r\n");
@@ -115,9 +120,33 @@ TEST(a_prefix_announces_the_keys_of_one_write_in_one_message)
     world_free(world);
 }
 
+/* The sizes are those of a commit in slices, of too many held invalidations, and of several parts.
+ */
+TEST(noloop_omits_the_writes_of_a_large_transaction)
+{
+    static const unsigned COUNTS[] = {1500, 3000, 9000};
+    struct world *world = world_new(5); /* The coordinator is no replica of some keys. */
+    char text[128];
+
+    for (unsigned i = 0; i < 2; i++) {
+        send_text(world, i, "HELLO 3\r\nCLIENT TRACKING ON BCAST NOLOOP\r\n");
+    }
+    cluster_run(&world->cluster, 100 * NS_PER_MS);
+    for (unsigned i = 0; i < ARRAY_COUNT(COUNTS); i++) {
+        (void)snprintf(text, sizeof(text),
+                       "EVAL \"for i = 1, %u do redis.call('SET', i, 'v') end\" 0\r\n", COUNTS[i]);
+        world->inboxes[1].keys_count = 0;
+        send_text(world, 0, text);
+        cluster_run(&world->cluster, 3 * NS_PER_SECOND);
+        ck_assert_uint_eq(world->inboxes[0].messages_count, 0);
+        ck_assert_uint_eq(world->inboxes[1].keys_count, COUNTS[i]);
+    }
+    world_free(world);
+}
+
 TEST(a_long_prefix_announces_only_its_own_keys)
 {
-    struct world *world = world_new();
+    struct world *world = world_new(1);
     const char *common = arena_printf(&world->cluster.arena, "%070d", 0);
     char text[256];
 
@@ -134,7 +163,7 @@ TEST(a_long_prefix_announces_only_its_own_keys)
 
 TEST(too_many_invalidations_at_once_become_one_per_client)
 {
-    struct world *world = world_new();
+    struct world *world = world_new(1);
 
     for (unsigned i = 0; i < CLIENTS_MAX; i++) {
         send_text(world, i, "HELLO 3\r\nCLIENT TRACKING ON\r\n");
@@ -152,7 +181,7 @@ TEST(too_many_invalidations_at_once_become_one_per_client)
 
 TEST(a_user_cannot_use_up_the_prefixes)
 {
-    struct world *world = world_new();
+    struct world *world = world_new(1);
     struct buf line;
 
     send_text(world, 0, "ACL SETUSER a on nopass +client\r\nACL SETUSER b on nopass +client\r\n");
@@ -179,5 +208,5 @@ END_TEST
 
 UNIT_MAIN(a_user_cannot_use_up_the_prefixes,
           a_prefix_announces_the_keys_of_one_write_in_one_message,
-          a_long_prefix_announces_only_its_own_keys,
+          noloop_omits_the_writes_of_a_large_transaction, a_long_prefix_announces_only_its_own_keys,
           too_many_invalidations_at_once_become_one_per_client)
