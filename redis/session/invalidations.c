@@ -296,8 +296,8 @@ static void free_held(struct tracking_client *client, struct held *held)
 static bool may_hold_more(const struct tracking_client *client, const struct call *call)
 {
     const struct session *session = client->session;
-    bool may_be_own = client->options.noloop && call != NULL && call->path == PATH_TRANSACTION &&
-                      session->calls.list.next == &call->link;
+    bool may_be_own =
+        client->options.noloop && call != NULL && session->calls.list.next == &call->link;
 
     return (client->held_count < HELD_COUNT_MAX || may_be_own) &&
            session->clients->tracking->held_size < HELD_SIZE_MAX;

@@ -141,6 +141,11 @@ TEST(noloop_omits_the_writes_of_a_large_transaction)
         ck_assert_uint_eq(world->inboxes[0].messages_count, 0);
         ck_assert_uint_eq(world->inboxes[1].keys_count, COUNTS[i]);
     }
+    send_text(world, 0, "MULTI\r\n");
+    send_text(world, 0, text);
+    send_text(world, 0, "EXEC\r\n");
+    cluster_run(&world->cluster, 3 * NS_PER_SECOND);
+    ck_assert_uint_eq(world->inboxes[0].messages_count, 0);
     world_free(world);
 }
 
