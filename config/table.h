@@ -314,7 +314,7 @@ OPTION("txn-max-bytes", uint64_t, txn_bytes_max, RANGE(SIZE, KB, 16 * GB), "256m
 OPTION("txn-max-time-ms", uint32_t, txn_time_max_ms, RANGE(NUMBER, 10, 3600000), "10000",
     SET_FOR_CLUSTER,
     "Time in which a transaction must reach its commit, including queueing and retries. Each "
-    "further declared key adds 1 ms.")
+    "further key adds 1 ms. Waiting for records or for a large transaction does not count.")
 OPTION("txn-token-ttl-s", uint32_t, txn_token_ttl_s, RANGE(NUMBER, 1, 2592000), "600",
     SET_FOR_CLUSTER,
     "Time for which RF.WITH TOKEN remembers a token and its reply.")
