@@ -5,6 +5,7 @@
 #include "redis/rdb/packed.h"
 
 enum opcode {
+    OPCODE_RAM_LRU = 0x6b,      /* In Redis Enterprise: a hint for moving the next key to flash. */
     OPCODE_TEMPLATE = 0xf2,     /* In Redis. */
     OPCODE_SLOT_IMPORT = 0xf3,  /* In Valkey. */
     OPCODE_KEY_METADATA = 0xf3, /* In Redis: what modules have attached to the next key. */
@@ -323,8 +324,10 @@ static bool read_setting(struct rdb_file *file, uint8_t opcode, struct rdb_recor
         read_metadata(file, record);
     } else if (opcode == OPCODE_FREQUENCY) {
         (void)reader_u8(&input->reader);
-    } else if (opcode == OPCODE_IDLE || opcode == OPCODE_SIZES || opcode == OPCODE_SLOT_INFO) {
-        skip_lengths(input, opcode == OPCODE_IDLE ? 1 : opcode == OPCODE_SIZES ? 2 : 3);
+    } else if (opcode == OPCODE_IDLE || (opcode == OPCODE_RAM_LRU && !file->is_valkey)) {
+        skip_lengths(input, 1);
+    } else if (opcode == OPCODE_SIZES || opcode == OPCODE_SLOT_INFO) {
+        skip_lengths(input, opcode == OPCODE_SIZES ? 2 : 3);
     } else if (opcode == OPCODE_SLOT_IMPORT && file->is_valkey) {
         (void)rdb_read_string(input, &(struct rdb_text){0});
         skip_lengths(input, 2 * rdb_read_count(input, 2));

@@ -369,6 +369,16 @@ def hashes_with_templates_are_imported(world):
         world.expect(1, ['key "packed"'], world.file(snapshot.replace(rdb.listpack([5, 7, b"x"]), damaged)))
 
 
+def the_hints_of_a_tiered_database_are_skipped(world):
+    """Redis Enterprise writes the opcode 107 and a length before the keys of a database that keeps data on flash."""
+    expiry = b"\xfc" + FAR_MS.to_bytes(8, "little")
+    items = [expiry + b"\x6b" + rdb.length(hint) + rdb.keyed(b"%d" % hint, b"\x00" + rdb.string(b"v")) for hint in (1, 200, 2**40)]
+    world.clear()
+    world.expect(0, ["Imported 3 keys"], world.file(rdb.file(b"".join(items))))
+    with world.cluster[1].connect(60) as client:
+        check_equal((served(client, "GET", 200), served(client, "PEXPIRETIME", 200)), (b"v", FAR_MS), "a key after a hint")
+
+
 def a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged(world):
     """The key would be copied again, but this source answers no DUMP."""
     snapshot = rdb.file(rdb.keyed(b"h", b"\x19" + bytes(8) + rdb.listpack([b"old", 7, 1000, b"new", 7, FAR_MS])))
@@ -467,6 +477,7 @@ def body():
                         a_batch_writes_only_the_keys_of_its_user, a_server_is_imported_with_a_password_from_disk,
                         the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
                         the_snapshots_and_streams_of_newer_servers_are_imported, hashes_with_templates_are_imported,
+                        the_hints_of_a_tiered_database_are_skipped,
                         a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged,
                         a_hash_that_the_source_has_left_without_fields_is_absent,
                         an_export_keeps_field_ttls_in_either_format,
