@@ -40,6 +40,7 @@ enum kind {
     KIND_MEMBERS,
     KIND_EVENTS, /* Letters of notify-keyspace-events. */
     KIND_PERCENTILES,
+    KIND_VERSION, /* major.minor.patch with one byte for each part, or "auto", stored as 0. */
 };
 
 struct option {
@@ -208,6 +209,17 @@ static enum err set_memory(const struct option *option, uint64_t *field, const c
     return OK;
 }
 
+static enum err set_version(const struct option *option, uint32_t *field, const char *value,
+                            struct buf *error)
+{
+    if (strcmp(value, "auto") == 0) {
+        *field = 0;
+    } else if (!parse_version(value, field)) {
+        return refuse(error, option->name, "auto, or a version from 1.0.0 to 255.255.255", value);
+    }
+    return OK;
+}
+
 static enum err set_choice(const struct option *option, void *field, const char *value,
                            struct buf *error)
 {
@@ -366,6 +378,8 @@ static enum err set(struct options *options, const struct option *option, const 
             return ERR_INVALID;
         }
         return OK;
+    case KIND_VERSION:
+        return set_version(option, field, value, error);
     case KIND_PERCENTILES:
         if (!parse_percentiles(value, text, sizeof(text))) {
             return refuse(error, option->name, "a list of numbers from 0 to 100", value);
@@ -523,6 +537,11 @@ const char *options_get(const struct options *options, const char *key, struct a
         return parse_format_members(options, arena);
     case KIND_EVENTS:
         return parse_format_notify_events(number, arena);
+    case KIND_VERSION:
+        if (number == 0) {
+            return "auto";
+        }
+        return arena_printf(arena, "%u.%u.%u", number >> 16, number >> 8 & 0xff, number & 0xff);
     case KIND_SECRET:
         return *(const char *)field == '\0' ? "" : "(set)";
     case KIND_LISTEN:
@@ -599,6 +618,7 @@ void options_put_allowed(unsigned index, struct buf *out)
         [KIND_ADDRESS_MAP] = "list of host:port=host:port",
         [KIND_MEMBERS] = "list of name@host:port",
         [KIND_EVENTS] = "event class letters",
+        [KIND_VERSION] = "major.minor.patch, or auto",
         [KIND_PERCENTILES] = "list of percentiles",
     };
     char min[32], max[32];

@@ -42,7 +42,7 @@ enum eviction_policy {
         "allkeys-lfu", "allkeys-random", "noeviction"
 enum sync_mode { SYNC_ALWAYS, SYNC_INTERVAL, SYNC_OS };
 enum debug_command_option { DEBUG_COMMAND_NO, DEBUG_COMMAND_YES, DEBUG_COMMAND_LOCAL };
-/* Classes of notify-keyspace-events. Bit i is letter i of "g$lshzxetdnKEm", as in Redis. */
+/* Classes of notify-keyspace-events. Bit i is letter i of "g$lshzxetdnKEmoc". */
 enum notify_class {
     NOTIFY_GENERIC = 1,
     NOTIFY_STRING = 2,
@@ -58,6 +58,10 @@ enum notify_class {
     NOTIFY_KEYSPACE = 1 << 11,
     NOTIFY_KEYEVENT = 1 << 12,
     NOTIFY_MISS = 1 << 13,
+    NOTIFY_OVERWRITTEN = 1 << 14,
+    NOTIFY_TYPE_CHANGED = 1 << 15,
+    /* The classes for which a write must know what it replaces. */
+    NOTIFY_REPLACED = NOTIFY_NEW | NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED,
 };
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 enum log_level_option { OPTION_LOG_DEBUG, OPTION_LOG_INFO, OPTION_LOG_WARNING, OPTION_LOG_ERROR };

@@ -209,7 +209,7 @@ const char *parse_format_members(const struct options *options, struct arena *ar
     return text;
 }
 
-static const char EVENT_LETTERS[] = "g$lshzxetdnKEm";
+static const char EVENT_LETTERS[] = "g$lshzxetdnKEmoc"; /* In the order of their bits. */
 
 bool parse_notify_events(const char *text, uint32_t *out)
 {
@@ -236,12 +236,30 @@ const char *parse_format_notify_events(uint32_t events, struct arena *arena)
         text[size++] = 'A';
         events &= ~(uint32_t)NOTIFY_ALL;
     }
-    for (size_t i = 0; EVENT_LETTERS[i] != '\0'; i++) {
-        if ((events >> i & 1) != 0) {
-            text[size++] = EVENT_LETTERS[i];
+    for (const char *letter = "g$lshzxetdnocKEm"; *letter != '\0'; letter++) {
+        if ((events >> (strchr(EVENT_LETTERS, *letter) - EVENT_LETTERS) & 1) != 0) {
+            text[size++] = *letter;
         }
     }
     return arena_copy(arena, text, sizeof(text));
+}
+
+bool parse_version(const char *text, uint32_t *out)
+{
+    uint32_t version = 0;
+
+    for (unsigned i = 0; i < 3; i++) {
+        size_t size = strcspn(text, ".");
+        int64_t part;
+        if (!bytes_to_i64((struct bytes){(const uint8_t *)text, size}, &part) || part < (i == 0) ||
+            part > UINT8_MAX || text[size] != (i < 2 ? '.' : '\0')) {
+            return false;
+        }
+        version = version << 8 | (uint32_t)part;
+        text += size + 1;
+    }
+    *out = version;
+    return true;
 }
 
 bool parse_percentiles(const char *text, char *out, size_t size)

@@ -23,6 +23,10 @@ MUST_CHECK bool parse_notify_events(const char *text, uint32_t *out);
 /* Return the letters for a mask of enum notify_class in Redis's order, allocated in `arena`. */
 const char *parse_format_notify_events(uint32_t events, struct arena *arena);
 
+/* Parse a version such as 7.4.0 into a number with one byte for each of its three parts. Return
+ * false if it is malformed or below 1.0.0. */
+MUST_CHECK bool parse_version(const char *text, uint32_t *out);
+
 /* Parse space-separated numbers from 0 to 100 and write their shortest form to `out`. Return false
  * if a number is invalid or the result needs more than `size` bytes. */
 MUST_CHECK bool parse_percentiles(const char *text, char *out, size_t size);

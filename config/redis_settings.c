@@ -16,7 +16,6 @@ static const struct redis_setting SETTINGS[] = {
     {"set-max-intset-entries", NULL, "512", SETTING_INT64, 0},
     {"set-max-listpack-entries", NULL, "128", SETTING_INT64, 0},
     {"set-max-listpack-value", NULL, "64", SETTING_MEMORY, 0},
-    {"stream-node-max-bytes", NULL, "4096", SETTING_MEMORY, 0},
     {"zset-max-listpack-entries", "zset-max-ziplist-entries", "128", SETTING_INT64, 0},
     {"zset-max-listpack-value", "zset-max-ziplist-value", "64", SETTING_MEMORY, 0},
     {"active-defrag-cycle-max", NULL, "25", SETTING_INT32, 1},

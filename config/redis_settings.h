@@ -11,7 +11,7 @@
 
 struct options;
 
-enum { REDIS_SETTINGS_IGNORED_COUNT = 58, REDIS_SETTING_VALUE_SIZE = 64 };
+enum { REDIS_SETTINGS_IGNORED_COUNT = 57, REDIS_SETTING_VALUE_SIZE = 64 };
 
 enum redis_setting_kind {
     /* Ignored settings, by the values that they accept. */

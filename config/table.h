@@ -210,6 +210,9 @@ OPTION("latency-tracking-info-percentiles", char[128], latency_percentiles, FORM
 OPTION("notify-keyspace-events", uint32_t, notify_events, FORM(EVENTS), "", SET_FOR_CLUSTER,
     "Classes of keyspace events to publish, with the letters of Redis. KEA selects the usual "
     "ones.")
+OPTION("redis-version", uint32_t, redis_version, FORM(VERSION), "auto", SET_FOR_CLUSTER,
+    "Version of Redis that clients are told. It changes no command. auto is 8.4.0, or 7.4.0 until "
+    "the cluster has adopted feature level 2.")
 OPTION("enable-debug-command", enum debug_command_option, enable_debug_command,
     CHOICE("no", "yes", "local"), "no", SET_AT_RESTART,
     "Clients that may use DEBUG: none (no), all (yes), or those on this host (local).")
@@ -305,7 +308,11 @@ OPTION("script-max-memory-bytes", uint64_t, script_max_memory_bytes, RANGE(SIZE,
     "A Lua script or function that needs more memory is aborted, and writes nothing.")
 OPTION("stream-node-max-entries", uint32_t, stream_node_max_entries, RANGE(NUMBER, 1, 1000000),
     "100", SET_FOR_CLUSTER,
-    "Approximate trimming of a stream removes entries in blocks of this size.")
+    "Approximate trimming of a stream removes blocks of at most this many entries.")
+OPTION("stream-node-max-bytes", uint64_t, stream_node_max_bytes, RANGE(MEMORY, 0, INT64_MAX),
+    "4096", SET_FOR_CLUSTER,
+    "Approximate trimming of a stream removes blocks of at most about this size, or single entries "
+    "if they are larger. 0 sets no limit.")
 OPTION("txn-max-keys", uint32_t, txn_keys_max, RANGE(NUMBER, 1, 100000000), "1000000",
     SET_FOR_CLUSTER,
     "Maximum number of keys that one transaction reads or writes.")

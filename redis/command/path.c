@@ -123,12 +123,12 @@ bool path_is_behind_calls(const struct invocation *in)
 }
 
 /* Writes outside the stream end in any order, so the keyspace event of one could overtake a
- * deferred PUBLISH. A plain SET or RESTORE has events of only three classes. */
+ * deferred PUBLISH. A plain SET or RESTORE has events of only a few classes. */
 static bool may_overtake_message(const struct invocation *in)
 {
     const struct clients *clients = in->clients;
     uint32_t classes =
-        in->path == PATH_WRITE ? NOTIFY_STRING | NOTIFY_GENERIC | NOTIFY_NEW : UINT32_MAX;
+        in->path == PATH_WRITE ? NOTIFY_STRING | NOTIFY_GENERIC | NOTIFY_REPLACED : UINT32_MAX;
 
     return key_order_first_message(in->session) != NULL &&
            (keyspace_events_enabled(clients) & classes) != 0 &&

@@ -112,7 +112,8 @@
      "write stream slow blocking", 0, 0, 0, "RO access", "", "5.0.0", "stream",
      "Delivers new entries to one consumer of a group, or repeats its pending entries.",
      "GROUP=group_consumer(group:string consumer:string) [COUNT=count:integer] "
-     "[BLOCK=milliseconds:integer] [=noack:NOACK] STREAMS=streams(key:key... id:string...)",
+     "[BLOCK=milliseconds:integer] [CLAIM=min-idle-time:integer@8.4.0] [=noack:NOACK] "
+     "STREAMS=streams(key:key... id:string...)",
      PATH_BLOCKING, NULL, 0, apply_xreadgroup, .keys = KEYS_AFTER_STREAMS},
     {"xrevrange", -4, {ACCESS}, "readonly", "read stream slow", 1, 1, 1, "RO access", "", "5.0.0",
      "stream",

@@ -15,8 +15,8 @@
      "Subtracts an integer from a counter and returns the result.",
      "key:key decrement:integer",
      PATH_TRANSACTION, NULL, COUNT_DECRBY, apply_incr, .run_in_quorum_database = run_incr},
-    {"delex", -2, {WRITE}, "write fast", "write string fast", 1, 1, 1, "RW access delete", "",
-     "8.4.0", "string",
+    {"delex", -2, {WRITE}, "write fast", "write string fast", 1, 1, 1,
+     "RW access delete variable_flags", "", "8.4.0", "string",
      "Deletes a key, optionally after comparing its value or its digest.",
      "key:key [condition<IFEQ=value:string|IFNE=value:string|IFDEQ=digest:string|"
      "IFDNE=digest:string>]", PATH_TRANSACTION, NULL, 0, apply_delex},

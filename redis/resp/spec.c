@@ -211,7 +211,8 @@ static struct command_keys counted_keys(const struct bytes *argv, uint32_t argc,
  * skipped, because a group, a pattern or a key may be named like an option. */
 static uint32_t option_values_count(struct bytes option)
 {
-    static const char *const WITH_ONE[] = {"BLOCK", "BY", "COUNT", "GET", "STORE", "STOREDIST"};
+    static const char *const WITH_ONE[] = {"BLOCK", "BY",    "CLAIM",    "COUNT",
+                                           "GET",   "STORE", "STOREDIST"};
 
     for (size_t i = 0; i < ARRAY_COUNT(WITH_ONE); i++) {
         if (bytes_match_option(option, WITH_ONE[i])) {
@@ -318,6 +319,9 @@ const char *command_key_flags(const struct command *command, const struct bytes 
     if (strstr(command->key_flags, "variable_flags") == NULL) {
         return key > 0 && command->other_key_flags != NULL ? command->other_key_flags
                                                            : command->key_flags;
+    }
+    if (command_has_word(command->key_flags, BYTES_LITERAL("delete"))) { /* DELEX */
+        return argc > 2 ? "RW access delete" : "RM delete";
     }
     if (command->traits.coalescing.kind != COALESCE_SET) {
         return only_gets_fields(argv, argc) ? "RO access" : "RW access update";

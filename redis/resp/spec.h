@@ -8,9 +8,6 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 
-/* The Redis version that a node reports. Clients enable features by this version. */
-#define REDIS_VERSION "7.4.0"
-
 /* The error for GLOB_OVER_BUDGET, and for a pattern longer than GLOB_NAME_PATTERN_MAX. */
 #define ERROR_PATTERN_COST "ERR matching this pattern would block the node; use a shorter pattern"
 

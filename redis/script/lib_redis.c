@@ -12,9 +12,7 @@ enum {
     AGGREGATE_GROWTH = 5,
     LOG_MESSAGE_SIZE = 512,
     REPLICATION_FLAGS = 3,
-    /* The versions with one byte for each part. */
-    REDIS_VERSION_NUMBER = 0x070400,
-    VALKEY_VERSION_NUMBER = 0x090100,
+    VALKEY_VERSION_NUMBER = 0x090100, /* With one byte for each part. */
 };
 
 #define VALKEY_VERSION "9.1.0" /* The version of Valkey whose data commands a script can call. */
@@ -253,15 +251,17 @@ void lib_redis_open_basic(lua_State *lua)
                                                 {"LOG_VERBOSE", SCRIPT_VERBOSE},
                                                 {"LOG_NOTICE", SCRIPT_NOTICE},
                                                 {"LOG_WARNING", SCRIPT_WARNING},
-                                                {"REDIS_VERSION_NUM", REDIS_VERSION_NUMBER},
                                                 {"VALKEY_VERSION_NUM", VALKEY_VERSION_NUMBER},
                                                 {NULL, 0}};
+    const struct redis_version *version = &script_run_of(lua)->version;
 
     lua_newtable(lua);
     set_constants(lua, CONSTANTS);
     lua_pushcfunction(lua, redis_log);
     lua_setfield(lua, -2, "log");
-    lua_pushliteral(lua, REDIS_VERSION);
+    lua_pushinteger(lua, version->number);
+    lua_setfield(lua, -2, "REDIS_VERSION_NUM");
+    lua_pushstring(lua, version->text);
     lua_setfield(lua, -2, "REDIS_VERSION");
     lua_pushliteral(lua, VALKEY_VERSION);
     lua_setfield(lua, -2, "VALKEY_VERSION");

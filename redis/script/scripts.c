@@ -40,6 +40,7 @@ struct scripts {
     struct execution *active[ACTIVE_MAX]; /* Oldest first. */
     struct vm *idle[IDLE_MAX];
     unsigned active_count, idle_count;
+    struct redis_version version; /* An interpreter is reused only while this stays the same. */
     /* The execution time since a script was last suspended. Many short scripts in one batch or one
      * MULTI must not block the node either. */
     uint64_t unyielded_ns;
@@ -122,7 +123,8 @@ static void release_vm(struct execution *run)
         ASSERT(kept + 1 == scripts->active_count);
         scripts->active_count = kept;
     }
-    if (scripts != NULL && scripts->idle_count < IDLE_MAX && vm_is_reusable(run->vm)) {
+    if (scripts != NULL && scripts->idle_count < IDLE_MAX && vm_is_reusable(run->vm) &&
+        run->shared.version.number == scripts->version.number) {
         scripts->idle[scripts->idle_count++] = run->vm;
     } else {
         vm_free(run->vm);
@@ -201,6 +203,12 @@ static bool run_start(struct execution *run, const struct data_call *call,
     if (scripts->unyielded_ns >= slice_ns(&call->context->host)) {
         return false;
     }
+    uint8_t level = data_feature_level(call);
+    if (redis_version_number(options, level) != scripts->version.number) {
+        free_idle(scripts);
+        scripts->version = redis_version_reported(options, level);
+    }
+    run->shared.version = scripts->version;
     run->shared.argv = call->argv;
     run->shared.argc = call->argc;
     run->scripts = scripts;

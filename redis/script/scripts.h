@@ -10,6 +10,7 @@
  * call uses the node's copy (cache.h), and an interpreter caches compiled code by SHA-1. Pure. */
 #pragma once
 
+#include "redis/resp/version.h"
 #include "redis/script/vm.h"
 #include "redis/types/data.h"
 
@@ -37,15 +38,16 @@ struct script_run {
     struct data_context *context;
     const struct bytes *argv; /* The command, which stays valid during the execution. */
     uint32_t argc;
-    struct arena arena;      /* Memory that lives as long as the command. */
-    struct reply reply;      /* The command's reply, in a buffer of its own. */
-    struct reply call_reply; /* The reply of the current redis.call. */
-    bool read_only;          /* The script may not call commands that write. */
-    bool allows_oom;         /* The script has the flag allow-oom. */
-    bool has_written;        /* The script has called a command that writes. */
-    bool lacks_space;        /* A command has been refused for lack of disk space. */
-    bool is_function;        /* FCALL, as opposed to EVAL. */
-    struct library *loading; /* The library whose top-level code is running, or NULL. */
+    struct arena arena;           /* Memory that lives as long as the command. */
+    struct reply reply;           /* The command's reply, in a buffer of its own. */
+    struct reply call_reply;      /* The reply of the current redis.call. */
+    bool read_only;               /* The script may not call commands that write. */
+    bool allows_oom;              /* The script has the flag allow-oom. */
+    bool has_written;             /* The script has called a command that writes. */
+    bool lacks_space;             /* A command has been refused for lack of disk space. */
+    bool is_function;             /* FCALL, as opposed to EVAL. */
+    struct library *loading;      /* The library whose top-level code is running, or NULL. */
+    struct redis_version version; /* What the interpreter reports to scripts. */
 };
 
 struct scripts_stats {

@@ -48,8 +48,8 @@ uint32_t keyspace_events_enabled(const struct clients *clients)
 
 bool keyspace_events_need_order(const struct clients *clients)
 {
-    return (keyspace_events_enabled(clients) & (NOTIFY_STRING | NOTIFY_GENERIC | NOTIFY_NEW)) !=
-               0 &&
+    return (keyspace_events_enabled(clients) &
+            (NOTIFY_STRING | NOTIFY_GENERIC | NOTIFY_REPLACED)) != 0 &&
            clients->io.orders_messages(clients->io.context);
 }
 
@@ -104,26 +104,41 @@ struct keyspace_event *keyspace_events_begin(const struct call *call, struct op 
 {
     struct keyspace_event *event = event_new(call, op);
 
-    if ((enabled_classes(call->clients) & NOTIFY_NEW) != 0 && op->kind == OP_SET &&
+    if ((enabled_classes(call->clients) & NOTIFY_REPLACED) != 0 && op->kind == OP_SET &&
         !op->one_round) {
         op->want_old = true;
     }
     return event;
 }
 
-static void publish_set(struct call *call, const struct keyspace_event *event, bool found,
-                        struct bytes key)
+/* Publish the events of a string that has replaced the value which `result` has found. */
+static void publish_replaced(struct clients *clients, const struct keyspace_event *event,
+                             const struct op_result *result, struct bytes key)
+{
+    if (event->kind != OP_SET || event->one_round || !result->found) {
+        return;
+    }
+    publish(clients, NOTIFY_OVERWRITTEN, "overwritten", event->database, key);
+    if (!value_type_is_string(result->type)) {
+        publish(clients, NOTIFY_TYPE_CHANGED, "type_changed", event->database, key);
+    }
+}
+
+static void publish_set(struct call *call, const struct keyspace_event *event,
+                        const struct op_result *result, struct bytes key)
 {
     struct clients *clients = call->clients;
 
     if (call->command->traits.reporting.restore) { /* Redis deletes the old key first. */
         publish(clients, NOTIFY_NEW, "new", event->database, key);
         publish(clients, NOTIFY_GENERIC, "restore", event->database, key);
+        publish_replaced(clients, event, result, key);
         return;
     }
-    if (event->kind == OP_SET && !event->one_round && !found) {
+    if (event->kind == OP_SET && !event->one_round && !result->found) {
         publish(clients, NOTIFY_NEW, "new", event->database, key);
     }
+    publish_replaced(clients, event, result, key);
     publish(clients, NOTIFY_STRING, "set", event->database, key);
     if (event->expires) {
         publish(clients, NOTIFY_GENERIC, "expire", event->database, key);
@@ -145,7 +160,7 @@ static void publish_result(struct call *call, const struct keyspace_event *event
     switch (event->kind) {
     case OP_SET:
     case OP_CAUSAL_SET:
-        publish_set(call, event, result->found, key);
+        publish_set(call, event, result, key);
         return;
     case OP_DEL:
         if (result->found ||

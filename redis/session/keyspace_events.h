@@ -17,7 +17,7 @@ void keyspace_events_publish(struct publisher *publisher, uint32_t class, struct
 /* Return true if a plain SET would publish an event that somebody may receive. It must then be a
  * transaction, because only those have an order. */
 bool keyspace_events_need_order(const struct clients *clients);
-/* Prepare an operation before it starts, setting op->want_old if the "new" event needs it. Return
+/* Prepare an operation before it starts, setting op->want_old if its events need that. Return
  * the state for keyspace_events_end, or NULL if there is nothing to publish. An operation that is
  * abandoned frees the state with mem_free. */
 struct keyspace_event *keyspace_events_begin(const struct call *call, struct op *op);

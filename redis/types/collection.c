@@ -29,8 +29,9 @@ struct collection {
     struct field_ttls ttls;
     struct buf page; /* The page that is being written. */
     struct collection_id id;
-    bool has_id;     /* The descriptor exists. */
-    bool is_created; /* The collection is from collection_create, and has not been saved. */
+    bool has_id;           /* The descriptor exists. */
+    bool is_created;       /* The collection is from collection_create, and has not been saved. */
+    uint8_t replaced_type; /* With `is_created`: the type that the key has until then. */
 };
 
 /* ---- Pages ---- */
@@ -241,6 +242,7 @@ struct collection *collection_create_for(struct data_call *call, const struct da
     struct collection *collection = collection_new(call, key, type);
 
     collection->is_created = true;
+    collection->replaced_type = key->value.type;
     call->opened = NULL;
     return collection;
 }
@@ -290,6 +292,11 @@ void collection_save(struct collection *collection, enum notify_class class, con
     struct data_key *key = &collection->key;
     bool is_empty = collection_count(collection) == 0 && collection->header.size == 0;
 
+    if (!is_empty && collection->is_created && event != NULL) {
+        struct data_key old = *key;
+        old.value.type = collection->replaced_type;
+        data_notify_replaced(call, &old, key->value.type);
+    }
     if (!is_empty) {
         write_records(collection);
     }

@@ -35,7 +35,8 @@ struct collection *collection_open(struct data_call *call, struct bytes name, en
 /* Open a key that data_get has found and that is no VALUE_STRING. */
 struct collection *collection_open_found(struct data_call *call, const struct data_key *key);
 /* Return a new, empty collection without a TTL that will replace whatever `name` holds. Until
- * collection_save, the command can still read the old collection of that key. */
+ * collection_save, the command can still read the old collection of that key. A save with an event
+ * also calls data_notify_replaced. */
 struct collection *collection_create(struct data_call *call, struct bytes name,
                                      enum value_type type);
 /* Do the same as collection_create for a key from data_get or data_get_for_overwrite. */

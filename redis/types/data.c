@@ -576,7 +576,7 @@ void data_prefetch(struct data_call *call, struct bytes name)
 
 struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name)
 {
-    if ((call->context->notify_events & NOTIFY_NEW) != 0) {
+    if ((call->context->notify_events & NOTIFY_REPLACED) != 0) {
         return data_get(call, name, DATA_METADATA);
     }
     return (struct data_key){.name = name, .database = call->context->database};
@@ -654,6 +654,18 @@ void data_notify(struct data_call *call, enum notify_class class, const char *ev
                                                                   .number = class,
                                                                   .first = bytes_of(event),
                                                                   .second = key->name});
+    }
+}
+
+void data_notify_replaced(struct data_call *call, const struct data_key *old, enum value_type type)
+{
+    if (!old->found) {
+        return;
+    }
+    data_notify(call, NOTIFY_OVERWRITTEN, "overwritten", old);
+    if (old->value.type != type &&
+        !(value_type_is_string(old->value.type) && value_type_is_string(type))) {
+        data_notify(call, NOTIFY_TYPE_CHANGED, "type_changed", old);
     }
 }
 

@@ -219,8 +219,8 @@ void data_prefetch(struct data_call *call, struct bytes name);
  * command whose result depends on that must ask here. Then no later command, on any node, finds a
  * field that this one has reported as expired (txn_view_note_expiry). */
 bool data_has_expired(struct data_call *call, const struct data_key *key, int64_t expiry_ms);
-/* Return a key for a write that does not depend on the old value. The key is read only if the event
- * "new" is enabled. */
+/* Return a key for a write that does not depend on the old value. The key is read only if a class
+ * of NOTIFY_REPLACED is enabled. */
 struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name);
 /* Write key->value like data_put_record, and publish "new" unless key->found. A string from a
  * client needs string_value_put. */
@@ -234,6 +234,9 @@ void data_delete(struct data_call *call, const struct data_key *key);
 /* Buffer the keyspace event `event` if its class is enabled. */
 void data_notify(struct data_call *call, enum notify_class class, const char *event,
                  const struct data_key *key);
+/* Buffer the events of replacing the whole value of `old` by a value of `type`: "overwritten", and
+ * "type_changed" if clients see another type. Do nothing unless old->found. */
+void data_notify_replaced(struct data_call *call, const struct data_key *old, enum value_type type);
 /* Note that the command assigns or increments the member `name`, which is one of its arguments. */
 static inline void data_note_written(struct data_call *call, struct bytes name, bool increments)
 {

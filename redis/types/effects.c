@@ -52,6 +52,7 @@ static bool is_valid(const struct side_effect *effect)
     case EFFECT_EXPIRED_FIELDS:
     case EFFECT_WRITTEN:
     case EFFECT_TIME:
+    case EFFECT_BLOCK_CONDITION:
         return true;
     case EFFECT_FLUSH:
         return effect->tag < QUORUM_DATABASES;

@@ -33,6 +33,8 @@ enum side_effect_kind {
      * time; first: the encoded key; second: its stored state. */
     EFFECT_TRACKED,
     EFFECT_TIME, /* While users compete. number: the microseconds for which the program has run. */
+    /* Accompanies EFFECT_BLOCK, from feature level 2 on. first: the condition; number: retry_ms. */
+    EFFECT_BLOCK_CONDITION,
     EFFECT_KINDS_COUNT,
 };
 

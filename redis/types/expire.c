@@ -47,7 +47,11 @@ bool expire_parse_field_time(const struct data_call *call, struct bytes number, 
     if (!data_parse_i64(call->reply, number, &time)) {
         return false;
     }
-    if (time < 0 || !to_unix_ms(time, variant, call->context->now_ms, expiry_ms)) {
+    if (time < 0) {
+        reply_error(call->reply, "ERR invalid expire time, must be >= 0");
+        return false;
+    }
+    if (!to_unix_ms(time, variant, call->context->now_ms, expiry_ms)) {
         reply_invalid_time(call->reply, call->command);
         return false;
     }
@@ -75,21 +79,27 @@ bool expiry_parse(struct reply *reply, const struct command *command, enum expir
     return false;
 }
 
-bool expire_parse_conditions(const struct data_call *call, uint32_t end, uint8_t *ttl_flags)
+uint8_t expire_condition_of(struct bytes word)
 {
     static const struct {
         const char *word;
         uint8_t ttl_flags;
     } CONDITIONS[] = {{"NX", TTL_NX}, {"XX", TTL_XX}, {"GT", TTL_GT}, {"LT", TTL_LT}};
 
-    *ttl_flags = 0;
-    for (uint32_t i = 3; i < end; i++) {
-        uint8_t found = 0;
-        for (size_t j = 0; j < ARRAY_COUNT(CONDITIONS); j++) {
-            if (bytes_match_option(call->argv[i], CONDITIONS[j].word)) {
-                found = CONDITIONS[j].ttl_flags;
-            }
+    for (size_t i = 0; i < ARRAY_COUNT(CONDITIONS); i++) {
+        if (bytes_match_option(word, CONDITIONS[i].word)) {
+            return CONDITIONS[i].ttl_flags;
         }
+    }
+    return 0;
+}
+
+/* Parse the conditions of EXPIRE. Return false after replying with an error. */
+static bool parse_conditions(const struct data_call *call, uint8_t *ttl_flags)
+{
+    *ttl_flags = 0;
+    for (uint32_t i = 3; i < call->argc; i++) {
+        uint8_t found = expire_condition_of(call->argv[i]);
         if (found == 0) {
             reply_error_with_argument(call->reply, "ERR Unsupported option ", call->argv[i], "");
             return false;
@@ -113,8 +123,7 @@ bool expire_parse(const struct data_call *call, int64_t now_ms, uint8_t *ttl_fla
 {
     int64_t time;
 
-    if (!expire_parse_conditions(call, call->argc, ttl_flags) ||
-        !data_parse_i64(call->reply, call->argv[2], &time)) {
+    if (!parse_conditions(call, ttl_flags) || !data_parse_i64(call->reply, call->argv[2], &time)) {
         return false;
     }
     if (!to_unix_ms(time, call->command->variant, now_ms, expiry_ms)) {

@@ -37,10 +37,9 @@ unsigned expiry_unit_variant(enum expiry_unit unit);
  * an error if it is negative or no integer, or overflows. */
 bool expire_parse_field_time(const struct data_call *call, struct bytes number, unsigned variant,
                              int64_t *expiry_ms);
-/* Parse NX, XX, GT and LT in arguments 3 to `end` - 1 into bits of enum ttl_flag. Return false
- * after replying with an error. */
-bool expire_parse_conditions(const struct data_call *call, uint32_t end, uint8_t *ttl_flags);
-/* Return true if those bits allow a change of the expiry time. An old time of 0, which is no TTL,
+/* Return the bit of enum ttl_flag for NX, XX, GT or LT, or 0 for any other word. */
+uint8_t expire_condition_of(struct bytes word);
+/* Return true if such bits allow a change of the expiry time. An old time of 0, which is no TTL,
  * counts as later than any other. */
 bool expire_conditions_hold(uint8_t ttl_flags, int64_t old_ms, int64_t new_ms);
 /* Reply with the expiry time `ms` as the command's variant asks. If it is 0, reply with -1, or with

@@ -13,6 +13,7 @@
 #include "redis/session/admission.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
+#include "ring/feature_level.h"
 
 #include <string.h>
 
@@ -187,7 +188,7 @@ static bool has_shared_password(const struct clients *clients)
 }
 
 /* Format an option. Sizes have a unit, except maxmemory-clients, which Redis tools parse as a plain
- * number. Like Redis, omit the event class n if A is shown. */
+ * number. Like Redis, omit the event classes n, o and c if A is shown. */
 static const char *option_text(struct clients *clients, const char *key)
 {
     const struct options *options = clients->options;
@@ -200,8 +201,10 @@ static const char *option_text(struct clients *clients, const char *key)
         return arena_printf(arena, "%llu", (unsigned long long)options->clients_max_bytes);
     }
     const char *text = options_get(options, key, arena);
-    bool hides_n = strcmp(key, "notify-keyspace-events") == 0 && strncmp(text, "An", 2) == 0;
-    return hides_n ? arena_printf(arena, "A%s", text + 2) : text;
+    if (strcmp(key, "notify-keyspace-events") == 0 && text[0] == 'A') {
+        return arena_printf(arena, "A%s", text + 1 + strspn(text + 1, "noc"));
+    }
+    return text;
 }
 
 static void show_all(struct shown *shown)
@@ -407,7 +410,7 @@ static const char *redis_error_text(const char *key, const char *current, struct
         }
         return "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]";
     }
-    if (has_base_name(key, "maxmemory")) {
+    if (has_base_name(key, "maxmemory") || strcmp(key, "stream-node-max-bytes") == 0) {
         return "argument must be a memory value";
     }
     if (has_base_name(key, "maxmemory-policy")) {
@@ -423,6 +426,21 @@ static const char *redis_error_text(const char *key, const char *current, struct
     }
     return arena_printf(arena, "argument must be between %lld and %lld inclusive", (long long)min,
                         (long long)max);
+}
+
+/* A node of 2.1 would ignore the whole value of notify-keyspace-events if that had the class o or
+ * c. Return false after replying with an error if `changed` has one of them too early. */
+static bool check_event_classes(struct invocation *in, const struct options *changed)
+{
+    uint8_t level = clients_view(in->clients)->agreed->feature_level;
+    uint32_t newer = changed->notify_events & (NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED);
+
+    if (newer != 0 && level < FEATURE_LEVEL_2_2) {
+        reply_error_printf(&in->reply, ERROR_FEATURE_LEVEL, "event class",
+                           (newer & NOTIFY_OVERWRITTEN) != 0 ? "o" : "c", FEATURE_LEVEL_2_2, level);
+        return false;
+    }
+    return true;
 }
 
 /* Apply a value to the option `key`, which the client has called `name`. Return false after
@@ -513,6 +531,9 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
                           log_level_of(lower_text(arena, value_bytes)));
     } else if (has_base_name(name, "maxmemory-policy")) {
         return set_option(in, changed, name, name, lower_text(arena, value_bytes));
+    } else if (strcmp(name, "notify-keyspace-events") == 0) {
+        return set_option(in, changed, name, name, value) &&
+               check_event_classes(in, &changed->options);
     } else if (computed != NULL) {
         return require_current_value(
             in, name, value, computed,

@@ -4,6 +4,7 @@
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/client.h"
 #include "redis/info/audit.h"
+#include "redis/resp/version.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
@@ -186,11 +187,12 @@ enum run run_hello(struct invocation *in)
     if (version != 0) {
         session->resp = in->reply.resp = (uint8_t)version;
     }
+    uint8_t level = clients_view(in->clients)->agreed->feature_level;
     reply_map(&in->reply, 7);
     reply_bulk_text(&in->reply, "server");
     reply_bulk_text(&in->reply, "redis");
     reply_bulk_text(&in->reply, "version");
-    reply_bulk_text(&in->reply, REDIS_VERSION);
+    reply_bulk_text(&in->reply, redis_version_reported(in->clients->options, level).text);
     reply_bulk_text(&in->reply, "proto");
     reply_integer(&in->reply, session->resp);
     reply_bulk_text(&in->reply, "id");

@@ -2,6 +2,7 @@
 
 #include "redis/acl/acl.h"
 #include "redis/command/admin/sentinel.h"
+#include "redis/resp/version.h"
 #include "redis/script/scripts.h"
 #include "redis/session/invocation.h"
 #include "redis/session/sentinel.h"
@@ -100,7 +101,9 @@ enum run run_lolwut(struct invocation *in)
         !invocation_parse_i64(in, in->argv[2], &version)) {
         return RUN_REPLIED;
     }
-    snprintf(text, sizeof(text), "Redis ver. %s\n", REDIS_VERSION);
+    uint8_t level = clients_view(in->clients)->agreed->feature_level;
+    snprintf(text, sizeof(text), "Redis ver. %s\n",
+             redis_version_reported(in->clients->options, level).text);
     reply_verbatim(&in->reply, bytes_of(text));
     return RUN_REPLIED;
 }

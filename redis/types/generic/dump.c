@@ -237,6 +237,7 @@ void apply_restore(struct data_call *call)
         key_uses_add(call->context, key_uses_of_restore(call->context->host.options, encoded,
                                                         call->argv, call->argc));
         data_notify(call, NOTIFY_GENERIC, "restore", &key);
+        data_notify_replaced(call, &key, restore.type);
     }
     reply_ok(call->reply);
 }

@@ -55,10 +55,10 @@ void apply_type(struct data_call *call)
 
 /* ---- RENAME, COPY, MOVE ---- */
 
-/* Read argv[1] into `source`, and give `target` its value. Return true if the target exists. Redis
- * replaces the target by a new key, so `found` stays false and "new" is always published. */
-static bool get_both(struct data_call *call, unsigned access, struct data_key *source,
-                     struct data_key *target)
+/* Read argv[1] into `source`, and give `target` its value. Return what the target holds now.
+ * Redis replaces it by a new key, so target->found stays false and "new" is always published. */
+static struct data_key get_both(struct data_call *call, unsigned access, struct data_key *source,
+                                struct data_key *target)
 {
     *source = data_get(call, call->argv[1], access);
     if (!MUTANT(moved_fields_unchecked)) {
@@ -66,7 +66,7 @@ static bool get_both(struct data_call *call, unsigned access, struct data_key *s
         (void)member_count_expired(call, source);
     }
     target->value = source->value;
-    return data_get_in(call, target->database, target->name, DATA_METADATA).found;
+    return data_get_in(call, target->database, target->name, DATA_METADATA);
 }
 
 void apply_rename(struct data_call *call)
@@ -74,17 +74,18 @@ void apply_rename(struct data_call *call)
     bool only_new = call->command->variant == 1;
     struct data_key source, target = {.name = call->argv[2], .database = call->context->database};
 
-    bool exists = get_both(call, 0, &source, &target);
+    const struct data_key old = get_both(call, 0, &source, &target);
     if (!source.found) {
         reply_error(call->reply, "ERR no such key");
         return;
     }
-    bool renames = !bytes_equal(source.name, target.name) && !(only_new && exists);
+    bool renames = !bytes_equal(source.name, target.name) && !(only_new && old.found);
     if (renames) {
         collection_put_moved(call, &target);
         data_delete(call, &source);
         data_notify(call, NOTIFY_GENERIC, "rename_from", &source);
         data_notify(call, NOTIFY_GENERIC, "rename_to", &target);
+        data_notify_replaced(call, &old, source.value.type);
     }
     if (only_new) {
         reply_integer(call->reply, renames);
@@ -131,11 +132,12 @@ void apply_copy(struct data_call *call)
     if (!check_target(call, &target)) {
         return;
     }
-    bool exists = get_both(call, DATA_LOOKUP, &source, &target);
-    bool copies = source.found && (replace || !exists);
+    const struct data_key old = get_both(call, DATA_LOOKUP, &source, &target);
+    bool copies = source.found && (replace || !old.found);
     if (copies) {
         collection_put_copied(call, &source, &target);
         data_notify(call, NOTIFY_GENERIC, "copy_to", &target);
+        data_notify_replaced(call, &old, source.value.type);
     }
     reply_integer(call->reply, copies);
 }
@@ -158,7 +160,7 @@ void apply_move(struct data_call *call)
     if (!check_target(call, &target)) {
         return;
     }
-    bool exists = get_both(call, 0, &source, &target);
+    bool exists = get_both(call, 0, &source, &target).found;
     bool moves = source.found && !exists;
     if (moves) {
         collection_put_moved(call, &target);

@@ -3,14 +3,12 @@
 
 #include "redis/types/expire.h"
 #include "redis/types/member.h"
-
-#define ERROR_FIELDS_COUNT                                                                         \
-    "ERR numfields should be greater than 0 and match the provided number of fields"
+#include "ring/feature_level.h"
 
 /* The replies for one field. */
 enum { FIELD_MISSING = -2, FIELD_NO_TTL = -1, FIELD_UNCHANGED, FIELD_CHANGED, FIELD_DELETED };
 
-/* The options of HGETEX and HSETEX that are single words. */
+/* The options of HGETEX and HSETEX. */
 enum {
     OPTION_NX = 1,
     OPTION_XX = 1 << 1,
@@ -19,105 +17,183 @@ enum {
     OPTION_KEEPTTL = 1 << 4,
     OPTION_PERSIST = 1 << 5,
     OPTION_TIME = 1 << 6, /* EX, PX, EXAT or PXAT. */
+    OPTIONS_OF_KEY = OPTION_NX | OPTION_XX,
+    OPTIONS_OF_FIELDS = OPTION_FNX | OPTION_FXX,
+    OPTIONS_OF_TTL = OPTION_KEEPTTL | OPTION_PERSIST | OPTION_TIME,
 };
 
-/* A request of HGETEX or HSETEX. */
+/* A request of HGETEX, HSETEX or the family of HEXPIRE. */
 struct field_request {
     unsigned options;
-    enum expiry_unit unit;
-    struct bytes time; /* In `unit`, unparsed. */
-    uint32_t first;    /* The index of the first field. */
+    uint8_t conditions;  /* For HEXPIRE: bits of enum ttl_flag. */
+    int64_t expiry_ms;   /* Unix ms; 0 if the request has no time. */
+    uint32_t first, end; /* The arguments that are fields and values. 0 until FIELDS is found. */
 };
 
-/* ---- Parsing ---- */
+/* ---- Parsing. Each function returns false after an error reply, which is that of Redis. ---- */
 
-/* Return the index of the word FIELDS from argument `first` on. If it is missing, reply with an
- * error and return 0. */
-static uint32_t find_fields(struct data_call *call, uint32_t first)
+static bool refuse(struct data_call *call, const char *error)
 {
-    for (uint32_t i = first; i + 1 < call->argc; i++) {
-        if (bytes_match_option(call->argv[i], "FIELDS")) {
-            return i;
-        }
-    }
-    reply_error(call->reply, ERROR_FIELDS_COUNT);
-    return 0;
+    reply_error(call->reply, error);
+    return false;
 }
 
-/* Check the number that precedes the fields, which begin at argument `first` and take `width`
- * arguments each. Return false after replying with an error, which is `error` for a wrong number.
- */
-static bool check_count(struct data_call *call, uint32_t first, uint32_t width, const char *error)
+static bool refuse_unknown(struct data_call *call, struct bytes word)
 {
-    uint32_t left = call->argc - first;
-    int64_t count;
-
-    if (!data_parse_i64(call->reply, call->argv[first - 1], &count)) {
-        return false;
-    }
-    if (left == 0 || left % width != 0 || count != left / width) {
-        reply_error(call->reply, error);
-        return false;
-    }
-    return true;
+    reply_error_with_argument(call->reply, "ERR unknown argument: ", word, "");
+    return false;
 }
 
-/* Add the option at argument `*at`, and advance to its last argument, which must precede `end`.
- * Return false if it is unknown or contradicts an earlier one. */
-static bool parse_option(struct data_call *call, uint32_t *at, uint32_t end,
+/* Parse the word FIELDS at argument `*at` with its number of fields, which take `width` arguments
+ * each. Leave `*at` at the last of those. A malformed number gives `error`. */
+static bool parse_fields(struct data_call *call, uint32_t *at, uint32_t width, const char *error,
                          struct field_request *request)
 {
-    static const struct {
-        const char *word;
-        unsigned option, excludes;
-    } WORDS[] = {{"NX", OPTION_NX, OPTION_XX},
-                 {"XX", OPTION_XX, OPTION_NX},
-                 {"FNX", OPTION_FNX, OPTION_FXX},
-                 {"FXX", OPTION_FXX, OPTION_FNX},
-                 {"KEEPTTL", OPTION_KEEPTTL, OPTION_TIME},
-                 {"PERSIST", OPTION_PERSIST, OPTION_TIME}};
-    enum expiry_unit unit = expiry_unit_of(call->argv[*at]);
+    int64_t count;
 
-    for (size_t i = 0; i < ARRAY_COUNT(WORDS); i++) {
-        if (bytes_match_option(call->argv[*at], WORDS[i].word)) {
-            request->options |= WORDS[i].option;
-            return (request->options & WORDS[i].excludes) == 0;
-        }
+    if (request->first != 0) {
+        return refuse(call, "ERR FIELDS keyword specified multiple times");
     }
-    if (unit == EXPIRY_NONE || *at + 1 == end ||
-        (request->options & (OPTION_KEEPTTL | OPTION_PERSIST)) != 0 ||
-        (request->unit != EXPIRY_NONE && request->unit != unit)) {
-        return false;
+    if (!bytes_to_i64(call->argv[*at + 1], &count) || count < 1 || count > INT32_MAX) {
+        return refuse(call, error);
     }
-    request->options |= OPTION_TIME;
-    request->unit = unit;
-    request->time = call->argv[++*at];
+    request->first = *at + 2;
+    if (count > (call->argc - request->first) / width) {
+        return refuse(call, "ERR wrong number of arguments");
+    }
+    request->end = request->first + (uint32_t)count * width;
+    *at = request->end - 1;
     return true;
 }
 
-/* Parse HGETEX or HSETEX, except for the time. Return false after replying with an error. */
-static bool parse_request(struct data_call *call, unsigned allowed, uint32_t width,
-                          struct field_request *request)
+/* Check a request after all its arguments have been parsed. */
+static bool check_request(struct data_call *call, const struct field_request *request)
 {
-    uint32_t end = find_fields(call, 2);
+    if (request->first == 0) {
+        return refuse(call, "ERR missing FIELDS argument");
+    }
+    return request->end == call->argc ||
+           data_check_feature_level(call, FEATURE_LEVEL_2_2, "syntax", "options after FIELDS");
+}
 
-    *request = (struct field_request){.first = end + 2};
-    for (uint32_t i = 2; i < end; i++) {
-        if (!parse_option(call, &i, end, request) || (request->options & ~allowed) != 0) {
-            reply_error(call->reply, ERROR_SYNTAX);
+/* Return true if conditions of HEXPIRE can be combined. Valkey allows XX with GT or LT. */
+static bool are_compatible(uint8_t conditions)
+{
+    return ((conditions & TTL_NX) == 0 || conditions == TTL_NX) &&
+           (conditions & (TTL_GT | TTL_LT)) != (TTL_GT | TTL_LT);
+}
+
+static bool parse_hexpire(struct data_call *call, struct field_request *request)
+{
+    *request = (struct field_request){0};
+    if (!expire_parse_field_time(call, call->argv[2], call->command->variant,
+                                 &request->expiry_ms)) {
+        return false;
+    }
+    for (uint32_t i = 3; i < call->argc; i++) {
+        uint8_t condition = expire_condition_of(call->argv[i]);
+        if (condition != 0) {
+            request->conditions |= condition;
+        } else if (!bytes_match_option(call->argv[i], "FIELDS")) {
+            return refuse_unknown(call, call->argv[i]);
+        } else if (i + 2 >= call->argc && request->first == 0) {
+            return refuse(call, "ERR FIELDS requires at least numfields and one field argument");
+        } else if (!parse_fields(call, &i, 1, "ERR Parameter `numFields` should be greater than 0",
+                                 request)) {
             return false;
         }
     }
-    return end != 0 && check_count(call, request->first, width, ERROR_FIELDS_COUNT);
+    if (!are_compatible(request->conditions)) {
+        return refuse(call, "ERR Multiple condition flags specified");
+    }
+    return check_request(call, request);
 }
 
-/* Set `*expiry_ms` if the request has a time. Return false after replying with an error. */
-static bool parse_time(struct data_call *call, const struct field_request *request,
-                       int64_t *expiry_ms)
+/* Return the option of HGETEX or HSETEX that `word` names, or 0. */
+static unsigned option_of(struct bytes word)
 {
-    return request->unit == EXPIRY_NONE ||
-           expire_parse_field_time(call, request->time, expiry_unit_variant(request->unit),
-                                   expiry_ms);
+    static const char *const WORDS[] = {"NX", "XX", "FNX", "FXX", "KEEPTTL", "PERSIST"};
+
+    for (unsigned i = 0; i < ARRAY_COUNT(WORDS); i++) {
+        if (bytes_match_option(word, WORDS[i])) {
+            return 1U << i;
+        }
+    }
+    return expiry_unit_of(word) != EXPIRY_NONE ? OPTION_TIME : 0;
+}
+
+/* Add the option at argument `*at`, and leave `*at` at its last argument. */
+static bool parse_option(struct data_call *call, uint32_t *at, bool is_set,
+                         struct field_request *request)
+{
+    struct bytes word = call->argv[*at];
+    unsigned option = option_of(word), earlier = request->options;
+    unsigned allowed = is_set ? ~(unsigned)OPTION_PERSIST : OPTION_TIME | OPTION_PERSIST;
+
+    if (option == 0 || (option & ~allowed & OPTIONS_OF_KEY) != 0) {
+        return refuse_unknown(call, word);
+    }
+    if ((option & allowed) == 0) {
+        return refuse(call, "ERR unknown argument");
+    }
+    if ((option & OPTIONS_OF_KEY) != 0 && (earlier & OPTIONS_OF_KEY) != 0) {
+        return refuse(call, "ERR Only one of XX or NX arguments can be specified");
+    }
+    if ((option & OPTIONS_OF_FIELDS) != 0 && (earlier & OPTIONS_OF_FIELDS) != 0) {
+        return refuse(call, "ERR Only one of FXX or FNX arguments can be specified");
+    }
+    if ((option & OPTIONS_OF_TTL) != 0 && (earlier & OPTIONS_OF_TTL) != 0) {
+        reply_error_printf(call->reply,
+                           "ERR Only one of EX, PX, EXAT, PXAT or %s arguments can be specified",
+                           is_set ? "KEEPTTL" : "PERSIST");
+        return false;
+    }
+    request->options |= option;
+    if (option != OPTION_TIME) {
+        return true;
+    }
+    if (++*at == call->argc) {
+        return refuse(call, "ERR missing expire time");
+    }
+    return expire_parse_field_time(call, call->argv[*at], expiry_unit_variant(expiry_unit_of(word)),
+                                   &request->expiry_ms);
+}
+
+/* Parse HSETEX, or HGETEX unless `is_set`. */
+static bool parse_request(struct data_call *call, bool is_set, struct field_request *request)
+{
+    *request = (struct field_request){0};
+    for (uint32_t i = 2; i < call->argc; i++) {
+        if (!bytes_match_option(call->argv[i], "FIELDS")) {
+            if (!parse_option(call, &i, is_set, request)) {
+                return false;
+            }
+        } else if (i + 1 == call->argc) {
+            reply_error_printf(call->reply, "ERR wrong number of arguments for '%s' command",
+                               call->command->name);
+            return false;
+        } else if (!parse_fields(call, &i, is_set ? 2 : 1, "ERR invalid number of fields",
+                                 request)) {
+            return false;
+        }
+    }
+    return check_request(call, request);
+}
+
+/* Check a command without options, whose fields begin at argument 4. */
+static bool check_plain(struct data_call *call)
+{
+    int64_t count;
+
+    if (!bytes_match_option(call->argv[2], "FIELDS")) {
+        return refuse(call,
+                      "ERR Mandatory argument FIELDS is missing or not at the right position");
+    }
+    if (!bytes_to_i64(call->argv[3], &count) || count < 1) {
+        return refuse(call, "ERR Number of fields must be a positive integer");
+    }
+    return count == call->argc - 4 ||
+           refuse(call, "ERR The `numfields` parameter must match the number of arguments");
 }
 
 /* ---- Changing one field ---- */
@@ -159,24 +235,20 @@ static const char *expire_event(const struct data_call *call, int64_t expiry_ms)
 
 void apply_hexpire(struct data_call *call)
 {
-    uint32_t end = find_fields(call, 3), first = end + 2;
-    struct collection *hash;
+    struct collection *hash = open_hash(call, 0);
+    struct field_request request;
     bool has_changed = false;
-    uint8_t conditions;
-    int64_t expiry_ms;
 
-    if (end == 0 || !expire_parse_conditions(call, end, &conditions) ||
-        !check_count(call, first, 1, ERROR_FIELDS_COUNT) ||
-        !expire_parse_field_time(call, call->argv[2], call->command->variant, &expiry_ms) ||
-        (hash = open_hash(call, 0)) == NULL) {
+    if (hash == NULL || !parse_hexpire(call, &request)) {
         return;
     }
-    reply_array(call->reply, call->argc - first);
-    for (uint32_t i = first; i < call->argc; i++) {
+    int64_t expiry_ms = request.expiry_ms;
+    reply_array(call->reply, request.end - request.first);
+    for (uint32_t i = request.first; i < request.end; i++) {
         struct member field;
         if (!member_find(call, hash, call->argv[i], &field)) {
             reply_integer(call->reply, FIELD_MISSING);
-        } else if (!expire_conditions_hold(conditions, field.expiry_ms, expiry_ms)) {
+        } else if (!expire_conditions_hold(request.conditions, field.expiry_ms, expiry_ms)) {
             reply_integer(call->reply, FIELD_UNCHANGED);
         } else {
             expire_field(call, hash, call->argv[i], field, expiry_ms);
@@ -189,21 +261,22 @@ void apply_hexpire(struct data_call *call)
     }
 }
 
-/* Open the hash of a command without options, and begin its reply. Like Valkey, these commands do
- * not check the word FIELDS. Return NULL after replying with an error. */
-static struct collection *begin_plain(struct data_call *call, unsigned access, const char *error)
+/* Open the hash of a command without options, and begin its reply. Return NULL after replying with
+ * an error. */
+static struct collection *begin_plain(struct data_call *call, unsigned access)
 {
-    struct collection *hash = check_count(call, 4, 1, error) ? open_hash(call, access) : NULL;
+    struct collection *hash = open_hash(call, access);
 
-    if (hash != NULL) {
-        reply_array(call->reply, call->argc - 4);
+    if (hash == NULL || !check_plain(call)) {
+        return NULL;
     }
+    reply_array(call->reply, call->argc - 4);
     return hash;
 }
 
 void apply_httl(struct data_call *call)
 {
-    struct collection *hash = begin_plain(call, DATA_LOOKUP, ERROR_SYNTAX);
+    struct collection *hash = begin_plain(call, DATA_LOOKUP);
 
     for (uint32_t i = 4; hash != NULL && i < call->argc; i++) {
         struct member field = {0};
@@ -214,7 +287,7 @@ void apply_httl(struct data_call *call)
 
 void apply_hpersist(struct data_call *call)
 {
-    struct collection *hash = begin_plain(call, 0, ERROR_FIELDS_COUNT);
+    struct collection *hash = begin_plain(call, 0);
     bool has_changed = false;
 
     for (uint32_t i = 4; hash != NULL && i < call->argc; i++) {
@@ -250,7 +323,7 @@ static bool reply_field(struct data_call *call, struct collection *hash, struct 
 
 void apply_hgetdel(struct data_call *call)
 {
-    struct collection *hash = begin_plain(call, 0, ERROR_FIELDS_COUNT);
+    struct collection *hash = begin_plain(call, 0);
     bool has_changed = false;
 
     for (uint32_t i = 4; hash != NULL && i < call->argc; i++) {
@@ -265,18 +338,17 @@ void apply_hgetdel(struct data_call *call)
 
 void apply_hgetex(struct data_call *call)
 {
+    struct collection *hash = open_hash(call, DATA_LOOKUP);
     struct field_request request;
-    struct collection *hash;
     bool has_changed = false;
-    int64_t expiry_ms = 0;
 
-    if (!parse_request(call, OPTION_TIME | OPTION_PERSIST, 1, &request) ||
-        (hash = open_hash(call, DATA_LOOKUP)) == NULL || !parse_time(call, &request, &expiry_ms)) {
+    if (hash == NULL || !parse_request(call, false /* is_set */, &request)) {
         return;
     }
+    int64_t expiry_ms = request.expiry_ms;
     bool persists = request.options == OPTION_PERSIST;
-    reply_array(call->reply, call->argc - request.first);
-    for (uint32_t i = request.first; i < call->argc; i++) {
+    reply_array(call->reply, request.end - request.first);
+    for (uint32_t i = request.first; i < request.end; i++) {
         struct member field;
         if (!reply_field(call, hash, call->argv[i], &field)) {
             continue;
@@ -297,9 +369,9 @@ void apply_hgetex(struct data_call *call)
 static bool field_conditions_hold(struct data_call *call, struct collection *hash,
                                   const struct field_request *request)
 {
-    unsigned condition = request->options & (OPTION_FNX | OPTION_FXX);
+    unsigned condition = request->options & OPTIONS_OF_FIELDS;
 
-    for (uint32_t i = request->first; condition != 0 && i < call->argc; i += 2) {
+    for (uint32_t i = request->first; condition != 0 && i < request->end; i += 2) {
         if (member_get(call, hash, call->argv[i], NULL) != (condition == OPTION_FXX)) {
             return false;
         }
@@ -308,14 +380,15 @@ static bool field_conditions_hold(struct data_call *call, struct collection *has
 }
 
 /* Run an HSETEX whose time has passed. The events are those of a write that expires at once. */
-static void set_expired_fields(struct data_call *call, struct collection *hash, uint32_t first)
+static void set_expired_fields(struct data_call *call, struct collection *hash,
+                               const struct field_request *request)
 {
     const struct data_key key = *collection_key(hash);
 
-    for (uint32_t i = first; i < call->argc; i += 2) {
+    for (uint32_t i = request->first; i < request->end; i += 2) {
         (void)member_remove(call, hash, call->argv[i]);
     }
-    call->expired_count += (call->argc - first) / 2;
+    call->expired_count += (request->end - request->first) / 2;
     if (!key.found) {
         data_delete(call, &key);
         data_notify(call, NOTIFY_NEW, "new", &key);
@@ -333,23 +406,21 @@ void apply_hsetex(struct data_call *call)
     struct field_request request;
     struct collection *hash;
 
-    if (!parse_request(call, ~(unsigned)OPTION_PERSIST, 2, &request) ||
-        (hash = open_hash(call, 0)) == NULL) {
+    if (!parse_request(call, true /* is_set */, &request) || (hash = open_hash(call, 0)) == NULL) {
         return;
     }
     if ((request.options & (collection_key(hash)->found ? OPTION_NX : OPTION_XX)) != 0) {
         reply_integer(call->reply, 0);
         return;
     }
-    int64_t expiry_ms = (request.options & OPTION_KEEPTTL) != 0 ? MEMBER_KEEP_TTL : 0;
-    if (!parse_time(call, &request, &expiry_ms)) {
-        return;
-    }
-    bool has_time = request.unit != EXPIRY_NONE, sets = field_conditions_hold(call, hash, &request);
+    int64_t expiry_ms =
+        (request.options & OPTION_KEEPTTL) != 0 ? MEMBER_KEEP_TTL : request.expiry_ms;
+    bool has_time = (request.options & OPTION_TIME) != 0;
+    bool sets = field_conditions_hold(call, hash, &request);
     if (sets && has_time && has_passed(call, expiry_ms)) {
-        set_expired_fields(call, hash, request.first);
+        set_expired_fields(call, hash, &request);
     } else if (sets) {
-        for (uint32_t i = request.first; i < call->argc; i += 2) {
+        for (uint32_t i = request.first; i < request.end; i += 2) {
             (void)member_store(call, hash, call->argv[i],
                                (struct member){call->argv[i + 1], expiry_ms});
         }

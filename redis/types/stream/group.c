@@ -5,7 +5,13 @@ enum { VARINT_SIZE_MAX = 10, PREFIX_SIZE_MAX = 1 + VARINT_SIZE_MAX + 1 };
 enum { SEEN_RESOLUTION_MS = 1000 };
 
 /* The parts of a group's contents. The numbers are on disk. */
-enum section { SECTION_CONSUMERS, SECTION_PENDING, SECTION_PENDING_BY_CONSUMER, SECTION_END };
+enum section {
+    SECTION_CONSUMERS,
+    SECTION_PENDING,
+    SECTION_PENDING_BY_CONSUMER,
+    SECTION_PENDING_BY_TIME,
+    SECTION_END
+};
 
 /* The ranks from `first` up to but excluding `end`. */
 struct ranks {
@@ -73,6 +79,21 @@ static struct bytes pending_key(const struct group *group, const struct bytes *c
 
     stream_id_put(&key, id);
     return buf_bytes(&key);
+}
+
+static struct bytes time_key(const struct group *group, const struct group_pending *pending)
+{
+    struct buf key =
+        section_prefix(group, SECTION_PENDING_BY_TIME, sizeof(uint64_t) + STREAM_ID_SIZE);
+
+    buf_put_be64(&key, (uint64_t)MAX(pending->delivered_ms, (int64_t)0));
+    stream_id_put(&key, pending->id);
+    return buf_bytes(&key);
+}
+
+static bool is_indexed_by_time(const struct group *group, struct stream_id id)
+{
+    return !stream_id_is_zero(group->indexed_id) && stream_id_compare(id, group->indexed_id) <= 0;
 }
 
 /* Return the ranks of the keys that start with `prefix`, whose last byte is below 0xff. */
@@ -144,6 +165,9 @@ static struct group decode_group(struct stream *stream, struct bytes name, struc
     group.number = reader_varint(&in);
     group.last_id = stream_id_read(&in);
     group.entries_read = (int64_t)(reader_varint(&in) - 1);
+    if (reader_left(&in) > 0) {
+        group.indexed_id = stream_id_read(&in);
+    }
     if (!reader_done(&in)) {
         collection_fail_corrupt(stream->collection);
     }
@@ -217,11 +241,14 @@ bool group_create(struct group *group)
 
 void group_put(const struct group *group)
 {
-    struct buf value = stream_buffer(group->stream, STREAM_ID_SIZE + 2 * VARINT_SIZE_MAX);
+    struct buf value = stream_buffer(group->stream, 2 * STREAM_ID_SIZE + 2 * VARINT_SIZE_MAX);
 
     buf_put_varint(&value, group->number);
     stream_id_put(&value, group->last_id);
     buf_put_varint(&value, (uint64_t)group->entries_read + 1);
+    if (!stream_id_is_zero(group->indexed_id)) {
+        stream_id_put(&value, group->indexed_id);
+    }
     collection_put(collection_of(group), group_key(group->stream, group->name), buf_bytes(&value));
 }
 
@@ -401,7 +428,7 @@ uint64_t group_consumer_remove(const struct group *group, struct bytes name)
     return count;
 }
 
-/* Return the pending entry to which a consumer's index refers. */
+/* Return the pending entry to which an index refers. */
 static struct group_pending indexed_pending(const struct group *group, struct stream_id id)
 {
     struct group_pending pending;
@@ -485,6 +512,12 @@ bool group_pending_put(const struct group *group, const struct group_pending *pe
     buf_put_varint(&value, pending->deliveries_count);
     buf_put_bytes(&value, pending->consumer);
     collection_put(collection, pending_key(group, NULL, pending->id), buf_bytes(&value));
+    if (is_indexed_by_time(group, pending->id)) {
+        if (existed) {
+            group_index_remove(group, &old);
+        }
+        collection_put(collection, time_key(group, pending), BYTES_LITERAL(""));
+    }
     if (existed && bytes_equal(old.consumer, pending->consumer)) {
         return false;
     }
@@ -500,6 +533,9 @@ void group_pending_remove(const struct group *group, const struct group_pending 
 {
     collection_remove(collection_of(group), pending_key(group, NULL, pending->id));
     collection_remove(collection_of(group), pending_key(group, &pending->consumer, pending->id));
+    if (is_indexed_by_time(group, pending->id)) {
+        group_index_remove(group, pending);
+    }
 }
 
 bool groups_remove_pending(struct stream *stream, struct stream_id first, struct stream_id last)
@@ -566,6 +602,47 @@ bool group_pending_next(struct group_cursor *cursor, struct group_pending *pendi
     cursor->next_id = id;
     cursor->is_done = !stream_id_increment(&cursor->next_id);
     return true;
+}
+
+/* ---- Pending entries by delivery time ---- */
+
+bool group_index_extend(struct group *group, uint64_t count_max)
+{
+    struct stream_id start = group->indexed_id;
+    struct group_pending pending;
+
+    if (!stream_id_increment(&start)) {
+        return false;
+    }
+    struct group_cursor cursor = group_pending_from(group, NULL, start);
+    for (uint64_t i = 0; i < count_max; i++) {
+        if (!group_pending_next(&cursor, &pending)) {
+            group->indexed_id = STREAM_ID_MAX;
+            break;
+        }
+        collection_put(collection_of(group), time_key(group, &pending), BYTES_LITERAL(""));
+        group->indexed_id = pending.id;
+    }
+    group_put(group);
+    return true;
+}
+
+bool group_index_at(const struct group *group, uint64_t position, struct group_pending *pending)
+{
+    struct buf prefix = section_prefix(group, SECTION_PENDING_BY_TIME, 0);
+    uint64_t rank = section_start(group, SECTION_PENDING_BY_TIME) + position;
+    struct element element;
+
+    if (!element_with_prefix(group, rank, buf_bytes(&prefix), &element)) {
+        return false;
+    }
+    *pending = indexed_pending(group, trailing_id(group, element.key));
+    return true;
+}
+
+void group_index_remove(const struct group *group, const struct group_pending *pending)
+{
+    collection_remove(collection_of(group), time_key(group, pending));
 }
 
 int64_t group_idle_ms(const struct group *group, int64_t time_ms)

@@ -5,14 +5,18 @@
  * group and by consumer. With G for STREAM_TAG_GROUP_CONTENTS and the group's number:
  *
  *     key                            value
- *     STREAM_TAG_GROUP | group name  number | last delivered ID | entries read + 1
+ *     STREAM_TAG_GROUP | group name  number | last delivered ID | entries read + 1 | [indexed ID]
  *     G | 0 | consumer name          seen time | active time + 1
  *     G | 1 | ID                     delivery time | delivery count | consumer name
  *     G | 2 | escaped consumer | ID  empty
+ *     G | 3 | delivery time u64 | ID empty
  *
- * Integers are varints, and times are in Unix ms. The escaped name has 0xff after each zero byte
- * and ends with two zero bytes, so it sorts like the name and is no prefix of another. No counts
- * are stored, because each is the difference of two ranks.
+ * Only XREADGROUP with CLAIM needs the index by time, so a group has none until that is first used,
+ * which requires feature level 2. The index is then built in steps, up to the group's indexed ID.
+ *
+ * Other integers are varints, and times are in Unix ms. The escaped name has 0xff after each zero
+ * byte and ends with two zero bytes, so it sorts like the name and is no prefix of another. No
+ * counts are stored, because each is the difference of two ranks.
  *
  * Each function costs O(log n). Changes take effect with stream_save. Names that the functions
  * return are valid until the command ends. Pure. */
@@ -30,6 +34,8 @@ struct group {
     struct stream_id last_id; /* The last delivered ID. */
     /* The value that the stream's entries_added had at `last_id`, or ENTRIES_READ_UNKNOWN. */
     int64_t entries_read;
+    /* The index by time covers the pending entries up to this ID; 0-0 if there is no index. */
+    struct stream_id indexed_id;
 };
 
 struct group_consumer {
@@ -129,6 +135,17 @@ struct group_cursor group_pending_from(const struct group *group, const struct b
                                        struct stream_id start);
 /* Set `*pending` to the next pending entry. Return false at the end. */
 bool group_pending_next(struct group_cursor *cursor, struct group_pending *pending);
+
+/* ---- Pending entries by delivery time ---- */
+
+/* Add at most `count_max` further pending entries to the index, at O(log n) for each, and store the
+ * group. Return false, changing nothing, if the index is complete already. */
+bool group_index_extend(struct group *group, uint64_t count_max);
+/* Return true if the index has more than `position` entries, and then set `*pending` to the one at
+ * that position in the order of delivery times and IDs. */
+bool group_index_at(const struct group *group, uint64_t position, struct group_pending *pending);
+/* Remove a pending entry from the index only, until group_pending_put stores it again. */
+void group_index_remove(const struct group *group, const struct group_pending *pending);
 
 /* Return the ms since `time_ms`, or 0 if a node with a faster clock has recorded that time. */
 int64_t group_idle_ms(const struct group *group, int64_t time_ms);

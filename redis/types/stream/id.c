@@ -183,3 +183,16 @@ struct stream_id stream_id_read(struct reader *in)
 
     return (struct stream_id){ms, reader_be64(in)};
 }
+
+void stream_id_list_append(struct stream_id_list *list, struct arena *arena, struct stream_id id)
+{
+    if (list->count == list->capacity) {
+        list->capacity = 2 * list->capacity + 16;
+        struct stream_id *ids = ARENA_ARRAY(arena, struct stream_id, list->capacity);
+        for (size_t i = 0; i < list->count; i++) {
+            ids[i] = list->ids[i];
+        }
+        list->ids = ids;
+    }
+    list->ids[list->count++] = id;
+}

@@ -3,6 +3,7 @@
  * The text form is "ms-sequence". Pure. */
 #pragma once
 
+#include "base/arena.h"
 #include "redis/resp/reply.h"
 
 #define ERROR_STREAM_ID "ERR Invalid stream ID specified as stream command argument"
@@ -48,3 +49,12 @@ void stream_id_reply(struct reply *reply, struct stream_id id);
 void stream_id_put(struct buf *out, struct stream_id id);
 /* Read what stream_id_put wrote. `in->failed` is set if the input is too short. */
 struct stream_id stream_id_read(struct reader *in);
+
+/* A list of IDs in an arena. A zeroed list is empty. */
+struct stream_id_list {
+    struct stream_id *ids;
+    size_t count, capacity;
+};
+
+/* Append `id`, with memory from `arena`. */
+void stream_id_list_append(struct stream_id_list *list, struct arena *arena, struct stream_id id);

@@ -348,30 +348,11 @@ static bool parse_autoclaim(struct claim *claim, struct stream_id *start, int64_
     return true;
 }
 
-/* The IDs of the pending entries that XAUTOCLAIM has removed. */
-struct id_list {
-    struct stream_id *ids;
-    size_t count, capacity;
-};
-
-static void id_list_append(struct id_list *list, struct arena *arena, struct stream_id id)
-{
-    if (list->count == list->capacity) {
-        list->capacity = 2 * list->capacity + 16;
-        struct stream_id *ids = ARENA_ARRAY(arena, struct stream_id, list->capacity);
-        for (size_t i = 0; i < list->count; i++) {
-            ids[i] = list->ids[i];
-        }
-        list->ids = ids;
-    }
-    list->ids[list->count++] = id;
-}
-
 void apply_xautoclaim(struct data_call *call)
 {
     struct reply *reply = call->reply;
     struct claim claim = claim_of(call);
-    struct id_list removed = {0};
+    struct stream_id_list removed = {0};
     struct group_pending pending;
     struct stream_id start_id;
     int64_t left;
@@ -386,7 +367,7 @@ void apply_xautoclaim(struct data_call *call)
          attempts > 0 && left > 0 && group_pending_next(&cursor, &pending); attempts--) {
         enum claim_result result = claim_pending(&claim, &pending);
         if (result == CLAIM_ENTRY_GONE) {
-            id_list_append(&removed, data_arena(call), pending.id);
+            stream_id_list_append(&removed, data_arena(call), pending.id);
         }
         left -= result != CLAIM_TOO_RECENT;
     }

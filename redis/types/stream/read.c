@@ -2,9 +2,14 @@
 
 #include "redis/types/blocking.h"
 #include "redis/types/stream/group.h"
+#include "ring/feature_level.h"
 
 /* As in Redis, XREADGROUP treats the greatest ID like ">". */
 #define UNDELIVERED STREAM_ID_MAX
+
+/* One command adds or removes at most this many entries of a group's index by time, apart from
+ * those that it delivers. */
+enum { INDEX_STEP = 10000 };
 
 struct read_request {
     struct data_call *call;
@@ -13,6 +18,9 @@ struct read_request {
     uint64_t count_max; /* Per stream. */
     bool may_block, no_ack;
     uint64_t timeout_ms;
+    struct bytes claim;       /* The value of CLAIM, or empty. */
+    int64_t idle_min_ms;      /* That value as a number. */
+    uint64_t retry_ms;        /* If not 0: the time until a pending entry can be claimed. */
     const struct bytes *keys; /* Points into the arguments; the IDs follow the keys. */
     uint32_t keys_count;
     struct stream_id *after; /* For each key: the ID after which to read, or UNDELIVERED. */
@@ -30,10 +38,27 @@ static bool refuse_unbalanced(const struct read_request *request)
 {
     reply_error_printf(
         request->call->reply,
-        "ERR Unbalanced '%s' list of streams: for each stream key an ID or '%s' must "
-        "be specified.",
-        request->call->command->name, request->uses_group ? ">" : "$");
+        "ERR Unbalanced '%s' list of streams: for each stream key an ID%s must be specified.",
+        request->call->command->name, request->uses_group ? " or '>'" : ", '+', or '$'");
     return false;
+}
+
+static bool parse_claim(struct read_request *request, struct bytes text)
+{
+    struct data_call *call = request->call;
+
+    if (!request->uses_group) {
+        return refuse(call, "ERR The CLAIM option is only supported by XREADGROUP. You called "
+                            "XREAD instead.");
+    }
+    if (!bytes_to_i64(text, &request->idle_min_ms)) {
+        return refuse(call, "ERR min-idle-time is not an integer or out of range");
+    }
+    if (request->idle_min_ms < 0) {
+        return refuse(call, "ERR min-idle-time must be a positive integer");
+    }
+    request->claim = text;
+    return data_check_feature_level(call, FEATURE_LEVEL_2_2, "option", "CLAIM");
 }
 
 /* Parse the option at argument `*at`, and leave `*at` at its last argument. */
@@ -46,6 +71,9 @@ static bool parse_option(struct read_request *request, uint32_t *at)
     if (left > 0 && bytes_match_option(word, "BLOCK")) {
         request->may_block = true;
         return blocking_parse_ms(call, call->argv[++*at], &request->timeout_ms);
+    }
+    if (left > 0 && bytes_match_option(word, "CLAIM")) {
+        return parse_claim(request, call->argv[++*at]);
     }
     if (left > 0 && bytes_match_option(word, "COUNT")) {
         int64_t count = 0;
@@ -165,33 +193,107 @@ static void reply_key(struct reply *reply, struct bytes key)
     reply_bulk(reply, key);
 }
 
-/* Reply with the entries after `id`. Return their number, and set `*first` to the first index. */
-static uint64_t reply_entries_after(const struct read_request *request, struct stream *stream,
-                                    struct stream_id id, uint64_t *first)
+static bool serve_entries_after(const struct read_request *request, struct stream *stream,
+                                struct stream_id id)
 {
-    *first = stream_count_through(stream, id);
-    uint64_t count = MIN(stream->length - *first, request->count_max);
+    uint64_t first = stream_count_through(stream, id);
+    uint64_t count = MIN(stream->length - first, request->count_max);
 
     if (count > 0) {
         reply_key(request->call->reply, stream_name(stream));
-        stream_reply_entries(stream, *first, count, false /* backward */);
+        stream_reply_entries(stream, first, count, false /* backward */);
     }
-    return count;
+    return count > 0;
 }
 
-static bool serve_undelivered(const struct read_request *request, struct group *group)
+/* With CLAIM, an entry is followed by its idle time and by the number of its earlier deliveries. */
+static void reply_delivery(const struct read_request *request, const struct stream_entry *entry,
+                           int64_t idle_ms, uint64_t deliveries_count)
+{
+    struct reply *reply = request->call->reply;
+
+    if (request->claim.size == 0) {
+        stream_reply_entry(reply, entry);
+        return;
+    }
+    reply_array(reply, 4);
+    stream_reply_contents(reply, entry);
+    reply_integer(reply, idle_ms);
+    reply_integer(reply, (int64_t)deliveries_count);
+}
+
+/* Note that an attempt after `wait_ms` may claim more. */
+static void retry_in(struct read_request *request, uint64_t wait_ms)
+{
+    if (request->retry_ms == 0 || wait_ms < request->retry_ms) {
+        request->retry_ms = wait_ms;
+    }
+}
+
+/* Reply with the pending entries that have been idle for long enough, the oldest delivery first,
+ * and add them to `claimed`. Return true if the stream has changed.
+ *
+ * As in Redis, an entry that is gone is skipped and stays pending. It leaves the index, because
+ * every later call would have to skip it again. */
+static bool reply_idle(struct read_request *request, struct group *group,
+                       struct stream_id_list *claimed)
+{
+    bool was_extended = group_index_extend(group, INDEX_STEP);
+    uint64_t gone_count = 0;
+    struct group_pending pending;
+    struct stream_entry entry;
+
+    while (claimed->count < request->count_max && gone_count < INDEX_STEP &&
+           group_index_at(group, claimed->count, &pending)) {
+        int64_t idle_ms = group_idle_ms(group, pending.delivered_ms);
+        if (idle_ms < request->idle_min_ms) {
+            retry_in(request, (uint64_t)(request->idle_min_ms - idle_ms));
+            break;
+        }
+        if (stream_get(group->stream, pending.id, &entry)) {
+            reply_delivery(request, &entry, idle_ms, pending.deliveries_count);
+            stream_id_list_append(claimed, data_arena(request->call), pending.id);
+        } else {
+            group_index_remove(group, &pending);
+            gone_count++;
+        }
+    }
+    if (was_extended || gone_count > 0) {
+        retry_in(request, 1); /* The work on the index may be unfinished. */
+        return true;
+    }
+    return false;
+}
+
+/* Give the claimed entries to the consumer. This moves them in the index, so it cannot be a part of
+ * the scan in reply_idle. */
+static void transfer(const struct read_request *request, const struct group *group,
+                     const struct stream_id_list *claimed)
+{
+    for (uint64_t i = 0; i < claimed->count; i++) {
+        struct group_pending pending;
+        if (!group_pending_find(group, claimed->ids[i], &pending)) {
+            collection_fail_corrupt(group->stream->collection);
+        }
+        pending.consumer = *request->consumer;
+        pending.delivered_ms = request->call->context->now_ms;
+        pending.deliveries_count++;
+        group_pending_put(group, &pending);
+    }
+}
+
+/* Deliver the `count` entries from index `first` on, which the group has not read yet. */
+static void deliver_new(const struct read_request *request, struct group *group, uint64_t first,
+                        uint64_t count)
 {
     struct stream *stream = group->stream;
+    struct stream_iterator iterator = stream_iterate(stream, first, count, false /* backward */);
     struct group_pending pending = {.consumer = *request->consumer,
                                     .delivered_ms = request->call->context->now_ms,
                                     .deliveries_count = 1};
-    uint64_t first, count = reply_entries_after(request, stream, group->last_id, &first);
 
-    if (count == 0) {
-        if (!blocking_is_retry(request->call) && group_consumer_poll(group, *request->consumer)) {
-            stream_save(stream, NULL);
-        }
-        return false;
+    for (struct stream_entry entry; stream_next(&iterator, &entry);) {
+        reply_delivery(request, &entry, 0 /* idle_ms */, 0 /* deliveries_count */);
     }
     for (uint64_t i = 0; i < count; i++) {
         pending.id = stream_id_at(stream, first + i);
@@ -201,7 +303,39 @@ static bool serve_undelivered(const struct read_request *request, struct group *
         }
     }
     group_put(group);
-    group_consumer_touch(group, *request->consumer, !request->no_ack);
+}
+
+/* Serve the ID ">": with CLAIM the idle pending entries, and then the new entries. */
+static bool serve_undelivered(struct read_request *request, struct group *group)
+{
+    struct stream *stream = group->stream;
+    struct reply *reply = request->call->reply;
+    size_t start = reply->buf->size;
+    struct stream_id_list claimed = {0};
+
+    bool has_changed = request->claim.size > 0 && reply_idle(request, group, &claimed);
+    uint64_t first = stream_count_through(stream, group->last_id);
+    uint64_t new_count = MIN(stream->length - first, request->count_max - claimed.count);
+    if (claimed.count + new_count == 0) {
+        if (!blocking_is_retry(request->call) && group_consumer_poll(group, *request->consumer)) {
+            has_changed = true;
+        }
+        if (has_changed) {
+            stream_save(stream, NULL);
+        }
+        return false;
+    }
+    size_t end = reply->buf->size;
+    reply_key(reply, stream_name(stream));
+    reply_array(reply, claimed.count + new_count);
+    if (claimed.count > 0) {
+        reply_move_back(reply, end, start);
+        transfer(request, group, &claimed);
+    }
+    if (new_count > 0) {
+        deliver_new(request, group, first, new_count);
+    }
+    group_consumer_touch(group, *request->consumer, claimed.count > 0 || !request->no_ack);
     stream_save(stream, NULL);
     return true;
 }
@@ -249,11 +383,10 @@ static bool serve_history(const struct read_request *request, const struct group
     return true;
 }
 
-static bool serve(const struct read_request *request, uint32_t index)
+static bool serve(struct read_request *request, uint32_t index)
 {
     struct stream_id after = request->after[index];
     struct group group;
-    uint64_t first;
 
     if (blocking_skips_key(request->call, request->keys[index], VALUE_STREAM)) {
         return false;
@@ -262,7 +395,7 @@ static bool serve(const struct read_request *request, uint32_t index)
     struct stream *stream = stream_open(request->call, request->keys[index], DATA_LOOKUP);
     ASSERT(stream != NULL);
     if (!request->uses_group) {
-        return reply_entries_after(request, stream, after, &first) > 0;
+        return serve_entries_after(request, stream, after);
     }
     if (!group_find(stream, *request->group, &group)) {
         collection_fail_corrupt(stream->collection); /* prepare_group has found it. */
@@ -293,7 +426,9 @@ static void wait_for_entries(const struct read_request *request)
                                     .keys_count = request->keys_count,
                                     .type = VALUE_STREAM,
                                     .timeout_ms = request->timeout_ms,
-                                    .is_independent = !request->uses_group};
+                                    .is_independent = !request->uses_group,
+                                    .condition = request->claim,
+                                    .retry_ms = request->retry_ms};
 
     if (request->uses_group) {
         wait.group = *request->group;

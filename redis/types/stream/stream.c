@@ -4,8 +4,9 @@ enum {
     VARINT_SIZE_MAX = 10,
     HEADER_SIZE_MAX = 3 * STREAM_ID_SIZE + 5 * VARINT_SIZE_MAX,
     ENTRY_KEY_SIZE = 1 + STREAM_ID_SIZE,
-    PEEK_TEXTS = 4,      /* An entry of RF.PEEK has the room of this many texts. */
-    PEEK_TEXT_COST = 16, /* What a text takes of that room besides its bytes. */
+    NODE_ENTRY_OVERHEAD = 8, /* What a node of Redis needs for the ID and flags of an entry. */
+    PEEK_TEXTS = 4,          /* An entry of RF.PEEK has the room of this many texts. */
+    PEEK_TEXT_COST = 16,     /* What a text takes of that room besides its bytes. */
 };
 
 /* ---- The stream as a whole ---- */
@@ -216,14 +217,19 @@ bool stream_next(struct stream_iterator *iterator, struct stream_entry *entry)
     return true;
 }
 
-void stream_reply_entry(struct reply *reply, const struct stream_entry *entry)
+void stream_reply_contents(struct reply *reply, const struct stream_entry *entry)
 {
-    reply_array(reply, 2);
     stream_id_reply(reply, entry->id);
     reply_array(reply, entry->strings_count);
     for (uint32_t i = 0; i < entry->strings_count; i++) {
         reply_bulk(reply, entry->strings[i]);
     }
+}
+
+void stream_reply_entry(struct reply *reply, const struct stream_entry *entry)
+{
+    reply_array(reply, 2);
+    stream_reply_contents(reply, entry);
 }
 
 void stream_reply_entries(struct stream *stream, uint64_t first, uint64_t count, bool backward)
@@ -266,9 +272,19 @@ bool stream_append(struct stream *stream, const struct stream_entry *entry)
     return true;
 }
 
+/* Return the number of entries of average size that a node holds. The bytes of the groups count as
+ * if they belonged to the entries, which only makes the trimming more exact. */
 static uint64_t node_capacity(const struct stream *stream)
 {
-    return stream->call->context->host.options->stream_node_max_entries;
+    const struct options *options = stream->call->context->host.options;
+
+    if (options->stream_node_max_bytes == 0 || stream->length == 0) {
+        return options->stream_node_max_entries;
+    }
+    uint64_t stored_size = collection_size(stream->collection) / stream->length;
+    uint64_t size = stored_size - MIN(stored_size, (uint64_t)ENTRY_KEY_SIZE) + NODE_ENTRY_OVERHEAD;
+    uint64_t capacity = MAX(options->stream_node_max_bytes / size, (uint64_t)1);
+    return MIN(capacity, (uint64_t)options->stream_node_max_entries);
 }
 
 /* Return the number of entries in the first node once the stream has filled it. */

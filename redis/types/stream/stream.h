@@ -98,9 +98,10 @@ bool stream_delete(struct stream *stream, struct stream_id id);
 void stream_remove(struct stream *stream, uint64_t first, uint64_t count);
 /* Return the number of oldest entries that `trim` asks to remove.
  *
- * Redis stores entries in nodes of stream-node-max-entries, and approximate trimming removes only
- * whole nodes. The stream has no such nodes, but counts its entries as if it had. A capped stream
- * therefore rewrites its oldest page once per node, and not once per entry. */
+ * Redis stores entries in nodes of at most stream-node-max-entries and stream-node-max-bytes, and
+ * approximate trimming removes only whole nodes. The stream has no such nodes, but counts its
+ * entries as if it had, and as if all had the average size. A capped stream therefore rewrites its
+ * oldest page once per node, and not once per entry. */
 uint64_t stream_trim_count(struct stream *stream, const struct stream_trim *trim);
 /* Return the number of nodes that the entries would occupy in Redis. */
 uint64_t stream_nodes_count(const struct stream *stream);
@@ -119,6 +120,8 @@ struct stream_iterator stream_iterate(struct stream *stream, uint64_t first, uin
 /* Set `*entry` to the next entry. Return false at the end. */
 bool stream_next(struct stream_iterator *iterator, struct stream_entry *entry);
 
+/* Append two elements to the reply: the ID of an entry, and an array of its fields and values. */
+void stream_reply_contents(struct reply *reply, const struct stream_entry *entry);
 /* Append an entry to the reply: an array of its ID and of its fields and values. */
 void stream_reply_entry(struct reply *reply, const struct stream_entry *entry);
 /* Append an array of the entries that stream_iterate gives to the command's reply. */

@@ -372,6 +372,7 @@ void apply_bitop(struct data_call *call)
     }
     struct data_key key = data_get(call, call->argv[2], DATA_METADATA);
     if (size > 0) {
+        data_notify_replaced(call, &key, VALUE_STRING);
         key.value = (struct txn_value){.type = VALUE_STRING};
         struct string_value result = string_value_of(call, &key);
         string_value_write(&result, size, BYTES_LITERAL(""));

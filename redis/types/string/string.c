@@ -104,6 +104,7 @@ static void store(struct data_call *call, const struct set_request *request, str
                   struct txn_value value)
 {
     value.expiry_ms = request->keep_expiry ? key.value.expiry_ms : value.expiry_ms;
+    data_notify_replaced(call, &key, VALUE_STRING);
     key.value = value;
     string_value_put(call, &key);
     data_notify(call, NOTIFY_STRING, "set", &key);
@@ -210,12 +211,16 @@ void apply_msetex(struct data_call *call)
     int64_t count;
 
     if (!bytes_to_i64(call->argv[1], &count) || count < 1 || count > INT32_MAX) {
-        reply_error(call->reply, "ERR invalid numkeys value or out of range");
+        reply_error(call->reply, "ERR invalid numkeys value");
         return;
     }
     uint64_t end = 2 + 2 * (uint64_t)count;
-    if (end > call->argc || !parse_set_options(call->argv, call->argc, (uint32_t)end, &request) ||
-        request.get || compares(request.condition)) {
+    if (end > call->argc) {
+        reply_error(call->reply, "ERR wrong number of key-value pairs");
+        return;
+    }
+    if (!parse_set_options(call->argv, call->argc, (uint32_t)end, &request) || request.get ||
+        compares(request.condition)) {
         reply_error(call->reply, ERROR_SYNTAX);
         return;
     }

@@ -67,7 +67,9 @@ IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
 MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "quorum": 3, "merged": 3, "alone": 1, "cluster": 1}
 # By default, Redis 8 is the reference only for what Ringfort has from it: --only for each mode.
-OF_REDIS_8 = {"one": ["set", "get", "sadd", "delex", "digest", "bitop", "xdelex", "xackdel"], "types": ["stream", "string"]}
+OF_REDIS_8 = {"one": ["set", "get", "sadd", "delex", "digest", "bitop", "xdelex", "xackdel", "msetex", "hset", "hexpire",
+                      "hpexpireat", "httl", "hpersist", "hgetex", "hsetex", "hgetdel"],
+              "types": ["stream", "stream_claim", "string", "hash_ttl", "replaced"]}
 TYPES_PART = 10       # When all modes run, the unpipelined modes get this fraction of the commands.
 SCENARIOS = {"types", "merged"}  # See scenarios.py.
 TALKS = {"alone", "cluster"}  # See alone.py.
@@ -475,7 +477,7 @@ def body():
     parser.add_argument("--commands", type=int, default=100000)
     parser.add_argument("--seconds", type=float, default=float("inf"), help="time limit for each mode")
     parser.add_argument("--mode", choices=MODES)
-    parser.add_argument("--server", help="the program of Redis 7.0, Valkey 9 or Redis 8")
+    parser.add_argument("--server", help="the program of Redis 7.0, Valkey 9, or Redis 8.4 or later")
     parser.add_argument("--only", nargs="+", help="send only these commands, for example: del mset object|freq")
     parser.add_argument("--negative", action="store_true", help="falsify one command's replies and require detection")
     given = parser.parse_args()

@@ -158,10 +158,13 @@ def add_options(options, words):
 
 
 def count_fields(name, words):
-    """Make the number after FIELDS right, most of the time."""
+    """Make the number after FIELDS right, most of the time, and sometimes move arguments behind the fields."""
     at = next((i for i, word in enumerate(words[:-1]) if word.upper() == b"FIELDS"), None)
     if at is not None and random.random() < 0.9:
         words[at + 1] = b"%d" % ((len(words) - at - 2) // (2 if name == "hsetex" else 1))
+        if at > 2 and random.random() < OPTIONAL:  # Since Redis 8.4, options can follow the fields.
+            first = random.randrange(2, at)
+            words[first:] = words[at:] + words[first:at]
 
 
 def broken(words):

@@ -3,7 +3,7 @@
 import random
 
 from members import SIZES, unordered
-from reference import REDIS_7, VALKEY_9
+from reference import REDIS_7, REDIS_8, VALKEY_9
 
 STEPS = 40
 FAR_S = 4102444800
@@ -18,10 +18,16 @@ def change(pair, field):
     at_s = random.choice([1, *range(FAR_S, FAR_S + 8)])
     condition = random.choice([[], [], ["NX"], ["XX"], ["GT"], ["LT"]])
     time = random.choice([[], ["EXAT", at_s], ["PXAT", 1000 * at_s + 1]])
+    of_key = random.choice([[], [], ["NX"], ["XX"]]) if pair.server == VALKEY_9 else []
+
+    def arranged(*parts):
+        """Only Redis accepts options after the fields, which are the last part."""
+        return sum(random.sample(parts, len(parts)) if pair.server == REDIS_8 else parts, [])
     pair.same(*random.choice([
-        ["HEXPIREAT", "h", at_s, *condition, *some(field)], ["HPEXPIREAT", "h", 1000 * at_s + 400, *condition, *some(field)],
-        ["HPERSIST", "h", *some(field)], ["HGETDEL", "h", *some(field)], ["HGETEX", "h", *(time or ["PERSIST"]), *some(field)],
-        ["HSETEX", "h", *random.choice([[], ["FNX"], ["FXX"]]), *(time or ["KEEPTTL"]), "FIELDS", 2, field(), 1, field(), 2],
+        ["HEXPIREAT", "h", at_s, *arranged(condition, some(field))],
+        ["HPEXPIREAT", "h", 1000 * at_s + 400, *arranged(condition, some(field))],
+        ["HPERSIST", "h", *some(field)], ["HGETDEL", "h", *some(field)], ["HGETEX", "h", *arranged(time or ["PERSIST"], some(field))],
+        ["HSETEX", "h", *arranged(of_key, random.choice([[], ["FNX"], ["FXX"]]), time or ["KEEPTTL"], ["FIELDS", 2, field(), 1, field(), 2])],
         ["HSET", "h", field(), 3], ["HINCRBY", "h", field(), 1], ["HDEL", "h", field()], ["HLEN", "h"],
         ["HPEXPIRETIME", "h", *some(field)]]))
 

@@ -239,7 +239,7 @@ def send(pair, words):
 
 def scenario(pair):
     streams = Streams(pair.server)
-    pair.theirs("CONFIG", "SET", "stream-node-max-bytes", 0)  # Ringfort counts only entries.
+    pair.same("CONFIG", "SET", "stream-node-max-bytes", 0)  # Ringfort only estimates the bytes of a node.
     for key in ("s", "capped"):
         streams.top = 1
         pair.same("MULTI")
@@ -256,4 +256,4 @@ def scenario(pair):
             send(pair, words)
     for key in ("s", "capped"):
         send(pair, as_words(["XINFO", "STREAM", key, "FULL", "COUNT", 0]))
-    pair.theirs("CONFIG", "SET", "stream-node-max-bytes", 4096)
+    pair.same("CONFIG", "SET", "stream-node-max-bytes", 4096)

@@ -52,6 +52,10 @@ class Connection:
     def __call__(self, *words):
         """Send a command, whose words may be text or numbers. Return the reply as (type, value)."""
         self.socket.sendall(encode(as_words(words)))
+        return self.receive()
+
+    def receive(self):
+        """Return the next reply or message as (type, value)."""
         return parse(self.read())[0]
 
     def close(self):

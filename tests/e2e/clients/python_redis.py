@@ -49,7 +49,7 @@ def replies_match_redis(cluster):
     check_equal(client.delete("b", "c", "d"), 2, "DEL")
     check_equal(other.unlink("{m}a"), 1, "UNLINK")
     check_equal(other.echo("bytes \x00 \xff"), "bytes \x00 \xff".encode(), "ECHO")
-    check(other.info()["redis_version"] == "7.4.0", "INFO is parsed")
+    check(other.info()["redis_version"] == "8.4.0", "INFO is parsed")
     check(abs(other.time()[0] - time.time()) < 100, "TIME")
     check_equal(client.get("word"), b"value", "the rest is untouched")
 

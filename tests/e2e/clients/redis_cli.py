@@ -68,7 +68,7 @@ def resp3_prints_what_resp2_prints(cluster):
     for face in (port, cluster[0].cluster_port):
         hello = cli(face, "-3", "hello", "3")
         check(re.search(r"^proto 3$", hello, re.MULTILINE), f"HELLO 3 says:\n{hello}")
-    check("redis_version:7.4.0" in cli(port, "-3", "info", "server"), "INFO is text in RESP3 too")
+    check("redis_version:8.4.0" in cli(port, "-3", "info", "server"), "INFO is text in RESP3 too")
 
 
 def load(cluster):

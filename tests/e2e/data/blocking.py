@@ -99,6 +99,17 @@ def waiting_survives_the_death_of_other_nodes(cluster):
     check_equal([waiter.read() for waiter in waiters], [[key, key] for key in KEYS], "the elements")
 
 
+def an_idle_entry_wakes_a_claiming_consumer_of_each_node(cluster):
+    """No entry is added while they wait. Each consumer claims the entry from the one before it."""
+    pusher = cluster[0].connect(60)
+    pusher.call("XGROUP", "CREATE", "tasks", "group", "$", "MKSTREAM")
+    consumers = [block(node, "XREADGROUP", "GROUP", "group", number, "CLAIM", 200, "BLOCK", 0, "STREAMS", "tasks", ">")
+                 for number, node in enumerate(cluster)]
+    pusher.call("XADD", "tasks", 1, "field", "value")
+    deliveries = sorted((count, idle_ms >= 200) for consumer in consumers for _, _, idle_ms, count in consumer.read()[0][1])
+    check_equal(deliveries, [(count, count > 0) for count in range(len(consumers))], "the earlier deliveries and idle times")
+
+
 def a_shutdown_ends_the_wait(cluster):
     waiter = block(cluster[0], "BLPOP", "nothing", 0)
     cluster[0].terminate()
@@ -112,6 +123,7 @@ def body():
             waiters_of_one_node_are_served_in_order,
             each_element_goes_to_one_client,
             streams_and_sorted_sets_wake_waiters_on_all_nodes,
+            an_idle_entry_wakes_a_claiming_consumer_of_each_node,
             a_token_returns_the_element_again,
             the_largest_command_is_woken_and_fills_no_peer_queue,
             waiting_survives_the_death_of_other_nodes,

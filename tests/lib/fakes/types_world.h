@@ -19,8 +19,15 @@ struct world {
     struct prng prng;
     struct txn_view *view;
     struct buf program, output, text;
-    enum attempt attempt; /* A test sets this to run a blocking command as a lone call. */
+    enum attempt attempt;   /* A test sets this to run a blocking command as a lone call. */
+    uint8_t feature_level;  /* 0 unless a test sets it. */
+    uint32_t notify_events; /* All classes but o and c, unless a test sets it. */
 };
+
+static inline uint8_t world_feature_level(const void *context)
+{
+    return ((const struct world *)context)->feature_level;
+}
 
 static inline uint64_t no_subscribers(const void *context, bool is_shard, struct bytes channel,
                                       bool cluster_mode)
@@ -47,7 +54,10 @@ static inline struct world *world_new(void)
                                      .runners = runners_new(),
                                      .type_of = data_type_of,
                                      .access = never_idle,
-                                     .subscribers_count = no_subscribers};
+                                     .subscribers_count = no_subscribers,
+                                     .feature_level = world_feature_level,
+                                     .context = world};
+    world->notify_events = ~(uint32_t)(NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED);
     prng_init(&world->prng, 1);
     world->view = txn_view_new(&(struct txn_view_options){.now_ms = 1000000, .prng = &world->prng});
     buf_init(&world->program, 1 << 28);
@@ -99,8 +109,9 @@ static inline uint32_t world_split(const char **line, struct bytes argv[WORLD_AR
 static inline void world_compile(struct world *world, const char *line)
 {
     buf_clear(&world->program);
-    program_begin(&world->program, &(struct program_header){
-                                       .resp = 2, .notify_events = ~0U, .attempt = world->attempt});
+    program_begin(&world->program, &(struct program_header){.resp = 2,
+                                                            .notify_events = world->notify_events,
+                                                            .attempt = world->attempt});
     while (*line != '\0') {
         struct bytes argv[WORLD_ARGS_MAX];
         uint32_t argc = world_split(&line, argv);

@@ -277,6 +277,8 @@ TEST(every_key_has_its_default)
         {"latency-tracking", "yes"},
         {"latency-tracking-info-percentiles", "50 99 99.9"},
         {"notify-keyspace-events", ""},
+        {"redis-version", "auto"},
+        {"stream-node-max-bytes", "4096"},
         {"enable-debug-command", "no"},
         {"scope", "global"},
         {"maxmemory", "0"},

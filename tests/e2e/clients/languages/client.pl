@@ -24,7 +24,7 @@ $redis->incr('pl:count', sub { push @counted, $_[0] + 0 }) for 1 .. $KEYS;
 $redis->wait_all_responses;
 equal(\@counted, [1 .. $KEYS], 'a pipeline of INCR');
 equal(scalar(@{[$there->keys('pl:*')]}), 4, 'KEYS');
-equal($there->info->{redis_version}, '7.4.0', 'INFO is parsed');
+equal($there->info->{redis_version}, '8.4.0', 'INFO is parsed');
 equal($redis->set('lock:pl', 1, 'NX'), 'OK', 'SET NX');
 equal(0 + $there->setnx('lock:pl', 2), 0, 'SETNX of an existing key');
 

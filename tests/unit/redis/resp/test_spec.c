@@ -81,6 +81,7 @@ TEST(the_value_of_an_option_is_not_taken_for_a_keyword)
 
     expect_keys(read, "xreadgroup group streams streams streams a b 0 0 ", "a b ");
     expect_keys(read, "xreadgroup group g c count 1 a ", "");
+    expect_keys(read, "xreadgroup group g c claim streams streams a 0 ", "a ");
     expect_keys(sort, "sort store by store get x ", "store ");
     expect_keys(sort, "sort a store b store c store ", "a c ");
     expect_keys(geo, "georadiusbymember a store 1 m store storedist storedist b ", "a b ");

@@ -1,8 +1,10 @@
 /* tests/unit/redis/types/test_hash_ttl.c - the TTLs of hash fields over a plain map.
  *
- * The replies and events in the first test are those of Valkey 9.1. The others cover the time
- * between the expiry of a field and its removal, which a comparison with a server cannot. */
+ * The replies and events in the first test are those of Valkey 9.1, and the errors are those of
+ * Redis. The later tests cover the time between the expiry of a field and its removal, which a
+ * comparison with a server cannot. */
 #include "quorum/record/page.h"
+#include "ring/feature_level.h"
 #include "tests/lib/fakes/types_world.h"
 
 #include <stdarg.h>
@@ -40,9 +42,6 @@ TEST(commands_give_their_replies_and_events)
         {"HSETEX n EX 0 FIELDS 1 a 1", ":1 [new][hset][hexpire][hexpired][del]"},
         {"HEXPIRE h 5 FIELDS 1 a;COPY h c;RENAME c r;HTTL r FIELDS 1 a",
          "*1 :1 [hexpire]:1 [new][copy_to]+OK [new][rename_from][rename_to]*1 :5 "},
-        {"HEXPIRE h -1 FIELDS 1 a;HGETEX h KEEPTTL FIELDS 1 a;HSETEX h FIELDS 2 a 1",
-         "-ERR invalid expire time in 'hexpire' command -ERR syntax error -ERR numfields should be "
-         "greater than 0 and match the provided number of fields "},
     };
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         struct world *world = world_new();
@@ -50,6 +49,66 @@ TEST(commands_give_their_replies_and_events)
         ck_assert_str_eq(world_run(world, CASES[i][0]), CASES[i][1]);
         world_free(world);
     }
+}
+END_TEST
+
+TEST(options_can_follow_the_fields_from_level_2_on)
+{
+    static const char *const CASES[][2] = {
+        {"HEXPIRE h 10 FIELDS 2 a x NX;HPEXPIRE h 5 XX FIELDS 1 a GT;HTTL h FIELDS 1 a",
+         "*2 :1 :-2 [hexpire]*1 :0 *1 :10 "},
+        {"HGETEX h FIELDS 2 a EX EX 7;HTTL h FIELDS 1 a;HGETEX h FIELDS 1 a PERSIST",
+         "*2 $1 1 $-1 [hexpire]*1 :7 *1 $1 1 [hpersist]"},
+        {"HSETEX h FIELDS 1 FIELDS 3 FNX EX 7;HSETEX h EX 7 FIELDS 1 c 3 FXX;HKEYS h",
+         ":1 [hset][hexpire]:0 *3 $1 a $1 b $6 FIELDS "},
+        {"HSETEX h FIELDS 1 a 1 EXAT 1;HKEYS h", ":1 [hset][hexpire][hexpired]*1 $1 b "},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct world *world = world_new();
+        world_run(world, "HSET h a 1 b 2");
+        world->feature_level = FEATURE_LEVEL_2_1;
+        ck_assert_ptr_nonnull(
+            strstr(run(world, "%.*s", (int)strcspn(CASES[i][0], ";"), CASES[i][0]),
+                   "'options after FIELDS' needs feature level 2"));
+        world->feature_level = FEATURE_LEVEL_2_2;
+        ck_assert_str_eq(world_run(world, CASES[i][0]), CASES[i][1]);
+        world_free(world);
+    }
+}
+END_TEST
+
+TEST(malformed_requests_get_the_errors_of_redis)
+{
+    static const char *const CASES[][2] = {
+        {"HEXPIRE h -1 FIELDS 1 a", "invalid expire time, must be >= 0"},
+        {"HEXPIRE h 1 FIELDS 0 a", "Parameter `numFields` should be greater than 0"},
+        {"HEXPIRE h 1 FIELDS 2 a", "wrong number of arguments"},
+        {"HEXPIRE h 1 FIELDS 1 a b", "unknown argument: b"},
+        {"HEXPIRE h 1 NX FIELDS 1", "FIELDS requires at least numfields and one field argument"},
+        {"HEXPIRE h 1 NX NX NX", "missing FIELDS argument"},
+        {"HEXPIRE h 1 NX FIELDS 1 a XX", "Multiple condition flags specified"},
+        {"HEXPIRE h 1 FIELDS 1 a FIELDS", "FIELDS keyword specified multiple times"},
+        {"HGETEX h FIELDS 1 a EX", "missing expire time"},
+        {"HGETEX h FIELDS x a", "invalid number of fields"},
+        {"HGETEX h EX 1 FIELDS", "wrong number of arguments for 'hgetex' command"},
+        {"HGETEX h EX 1 FIELDS 1 a PERSIST",
+         "Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified"},
+        {"HSETEX h FIELDS 1 a 1 FNX FXX", "Only one of FXX or FNX arguments can be specified"},
+        {"HSETEX h FIELDS 2147483647 a 1", "wrong number of arguments"},
+        {"HTTL h x 1 a", "Mandatory argument FIELDS is missing or not at the right position"},
+        {"HPERSIST h FIELDS 0 a", "Number of fields must be a positive integer"},
+        {"HGETDEL h FIELDS 2 a", "The `numfields` parameter must match the number of arguments"},
+    };
+    struct world *world = world_new();
+
+    world->feature_level = FEATURE_LEVEL_2_2;
+    world_run(world, "HSET h a 1 b 2");
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        char expected[128];
+        snprintf(expected, sizeof(expected), "-ERR %s ", CASES[i][1]);
+        ck_assert_str_eq(world_run(world, CASES[i][0]), expected);
+    }
+    world_free(world);
 }
 END_TEST
 
@@ -209,7 +268,8 @@ TEST(a_hash_whose_fields_have_all_expired_is_deleted_in_one_step)
 }
 END_TEST
 
-UNIT_MAIN(commands_give_their_replies_and_events, an_expired_field_is_absent_before_it_is_removed,
-          a_hash_follows_a_model_of_its_ttls,
+UNIT_MAIN(commands_give_their_replies_and_events, options_can_follow_the_fields_from_level_2_on,
+          malformed_requests_get_the_errors_of_redis,
+          an_expired_field_is_absent_before_it_is_removed, a_hash_follows_a_model_of_its_ttls,
           a_mass_expiry_takes_bounded_steps_and_visits_each_page_about_once,
           a_hash_whose_fields_have_all_expired_is_deleted_in_one_step)

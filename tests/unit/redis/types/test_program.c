@@ -37,6 +37,28 @@ TEST(commands_give_their_replies_and_events)
 }
 END_TEST
 
+TEST(only_replacing_a_whole_value_publishes_the_classes_o_and_c)
+{
+    static const char *const CASES[][2] = {
+        {"SET new 1;SET a 2 NX;INCR a;APPEND a 1;SADD s y", "+OK $-1 :2 :2 :1 "},
+        {"SET a 2;MSET s 1", "+OK [overwritten]+OK [overwritten][type_changed]"},
+        {"SETRANGE a 1000000 x;SET a 1", ":1000001 +OK [overwritten]"},
+        {"BITOP NOT s a;BITOP OR a none", ":1 [overwritten][type_changed]:0 "},
+        {"SUNIONSTORE a s;SUNIONSTORE a s;SUNIONSTORE a none",
+         ":1 [overwritten][type_changed]:1 [overwritten]:0 "},
+        {"COPY s a;COPY s a REPLACE;RENAME s a;RENAME a a",
+         ":0 :1 [overwritten][type_changed]+OK [overwritten]+OK "},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct world *world = world_new();
+        world->notify_events = NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED;
+        world_run(world, "SET a 1;SADD s x");
+        ck_assert_str_eq(world_run(world, CASES[i][0]), CASES[i][1]);
+        world_free(world);
+    }
+}
+END_TEST
+
 TEST(a_call_from_a_script_is_checked)
 {
     static const char *const CASES[][2] = {
@@ -129,5 +151,7 @@ TEST(a_reply_must_be_exactly_one_value)
 }
 END_TEST
 
-UNIT_MAIN(commands_give_their_replies_and_events, a_call_from_a_script_is_checked,
-          damaged_programs_and_outputs_are_rejected_or_harmless, a_reply_must_be_exactly_one_value)
+UNIT_MAIN(commands_give_their_replies_and_events,
+          only_replacing_a_whole_value_publishes_the_classes_o_and_c,
+          a_call_from_a_script_is_checked, damaged_programs_and_outputs_are_rejected_or_harmless,
+          a_reply_must_be_exactly_one_value)

@@ -2,7 +2,11 @@
  * cannot show: clocks, writes, costs and corrupt records. */
 #include "redis/types/blocking.h"
 #include "redis/types/stream/id.h"
+#include "ring/feature_level.h"
 #include "tests/lib/fakes/types_world.h"
+
+#include <stdio.h>
+#include <stdlib.h>
 
 #define EXPECT(world, line, replies) ck_assert_str_eq(world_run(world, line), replies)
 
@@ -154,10 +158,167 @@ TEST(approximate_trimming_removes_whole_nodes_up_to_the_limit)
 {
     struct world *world = world_new();
 
+    world->options.stream_node_max_bytes = 0;
     fill(world, 450);
     EXPECT(world, "XTRIM s MAXLEN ~ 351;XTRIM s MAXLEN 420", ":0 :30 [xtrim]");
     EXPECT(world, "XTRIM s MINID ~ 100;XTRIM s MINID ~ 101", ":0 :70 [xtrim]");
     EXPECT(world, "XTRIM s MAXLEN ~ 0 LIMIT 299;XTRIM s MAXLEN ~ 0", ":200 [xtrim]:150 [xtrim]");
+    world_free(world);
+}
+END_TEST
+
+/* Return the greatest length that a stream with entries of `size` bytes and a cap of 10 reaches. */
+static int longest_capped(size_t size)
+{
+    struct world *world = world_new();
+    struct buf line;
+    int longest = 0;
+
+    buf_init(&line, 1 << 20);
+    buf_printf(&line, "XADD s MAXLEN ~ 10 * f %0*d", (int)size, 0);
+    buf_put_u8(&line, 0);
+    for (int i = 1; i <= 250; i++) {
+        world_run(world, (const char *)line.data);
+        int length = atoi(world_run(world, "XLEN s") + 1);
+        ck_assert_int_ge(length, MIN(i, 10));
+        longest = MAX(longest, length);
+    }
+    buf_release(&line);
+    world_free(world);
+    return longest;
+}
+
+TEST(approximate_trimming_keeps_at_most_one_node_of_bytes_too_many)
+{
+    ck_assert_int_eq(longest_capped(20000), 10);
+    ck_assert_int_eq(longest_capped(1000), 13);
+    ck_assert_int_eq(longest_capped(10), 109);
+}
+END_TEST
+
+static struct world *world_at_level_2(void)
+{
+    struct world *world = world_new();
+
+    world->feature_level = FEATURE_LEVEL_2_2;
+    world->notify_events = 0;
+    return world;
+}
+
+TEST(claim_delivers_the_longest_idle_entries_and_then_new_ones)
+{
+    struct world *world = world_at_level_2();
+
+    world_run(world, "XADD s 1 f a;XADD s 2 f b;XADD s 3 f c;XADD s 4 f d;XGROUP CREATE s g 0;"
+                     "XREADGROUP GROUP g a COUNT 3 STREAMS s >;XCLAIM s g a 0 2 IDLE 50");
+    world_wait(world, 100);
+    EXPECT(world, "XREADGROUP GROUP g b CLAIM 100 COUNT 2 STREAMS s >",
+           "*1 *2 $1 s *2 *4 $3 2-0 *2 $1 f $1 b :150 :2 *4 $3 1-0 *2 $1 f $1 a :100 :1 ");
+    EXPECT(world, "XREADGROUP GROUP g b CLAIM 100 NOACK STREAMS s >",
+           "*1 *2 $1 s *2 *4 $3 3-0 *2 $1 f $1 c :100 :1 *4 $3 4-0 *2 $1 f $1 d :0 :0 ");
+    EXPECT(world, "XREADGROUP GROUP g a CLAIM 1 STREAMS s >;XPENDING s g - + 9",
+           "*-1 *3 *4 $3 1-0 $1 b :0 :2 *4 $3 2-0 $1 b :0 :3 *4 $3 3-0 $1 b :0 :2 ");
+    EXPECT(world, "XREADGROUP GROUP g b CLAIM 0 COUNT 1 STREAMS s 0",
+           "*1 *2 $1 s *1 *2 $3 1-0 *2 $1 f $1 a ");
+    /* A deleted entry stays pending, and is not delivered. Nor is an acknowledged one. */
+    EXPECT(world, "XDEL s 1;XACK s g 2;XREADGROUP GROUP g a CLAIM 0 STREAMS s >;XACK s g 1",
+           ":1 :1 *1 *2 $1 s *1 *4 $3 3-0 *2 $1 f $1 c :0 :2 :1 ");
+    world_free(world);
+}
+END_TEST
+
+TEST(claim_needs_feature_level_2_and_a_valid_time)
+{
+    struct world *world = world_new();
+
+    world->feature_level = FEATURE_LEVEL_2_1;
+    world_run(world, "XADD s 1 f a;XGROUP CREATE s g 0");
+    ck_assert_ptr_nonnull(strstr(world_run(world, "XREADGROUP GROUP g a CLAIM 0 STREAMS s >"),
+                                 "the option 'CLAIM' needs feature level 2"));
+    EXPECT(world, "XREADGROUP GROUP g a CLAIM x STREAMS s >",
+           "-ERR min-idle-time is not an integer or out of range ");
+    EXPECT(world, "XREADGROUP GROUP g a CLAIM -1 STREAMS s >",
+           "-ERR min-idle-time must be a positive integer ");
+    EXPECT(world, "XREAD CLAIM 1 STREAMS s 0",
+           "-ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead. ");
+    world_free(world);
+}
+END_TEST
+
+/* Return the ID of the first entry in the reply of `line` to XREADGROUP on "s", or 0. */
+static int first_delivered(struct world *world, const char *line)
+{
+    const char *entry = strstr(world_run(world, line), "*4 $");
+
+    return entry == NULL ? 0 : atoi(strchr(entry + 3, ' '));
+}
+
+TEST(claim_uses_few_records_once_its_index_is_built_in_steps)
+{
+    static const char CLAIM[] = "XREADGROUP GROUP g b CLAIM 500 COUNT 1 STREAMS s >";
+    struct world *world = world_at_level_2();
+
+    fill(world, 12000);
+    world_run(world, "XGROUP CREATE s g 0;XREADGROUP GROUP g a STREAMS s >;"
+                     "XCLAIM s g a 0 11000 IDLE 900");
+    ck_assert_int_eq(first_delivered(world, CLAIM), 0); /* The index ends at 10000-0. */
+    world_run(world, "XCLAIM s g a 0 5 IDLE 700;XCLAIM s g a 0 11500 IDLE 800");
+    ck_assert_int_eq(first_delivered(world, CLAIM), 11000);
+    ck_assert_int_eq(first_delivered(world, CLAIM), 11500);
+    ck_assert_uint_le(records_used(world, CLAIM), 24);
+    ck_assert_int_eq(first_delivered(world, CLAIM), 0);
+    ck_assert(!writes(world, CLAIM));
+    ck_assert_uint_le(records_used(world, CLAIM), 12);
+
+    /* Trimmed entries leave the index in steps too. */
+    world_run(world, "XTRIM s MAXLEN 1");
+    world_wait(world, 500);
+    ck_assert_int_eq(first_delivered(world, CLAIM), 0);
+    ck_assert_int_eq(first_delivered(world, CLAIM), 12000);
+    world_free(world);
+}
+END_TEST
+
+/* The oldest delivery that still has its entry must be claimed, whatever has changed the group. */
+TEST(claim_follows_a_model_of_the_pending_entries)
+{
+    enum { ENTRIES = 12 };
+    struct world *world = world_at_level_2();
+    int delivered_at[ENTRIES + 1] = {0}; /* The step of the last delivery, or 0. */
+    int owner[ENTRIES + 1] = {0};
+
+    fill(world, ENTRIES);
+    world_run(world, "XGROUP CREATE s g $");
+    for (int step = 1; step < 1000; step++) {
+        int id = 1 + (int)prng_below(&world->prng, ENTRIES), oldest = 0, consumer = id % 3;
+        uint64_t choice = prng_below(&world->prng, 8);
+        char line[128];
+
+        world_wait(world, 1);
+        for (int i = 1; i <= ENTRIES; i++) {
+            if (choice == 0 && owner[i] == consumer) {
+                delivered_at[i] = 0;
+            }
+            if (delivered_at[i] != 0 && (oldest == 0 || delivered_at[i] < delivered_at[oldest])) {
+                oldest = i;
+            }
+        }
+        if (choice == 0) {
+            snprintf(line, sizeof(line), "XGROUP DELCONSUMER s g %d;XGROUP SETID s g $", consumer);
+        } else if (choice == 1) {
+            snprintf(line, sizeof(line), "XACK s g %d;COPY s t;RENAME t s", id);
+            delivered_at[id] = 0;
+        } else {
+            snprintf(line, sizeof(line),
+                     choice < 5 ? "XCLAIM s g %d 0 %d FORCE"
+                                : "XREADGROUP GROUP g %d CLAIM 1 COUNT 1 STREAMS s >",
+                     consumer, id);
+            int delivered = choice < 5 ? id : oldest;
+            delivered_at[delivered] = step;
+            owner[delivered] = consumer;
+        }
+        ck_assert_int_eq(first_delivered(world, line), choice < 5 ? 0 : oldest);
+    }
     world_free(world);
 }
 END_TEST
@@ -280,7 +441,11 @@ UNIT_MAIN(generated_ids_increase_while_the_clock_is_behind,
           a_lost_key_or_group_ends_the_wait_of_xreadgroup_but_not_of_xread,
           operations_use_few_records_however_many_entries_are_pending,
           approximate_trimming_removes_whole_nodes_up_to_the_limit,
-          a_damaged_record_never_crashes_a_command,
+          approximate_trimming_keeps_at_most_one_node_of_bytes_too_many,
+          claim_delivers_the_longest_idle_entries_and_then_new_ones,
+          claim_needs_feature_level_2_and_a_valid_time,
+          claim_uses_few_records_once_its_index_is_built_in_steps,
+          claim_follows_a_model_of_the_pending_entries, a_damaged_record_never_crashes_a_command,
           an_empty_attempt_marks_its_consumer_as_seen_once_per_second_but_not_as_active,
           the_lag_leaves_out_entries_that_were_trimmed_unread,
           a_plus_reads_the_last_entry_that_exists,

@@ -326,7 +326,8 @@ TEST(msetex_writes_all_keys_or_none)
     EXPECT("MSETEX 2 c 3 b 3 NX;MSETEX 2 a 3 c 3 XX;MGET a b c",
            ":0 :0 *3 $1 1 $1 2 $-1 [keymiss]");
     EXPECT("MSETEX 1 a 4 KEEPTTL;MSETEX 1 b 4;TTL a;TTL b", ":1 [set]:1 [set]:100 :-1 ");
-    EXPECT("MSETEX 2 a 1 b;MSETEX 1 a 1 GET", "-" ERROR_SYNTAX " -" ERROR_SYNTAX " ");
+    EXPECT("MSETEX 2 a 1 b;MSETEX 1 a 1 GET",
+           "-ERR wrong number of key-value pairs -" ERROR_SYNTAX " ");
     EXPECT("BITCOUNT a 0;BITCOUNT a 1", ":3 :0 ");
     world_free(world);
 }
