@@ -47,6 +47,9 @@ struct count_query {
     bool regional;
     bool takes_global; /* With `regional`: a global quorum suffices too. */
     bool is_shared;    /* The query may wait for, and take the result of, another with this flag. */
+    /* By partition: whether to count it. NULL counts all, and is required with `is_shared`. The
+     * array is borrowed until the result is delivered. */
+    const bool *partitions;
 };
 
 /* The result of DBSIZE, per database: all keys, and keys with a TTL. */

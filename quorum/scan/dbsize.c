@@ -98,6 +98,9 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     request->result = (struct count_result){0};
     memset(request->awaited, 0, members * sizeof(request->awaited[0]));
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        if (request->query.partitions != NULL && !request->query.partitions[p]) {
+            continue;
+        }
         uint16_t target;
         bool has_quorum = (takes_global && vnode_has_quorum(dbsize->vnodes, (uint16_t)p)) ||
                           (is_regional && vnode_has_regional_quorum(dbsize->vnodes, (uint16_t)p));

@@ -184,7 +184,7 @@ void info_put(struct session *session, unsigned sections, const struct count_res
         } else if (1U << i == INFO_CLUSTER) {
             buf_printf(out, "cluster_enabled:%d\r\n", listener_mode == LISTENER_CLUSTER);
         } else if (1U << i == INFO_KEYSPACE) {
-            redis_sections_put_keyspace(clients, listener_mode, counts, out);
+            redis_sections_put_keyspace(clients, counts, out);
         }
         for (const struct metric *metric = METRICS; metric->name != NULL; metric++) {
             if (metric->section == 1U << i) {

@@ -3,7 +3,6 @@
 #include "base/time_units.h"
 #include "quorum/stats.h"
 #include "redis/info/command_stats.h"
-#include "redis/resp/slot_map.h"
 #include "redis/resp/version.h"
 #include "redis/script/scripts.h"
 #include "redis/session/hold.h"
@@ -372,47 +371,9 @@ void redis_sections_put_stats(struct clients *clients, enum listener_mode listen
     put_constants(out, STATS);
 }
 
-/* A node's share of the slots, as a range in which the shares of all members are laid end to
- * end. */
-struct slot_share {
-    unsigned first, end;
-};
-
-static struct slot_share slot_share_of(const struct cluster_view *view,
-                                       enum listener_mode listener_mode)
+void redis_sections_put_keyspace(struct clients *clients, const struct count_result *counts,
+                                 struct buf *out)
 {
-    struct slot_share share = {0, 0};
-
-    if (listener_mode == LISTENER_STANDALONE || view->place == NULL) {
-        return (struct slot_share){0, SLOTS_COUNT};
-    }
-    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
-        unsigned primary = slot_map_primary(view, slot);
-        share.first += primary < view->self;
-        share.end += primary <= view->self;
-    }
-    return share;
-}
-
-/* Append this node's share of the cluster-wide counts. Tools add up the shares of all nodes, so
- * the rounding must preserve the sum. */
-static void put_database(unsigned database, uint64_t keys, uint64_t expires, uint64_t ttl_ms,
-                         struct slot_share share, struct buf *out)
-{
-    uint64_t first = keys * share.first / SLOTS_COUNT;
-    uint64_t end = keys * share.end / SLOTS_COUNT;
-
-    if (end > first) {
-        buf_printf(out, "db%u:keys=%llu,expires=%llu,avg_ttl=%llu\r\n", database,
-                   (ull)(end - first), (ull)(expires * end / keys - expires * first / keys),
-                   (ull)ttl_ms);
-    }
-}
-
-void redis_sections_put_keyspace(struct clients *clients, enum listener_mode listener_mode,
-                                 const struct count_result *counts, struct buf *out)
-{
-    struct slot_share share = slot_share_of(clients_view(clients), listener_mode);
     const struct quorum *quorum = clients_quorum(clients);
     uint64_t ttl_ms[QUORUM_DATABASES] = {0};
 
@@ -423,6 +384,9 @@ void redis_sections_put_keyspace(struct clients *clients, enum listener_mode lis
         quorum_average_ttl(quorum, ttl_ms);
     }
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
-        put_database(i, counts->keys[i], counts->expires[i], ttl_ms[i], share, out);
+        if (counts->keys[i] > 0) {
+            buf_printf(out, "db%u:keys=%llu,expires=%llu,avg_ttl=%llu\r\n", i, (ull)counts->keys[i],
+                       (ull)counts->expires[i], (ull)ttl_ms[i]);
+        }
     }
 }

@@ -34,7 +34,7 @@ void redis_sections_put_commandstats(struct clients *clients, struct buf *out);
 void redis_sections_put_latencystats(struct clients *clients, struct buf *out);
 /* Append the number of error replies per prefix. */
 void redis_sections_put_errorstats(struct clients *clients, struct buf *out);
-/* Append the key counts of each database: the whole cluster's in standalone mode, and this
- * node's share in cluster mode. Append nothing if `counts` is NULL or reports a failure. */
-void redis_sections_put_keyspace(struct clients *clients, enum listener_mode listener_mode,
-                                 const struct count_result *counts, struct buf *out);
+/* Append the key counts of each database. Append nothing if `counts` is NULL or reports a failure.
+ */
+void redis_sections_put_keyspace(struct clients *clients, const struct count_result *counts,
+                                 struct buf *out);

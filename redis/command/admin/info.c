@@ -6,8 +6,10 @@
 #include "redis/info/ring_svg.h"
 #include "redis/info/ring_view.h"
 #include "redis/info/status.h"
+#include "redis/resp/slot_map.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
+#include "ring/slot.h"
 
 enum {
     INFO_TEXT_MAX = 64 * 1024 * 1024,
@@ -20,6 +22,7 @@ enum {
 struct info {
     unsigned sections;
     struct client_counts others;
+    bool is_local[]; /* In cluster mode, by partition: this node is the primary of its slots. */
 };
 
 static void on_counted(struct call *call, const void *count_result)
@@ -37,22 +40,31 @@ static void on_counted(struct call *call, const void *count_result)
     call_finish(call);
 }
 
+/* Tools add up the nodes of a cluster, but take a standalone server for the whole. A node in
+ * cluster mode therefore counts only its own slots, which usually needs no message. */
 static void count_keys(struct call *call)
 {
-    const struct info *info = call->state;
+    struct info *info = call->state;
     const struct cluster_view *view = clients_view(call->clients);
     /* Many clients send INFO when they connect, before they select a regional database. */
-    const struct count_query count = {.timeout_ms = call->clients->options->request_timeout_ms,
-                                      .regional = view->is_regional,
-                                      .takes_global = true,
-                                      .is_shared = true};
+    struct count_query count = {.timeout_ms = call->clients->options->request_timeout_ms,
+                                .regional = view->is_regional,
+                                .takes_global = true,
+                                .is_shared = true};
 
-    if ((info->sections & INFO_KEYSPACE) != 0 && view->serving && call->session != NULL) {
-        operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
-                        on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
-    } else {
+    if ((info->sections & INFO_KEYSPACE) == 0 || !view->serving || call->session == NULL) {
         on_counted(call, NULL);
+        return;
     }
+    if (call->session->listener_mode == LISTENER_CLUSTER && view->place != NULL) {
+        for (uint32_t p = 0; p < view->place->partitions_count; p++) {
+            info->is_local[p] = slot_map_is_local(view, p);
+        }
+        count.partitions = info->is_local;
+        count.is_shared = false;
+    }
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count}, on_counted,
+                    &(struct count_result){.outcome = OUTCOME_BUSY});
 }
 
 static void on_clients_counted(struct call *call, const void *others)
@@ -66,7 +78,11 @@ enum run run_info(struct invocation *in)
     if (in->session->listener_mode == LISTENER_SENTINEL) {
         return sentinel_reply_info(in);
     }
-    struct info *info = call_set_state(in->call, mem_alloc_zero(1, sizeof(*info)), NULL);
+    size_t size = sizeof(struct info);
+    if (in->session->listener_mode == LISTENER_CLUSTER) {
+        size += SLOTS_COUNT * sizeof(bool); /* No cluster has more partitions than slots. */
+    }
+    struct info *info = call_set_state(in->call, mem_alloc_zero(1, size), NULL);
     info->sections = info_sections(in->argv + 1, in->argc - 1);
     if ((info->sections & INFO_CLIENTS) != 0 && in->session->listener_mode == LISTENER_STANDALONE &&
         clients_view(in->clients)->members_count > 1) {

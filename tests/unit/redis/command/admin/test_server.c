@@ -722,34 +722,6 @@ TEST(the_password_is_shown_as_its_hash)
 }
 END_TEST
 
-/* The sum must be right even for a few keys spread over many nodes. */
-TEST(key_counts_of_all_nodes_add_up)
-{
-    struct fake *fake = fake_pair(LISTENER_CLUSTER);
-    for (unsigned keys = 1; keys <= 20; keys++) {
-        char line[32];
-        unsigned sums[2] = {0, 0};
-        snprintf(line, sizeof(line), "SET k%u v%s", keys, keys % 3 == 0 ? " EX 100" : "");
-        expect_of(fake, 1, line, "+OK\r\n");
-        for (unsigned member = 0; member < FAKE_MEMBERS; member++) {
-            unsigned counts[2] = {0, 0};
-            fake->view.self = (typeof(fake->view.self))member;
-            const char *found = strstr(fake_ask(fake, 1, "INFO keyspace"), "db0:");
-            ck_assert(found == NULL ||
-                      sscanf(found, "db0:keys=%u,expires=%u", &counts[0], &counts[1]) == 2);
-            ck_assert(found == NULL || counts[0] > 0);
-            ck_assert_uint_le(counts[1], counts[0]);
-            sums[0] += counts[0];
-            sums[1] += counts[1];
-        }
-        fake->view.self = 0;
-        ck_assert_uint_eq(sums[0], keys);
-        ck_assert_uint_eq(sums[1], keys / 3);
-    }
-    fake_free(fake);
-}
-END_TEST
-
 TEST(keys_of_a_slot_are_counted_and_listed)
 {
     struct fake *fake = fake_pair(LISTENER_CLUSTER);
@@ -864,27 +836,29 @@ TEST(large_requests_and_replies_have_logs_of_their_own)
 }
 END_TEST
 
-UNIT_MAIN(
-    rf_commands_do_not_bypass_acls, a_disabled_user_and_forbidden_waits_are_closed,
-    the_catalog_has_no_password_and_overrides_the_configuration,
-    deferred_commands_are_checked_against_acls_again,
-    a_password_that_the_cluster_has_refused_changes_no_node,
-    setting_the_same_password_changes_no_user, names_and_rules_of_users_may_be_long,
-    a_client_that_loses_its_channels_or_user_is_closed,
-    help_shows_usage_and_summary_of_each_subcommand, the_references_are_generated_from_the_tables,
-    main_options_are_listed_first_and_internal_ones_last, client_info_shows_multi_and_readonly,
-    a_write_pause_delays_writes_until_it_ends, a_full_pause_delays_unpause_and_cannot_be_shortened,
-    shutdown_ends_pauses_and_sleeps, a_pause_whose_deadline_overflows_delays_nothing,
-    sleepers_wake_in_the_order_of_their_times, debug_is_refused_unless_allowed,
-    a_killed_monitor_receives_nothing_more, a_monitor_cannot_access_the_keyspace,
-    client_reply_suppresses_replies, slow_and_only_slow_commands_are_kept,
-    the_latency_monitor_keeps_the_worst_of_each_second, percentiles_are_accurate_to_a_sixteenth,
-    moved_slots_are_pushed_to_subscribed_clients, no_slot_is_pushed_from_one_dead_node_to_another,
-    no_client_is_redirected_to_a_node_that_has_exited,
-    a_slot_without_a_live_replica_is_advertised_at_a_live_node, redis_py_receives_no_slot_pushes,
-    a_client_without_pushes_is_redirected_once, a_transaction_is_never_redirected,
-    a_pipeline_is_redirected_while_slots_keep_moving, key_counts_of_all_nodes_add_up,
-    keys_of_a_slot_are_counted_and_listed, members_have_links_and_no_replicas,
-    timeout_closes_idle_clients_but_not_waiting_ones, uptime_counts_from_process_start,
-    wait_reports_acknowledgements_immediately, failed_logins_are_logged_and_grouped,
-    the_password_is_shown_as_its_hash, large_requests_and_replies_have_logs_of_their_own)
+UNIT_MAIN(rf_commands_do_not_bypass_acls, a_disabled_user_and_forbidden_waits_are_closed,
+          the_catalog_has_no_password_and_overrides_the_configuration,
+          deferred_commands_are_checked_against_acls_again,
+          a_password_that_the_cluster_has_refused_changes_no_node,
+          setting_the_same_password_changes_no_user, names_and_rules_of_users_may_be_long,
+          a_client_that_loses_its_channels_or_user_is_closed,
+          help_shows_usage_and_summary_of_each_subcommand,
+          the_references_are_generated_from_the_tables,
+          main_options_are_listed_first_and_internal_ones_last,
+          client_info_shows_multi_and_readonly, a_write_pause_delays_writes_until_it_ends,
+          a_full_pause_delays_unpause_and_cannot_be_shortened, shutdown_ends_pauses_and_sleeps,
+          a_pause_whose_deadline_overflows_delays_nothing,
+          sleepers_wake_in_the_order_of_their_times, debug_is_refused_unless_allowed,
+          a_killed_monitor_receives_nothing_more, a_monitor_cannot_access_the_keyspace,
+          client_reply_suppresses_replies, slow_and_only_slow_commands_are_kept,
+          the_latency_monitor_keeps_the_worst_of_each_second,
+          percentiles_are_accurate_to_a_sixteenth, moved_slots_are_pushed_to_subscribed_clients,
+          no_slot_is_pushed_from_one_dead_node_to_another,
+          no_client_is_redirected_to_a_node_that_has_exited,
+          a_slot_without_a_live_replica_is_advertised_at_a_live_node,
+          redis_py_receives_no_slot_pushes, a_client_without_pushes_is_redirected_once,
+          a_transaction_is_never_redirected, a_pipeline_is_redirected_while_slots_keep_moving,
+          keys_of_a_slot_are_counted_and_listed, members_have_links_and_no_replicas,
+          timeout_closes_idle_clients_but_not_waiting_ones, uptime_counts_from_process_start,
+          wait_reports_acknowledgements_immediately, failed_logins_are_logged_and_grouped,
+          the_password_is_shown_as_its_hash, large_requests_and_replies_have_logs_of_their_own)
