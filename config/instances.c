@@ -1,6 +1,7 @@
 #include "config/instances.h"
 
 #include "config/address.h"
+#include "config/replica_port.h"
 #include "ring/host.h"
 
 #include <stdio.h>
@@ -40,6 +41,8 @@ void instances_list_ports(const struct options *options,
         {"peer-listen", options->peer_listen, options->instances},
         {"http-listen", options->http_listen, options->instances},
         {"sentinel-listen", options->sentinel_listen, options->instances},
+        {"replica-listen", replica_port_is_set(options) ? options->replica_listen : "",
+         options->instances},
     };
 
     for (unsigned i = 0; i < INSTANCES_LISTENERS_COUNT; i++) {
@@ -100,6 +103,7 @@ static bool ports_are_valid(const struct options *options, struct buf *error)
         {"advertise-cluster", options->advertise_cluster, options->instances},
         {"advertise-peer", options->advertise_peer, options->instances},
         {"advertise-sentinel", options->advertise_sentinel, options->instances},
+        {"advertise-replica", options->advertise_replica, options->instances},
     };
     const struct instances_ports peers = {
         "peer-listen",
@@ -213,6 +217,10 @@ void instances_derive(struct options *options, unsigned index)
     shift(options->http_listen, OPTIONS_TEXT_MAX, index);
     shift(options->sentinel_listen, OPTIONS_TEXT_MAX, index);
     shift(options->advertise_sentinel, OPTIONS_TEXT_MAX, index);
+    if (replica_port_is_set(options)) {
+        shift(options->replica_listen, OPTIONS_TEXT_MAX, index);
+        shift(options->advertise_replica, OPTIONS_TEXT_MAX, index);
+    }
     for (size_t i = 0; i < ARRAY_COUNT(DIVIDED_KEYS); i++) {
         options_divide_size(options, DIVIDED_KEYS[i], options->instances);
     }

@@ -13,7 +13,7 @@
 
 #include "config/options.h"
 
-enum { INSTANCES_PATH_SIZE = OPTIONS_TEXT_MAX + 32, INSTANCES_LISTENERS_COUNT = 5 };
+enum { INSTANCES_PATH_SIZE = OPTIONS_TEXT_MAX + 32, INSTANCES_LISTENERS_COUNT = 6 };
 
 /* The consecutive ports that a host uses for one listener. */
 struct instances_ports {

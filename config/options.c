@@ -34,6 +34,7 @@ enum kind {
     KIND_NAME,        /* 1 to 63 letters, digits, '.', '_' and '-'. */
     KIND_RACK,        /* A KIND_NAME that may contain '/' or be empty. */
     KIND_LISTEN,      /* host:port, or off. */
+    KIND_LISTEN_AUTO, /* host:port, off, or auto. */
     KIND_ADDRESS,     /* host:port, or empty. */
     KIND_ADDRESSES,   /* Comma-separated host:port, or empty. */
     KIND_ADDRESS_MAP, /* Comma-separated host:port=host:port, or empty. */
@@ -258,9 +259,13 @@ static enum err set_text(const struct option *option, char *field, const char *v
     char host[128], mapped[OPTIONS_TEXT_MAX];
     uint16_t port;
     size_t size = strlen(value);
-    if (option->kind == KIND_LISTEN && strcmp(value, "off") == 0) {
+    bool is_listener = option->kind == KIND_LISTEN || option->kind == KIND_LISTEN_AUTO;
+    if (is_listener && strcmp(value, "off") == 0) {
         value = "";
         size = 0;
+    } else if (option->kind == KIND_LISTEN_AUTO && strcmp(value, "auto") != 0 &&
+               !address_parse(value, host, &port)) {
+        return refuse(error, option->name, "host:port, off or auto", value);
     } else if (option->kind == KIND_LISTEN && !address_parse(value, host, &port)) {
         return refuse(error, option->name, "host:port or off", value);
     } else if (option->kind == KIND_ADDRESS && size > 0 && !address_parse(value, host, &port)) {
@@ -391,6 +396,7 @@ static enum err set(struct options *options, const struct option *option, const 
     case KIND_NAME:
     case KIND_RACK:
     case KIND_LISTEN:
+    case KIND_LISTEN_AUTO:
     case KIND_ADDRESS:
     case KIND_ADDRESSES:
     case KIND_ADDRESS_MAP:
@@ -545,6 +551,7 @@ const char *options_get(const struct options *options, const char *key, struct a
     case KIND_SECRET:
         return *(const char *)field == '\0' ? "" : "(set)";
     case KIND_LISTEN:
+    case KIND_LISTEN_AUTO:
         return *(const char *)field == '\0' ? "off" : field;
     case KIND_PERCENTILES:
     case KIND_TEXT:
@@ -613,6 +620,7 @@ void options_put_allowed(unsigned index, struct buf *out)
         [KIND_NAME] = "name",
         [KIND_RACK] = "name",
         [KIND_LISTEN] = "host:port, or off",
+        [KIND_LISTEN_AUTO] = "host:port, off, or auto",
         [KIND_ADDRESS] = "host:port",
         [KIND_ADDRESSES] = "list of host:port",
         [KIND_ADDRESS_MAP] = "list of host:port=host:port",
@@ -958,6 +966,8 @@ enum err options_check(const struct options *options, struct buf *error)
          password, has_password},
         {"sentinel-listen", options->sentinel_listen, "advertise-sentinel",
          options->advertise_sentinel, password, has_password},
+        {"replica-listen", options->replica_listen, "advertise-replica", options->advertise_replica,
+         password, has_password},
         {"peer-listen", options->peer_listen, "advertise-peer", options->advertise_peer,
          "secret-file", options->secret_file[0] != '\0'},
         {"http-listen", options->http_listen, "", "any" /* The address is never advertised. */,

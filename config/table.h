@@ -30,6 +30,11 @@ OPTION("sentinel-listen", char[OPTIONS_TEXT_MAX], sentinel_listen, FORM(LISTEN),
     SET_AT_RESTART,
     "Address for Redis Sentinel clients that cannot use client-listen. It needs no password, and "
     "reveals only the addresses of the nodes.")
+OPTION("replica-listen", char[OPTIONS_TEXT_MAX], replica_listen, FORM(LISTEN_AUTO), "auto",
+    SET_AT_RESTART,
+    "Address that Sentinel names to clients which ask for replicas. It serves what client-listen "
+    "does, but reports the role of a replica. With auto, it is 1000 above the port of "
+    "sentinel-listen, and off without that port.")
 OPTION("sentinel-master-names", char[OPTIONS_TEXT_MAX], sentinel_master_names, FORM(TEXT),
     "mymaster", SET_FOR_CLUSTER,
     "Names that SENTINEL MASTERS lists, separated by commas. The other queries accept any name. If "
@@ -48,6 +53,9 @@ OPTION("advertise-cluster", char[OPTIONS_TEXT_MAX], advertise_cluster, FORM(ADDR
 OPTION("advertise-sentinel", char[OPTIONS_TEXT_MAX], advertise_sentinel, FORM(ADDRESS), "",
     SET_AT_RESTART,
     "Address at which others reach sentinel-listen, if it differs.")
+OPTION("advertise-replica", char[OPTIONS_TEXT_MAX], advertise_replica, FORM(ADDRESS), "",
+    SET_AT_RESTART,
+    "Address at which others reach replica-listen, if it differs.")
 OPTION("advertise-peer", char[OPTIONS_TEXT_MAX], advertise_peer, FORM(ADDRESS), "", SET_AT_RESTART,
     "Address at which other nodes reach peer-listen, if it differs.")
 OPTION("peer-address-map", char[OPTIONS_TEXT_MAX], peer_address_map, FORM(ADDRESS_MAP), "",

@@ -81,6 +81,8 @@ static void fill_addresses(const struct view_cache *cache, uint16_t member, stru
     split_address(address_of(cache, member, ADDRESS_PEER), out->peer_host, &out->peer_port);
     split_address(address_of(cache, member, ADDRESS_SENTINEL), out->sentinel_host,
                   &out->sentinel_port);
+    split_address(address_of(cache, member, ADDRESS_REPLICA), out->replica_host,
+                  &out->replica_port);
     handshake_cluster_ip(cache->handshake, member, ip);
     bool use_ip = address_is_hostname(out->cluster_host) && ip[0] != '\0';
     (void)snprintf(out->cluster_ip, sizeof(out->cluster_ip), "%s", use_ip ? ip : out->cluster_host);

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/refbuf.h"
+#include "config/replica_port.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -234,10 +235,14 @@ const char *node_env_address(const struct node_env *env, enum node_address which
 {
     const struct options *options = &env->options;
     const char *listen[] = {options->client_listen, options->cluster_listen, options->peer_listen,
-                            options->sentinel_listen};
+                            options->sentinel_listen, options->replica_listen};
     const char *advertise[] = {options->advertise_client, options->advertise_cluster,
-                               options->advertise_peer, options->advertise_sentinel};
+                               options->advertise_peer, options->advertise_sentinel,
+                               options->advertise_replica};
 
     ASSERT(which < ADDRESSES_COUNT);
+    if (which == ADDRESS_REPLICA && !replica_port_is_set(options)) {
+        return "";
+    }
     return advertise[which][0] != '\0' ? advertise[which] : listen[which];
 }

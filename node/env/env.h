@@ -42,12 +42,13 @@ enum node_dirty {
     DIRTY_MASTER = 8,    /* A member has chosen another master for Sentinel clients. */
 };
 
-/* The three addresses that a node advertises. */
+/* The addresses that a node advertises. */
 enum node_address {
     ADDRESS_CLIENT,
     ADDRESS_CLUSTER,
     ADDRESS_PEER,
     ADDRESS_SENTINEL,
+    ADDRESS_REPLICA,
     ADDRESSES_COUNT
 };
 

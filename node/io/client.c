@@ -1,6 +1,7 @@
 #include "node/io/client.h"
 
 #include "base/time_units.h"
+#include "config/replica_port.h"
 #include "node/io/socket.h"
 
 #include <netinet/in.h>
@@ -442,23 +443,31 @@ void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
                                               .on_established = client_open});
 }
 
+int client_set_listen_on(struct client_set *set, enum listener_mode mode, const char *address)
+{
+    struct client_listener *listener = &set->listeners[mode];
+
+    ASSERT(!listener->is_open);
+    uv_tcp_init(&set->loop->uv, &listener->tcp);
+    listener->is_open = true;
+    listener->tcp.data = set;
+    return socket_listen(set->loop, &listener->tcp, address, on_accept);
+}
+
 enum err client_set_listen(struct client_set *set, const struct certificate *certificate)
 {
-    const char *const keys[] = {"client-listen", "cluster-listen", "sentinel-listen"};
-    const char *const addresses[] = {set->options->client_listen, set->options->cluster_listen,
-                                     set->options->sentinel_listen};
+    const char *const keys[] = {"client-listen", "cluster-listen", "sentinel-listen",
+                                "replica-listen"};
+    const char *const addresses[] = {
+        set->options->client_listen, set->options->cluster_listen, set->options->sentinel_listen,
+        replica_port_is_set(set->options) ? set->options->replica_listen : ""};
 
     set->certificate = certificate;
-    for (int listener_mode = LISTENER_STANDALONE; listener_mode < LISTENERS_COUNT;
-         listener_mode++) {
+    for (enum listener_mode listener_mode = 0; listener_mode < LISTENERS_COUNT; listener_mode++) {
         if (addresses[listener_mode][0] == '\0') {
             continue;
         }
-        struct client_listener *listener = &set->listeners[listener_mode];
-        uv_tcp_init(&set->loop->uv, &listener->tcp);
-        listener->is_open = true;
-        listener->tcp.data = set;
-        int result = socket_listen(set->loop, &listener->tcp, addresses[listener_mode], on_accept);
+        int result = client_set_listen_on(set, listener_mode, addresses[listener_mode]);
         if (result != 0) {
             log_line(set->log, LOG_ERROR, "%s %s cannot be opened: %s", keys[listener_mode],
                      addresses[listener_mode], uv_strerror(result));

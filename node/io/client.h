@@ -43,10 +43,13 @@ struct client_set {
  * connections and must exceed the number of clients that the core admits. */
 void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
                      const struct options *options, unsigned open_max);
-/* Listen on client-listen and cluster-listen, with TLS unless `certificate`, which is borrowed, is
- * NULL. Return OK, or ERR_IO after logging an error. */
+/* Listen on the client ports that the options name, with TLS unless `certificate`, which is
+ * borrowed, is NULL. Return OK, or ERR_IO after logging an error. */
 MUST_CHECK enum err client_set_listen(struct client_set *set,
                                       const struct certificate *certificate);
+/* Open one more port, after client_set_listen, for a mode that has none. Return 0 or a libuv error.
+ */
+int client_set_listen_on(struct client_set *set, enum listener_mode mode, const char *address);
 /* Execute an EFFECT_CLIENT_* effect. An unknown id is ignored, since the client may have just
  * left. */
 void client_set_execute(struct client_set *set, const struct effect *effect);

@@ -3,6 +3,7 @@
 #include "base/step_profile.h"
 #include "base/time_units.h"
 #include "config/parse.h"
+#include "config/replica_port.h"
 #include "node/identity/identity.h"
 #include "node/io/ballast.h"
 #include "node/io/client.h"
@@ -862,6 +863,27 @@ static int stop_status(const struct server *server)
                                        : 0;
 }
 
+/* Open the port of `replica-listen auto`, and record it in the options. Nobody has asked for that
+ * port, so the node also starts without it. */
+static void open_derived_replica_port(struct server *server, struct options *options)
+{
+    struct replica_port port;
+
+    if (!replica_port_derive(options, &port)) {
+        return;
+    }
+    int result = client_set_listen_on(&server->clients, LISTENER_REPLICA, port.listen);
+    if (result != 0) {
+        log_line(&server->log, LOG_WARNING,
+                 "replica-listen %s cannot be opened: %s. Sentinel clients will not get this node "
+                 "as a replica; set replica-listen to a free port, or to off",
+                 port.listen, uv_strerror(result));
+        return;
+    }
+    memcpy(options->replica_listen, port.listen, sizeof(options->replica_listen));
+    memcpy(options->advertise_replica, port.advertise, sizeof(options->advertise_replica));
+}
+
 /* Return false after logging an error. */
 static bool open_ports(struct server *server, bool has_peers)
 {
@@ -935,6 +957,7 @@ int server_run(struct options *options, const struct redis_client_options *clien
     if (open_ports(server, has_peers) && departure_discard_if_due(&server->log, options) &&
         datadir_open(&server->datadir, &server->log, options) &&
         (has_peers || !knows_peers(server) || peers_listen(server) == OK)) {
+        open_derived_replica_port(server, options);
         disk_init(&server->disk, loop, &server->log, options, server->datadir.storage,
                   &server->datadir.file, server->datadir.shm);
         server->disk.on_corrupt_file = on_corrupt_file;

@@ -118,7 +118,8 @@ CONTROL(1, HELLO, hello, on_unsupported, node, it->cluster_id.size % 16 == 0,
     FIELD_BYTES(4, node_name, .is_valid = is_name)
     FIELD_BYTES(5, node_id, .min = NODE_ID_SIZE, .max = NODE_ID_SIZE)
     FIELD_BYTES(6, nonce, .min = HELLO_NONCE_SIZE, .max = HELLO_NONCE_SIZE) /* Random. */
-    /* The standalone-mode, cluster-mode and peer addresses, and optionally that for Sentinel. */
+    /* The standalone-mode, cluster-mode and peer addresses, and optionally those of
+     * sentinel-listen and replica-listen. */
     FIELD_STRINGS(7, advertise, .min = 3, .is_valid = is_address)
     /* The IP address of the cluster-mode listener; empty if unknown. */
     FIELD_BYTES(8, cluster_ip, .is_valid = is_address)

@@ -461,7 +461,7 @@ static void publish_small(struct pubsub_bus *bus, const struct publication *publ
                                             .channel = publication->channel,
                                             .message = publication->message,
                                             .order = publication->order};
-    bool is_for_all = publication->order.id != 0 || publication->is_for_nodes; /* Rule 6. */
+    bool is_for_all = publication->order.id != 0; /* Rule 6. */
     uint64_t published_ns = is_for_all ? 0 : node_env_read_clock_ns(bus->env);
 
     for (uint16_t i = 0; i < bus->members->count; i++) {

@@ -419,9 +419,7 @@ void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message)
 {
     enter(clients, now);
-    if (!sentinel_on_published(clients, message)) {
-        pubsub_deliver(clients, message);
-    }
+    pubsub_deliver(clients, message);
     leave(clients);
 }
 

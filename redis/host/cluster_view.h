@@ -59,8 +59,8 @@ struct view_member {
     char client_host[128], cluster_host[128], peer_host[128]; /* As advertised; "" while unknown. */
     char cluster_ip[128]; /* The IP address of cluster_host, or cluster_host if that is unknown. */
     uint16_t client_port, cluster_port, peer_port; /* 0 if the listener is off or unknown. */
-    char sentinel_host[128];
-    uint16_t sentinel_port;
+    char sentinel_host[128], replica_host[128];
+    uint16_t sentinel_port, replica_port;
     unsigned weight;
     enum member_status status; /* A MEMBER_GONE member keeps its index but is not displayed. */
     bool self, live, connected;
@@ -191,7 +191,6 @@ struct publication {
     struct bytes channel, message;
     struct refbuf *share; /* The refcounted buffer that holds a large message, otherwise NULL. */
     struct publication_order order;
-    bool is_for_nodes; /* Every node needs the message, even without a subscriber. */
     /* If not 0, only the subscriptions that were confirmed before this monotonic time receive it.
      */
     uint64_t published_before_ns;

@@ -10,6 +10,9 @@ enum listener_mode {
     LISTENER_STANDALONE, /* client-listen: a standalone Redis server. */
     LISTENER_CLUSTER,    /* cluster-listen: a Redis Cluster node. */
     LISTENER_SENTINEL,   /* sentinel-listen: a Redis Sentinel. */
+    /* replica-listen: a standalone server that calls itself a replica. A session that is opened in
+     * this mode has LISTENER_STANDALONE and `is_replica_port`. */
+    LISTENER_REPLICA,
     LISTENERS_COUNT,
 };
 

@@ -158,7 +158,7 @@ void redis_sections_put_replication(struct session *session, struct buf *out)
 {
     const struct cluster_view *view = clients_view(session->clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
-    const struct view_member *master = sentinel_tell_role(session);
+    const struct view_member *master = sentinel_master_of(session);
 
     if (master != NULL) {
         buf_printf(out,

@@ -9,7 +9,6 @@
 #include "redis/session/output.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
-#include "redis/session/sentinel.h"
 #include "redis/session/session.h"
 
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
@@ -81,7 +80,6 @@ void lifecycle_detach(struct session *session)
     login_detach(session);
     pubsub_unsubscribe_all(session);
     routing_detach(session);
-    sentinel_detach(session);
     tracking_detach(session);
     session->closing = true;
     session_remove(session);

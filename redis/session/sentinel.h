@@ -12,11 +12,9 @@
  * The last one is what node-redis reacts to.
  *
  * The other hosts that are ready are named as *replicas*. Many clients refuse a replica that calls
- * itself a master, and clients without Sentinel refuse the opposite. A node other than the master
- * therefore reports the role of a replica only on the new connections of a machine that has just
- * asked some node for replicas. The nodes tell each other of such machines on a reserved channel.
- * Such a connection keeps its role, and is closed when the role becomes false, because clients read
- * it only when they connect. The role changes nothing else. Pure. */
+ * itself a master, and clients without Sentinel refuse the opposite. The role therefore belongs to
+ * the port: a node is always a master on client-listen, and always a replica on replica-listen.
+ * The role changes nothing else, and no connection's role ever becomes false. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -31,6 +29,9 @@ uint16_t sentinel_client_port(const struct cluster_view *view, const struct view
 /* Return true if `member` is named as a replica of `master`, which may be NULL. */
 bool sentinel_is_replica(const struct cluster_view *view, const struct view_member *member,
                          const struct view_member *master);
+/* Return the master that a session of replica-listen is told to replicate, which is this node if
+ * there is no other. Return NULL for any other session, to which this node is a master. */
+const struct view_member *sentinel_master_of(const struct session *session);
 /* Take the next name from `*names`, a value of sentinel-master-names. Return false at the end. */
 bool sentinel_next_name(const char **names, struct bytes *out);
 
@@ -40,13 +41,3 @@ void sentinel_remember_name(struct clients *clients, struct bytes name);
 void sentinel_on_subscribe(struct session *session, struct bytes name);
 /* Act on a change of the master at once, if it is being watched. No reply may be half written. */
 void sentinel_check(struct clients *clients);
-
-/* Record on all nodes that the session's machine has been given the replicas of `master`. */
-void sentinel_on_replicas_named(struct session *session, const struct view_member *master);
-/* Handle a message from another node. Return false if it is not one of this module. */
-bool sentinel_on_published(struct clients *clients, const struct publication *message);
-/* Return the master whose replica this node is to the session, or NULL if it is a master. The
- * caller must report that role, which is recorded. */
-const struct view_member *sentinel_tell_role(struct session *session);
-/* Forget the role of a session that is being closed. */
-void sentinel_detach(struct session *session);

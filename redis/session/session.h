@@ -161,7 +161,7 @@ struct session {
     bool changes_users;       /* users.c: the call in flight changes users. */
     struct acl_user *user;    /* login.c */
     struct account *account;  /* login.c: that of `user`. */
-    uint8_t told_role;        /* sentinel.c: the role that a Sentinel client relies on. */
+    bool is_replica_port;     /* The client has connected to replica-listen. */
     uint64_t drain_end;       /* hold.c: the offset of the input when the shutdown began. */
     size_t published_size;    /* result.c: the bytes that the last script or EXEC has published. */
     uint64_t deleted_ns;   /* maxmemory.c: when its last command that may have made room ended. */

@@ -291,7 +291,7 @@ def network_policy_admits_only_those_who_need_a_port(release):
                            "--set=networkPolicy.clients[0].podSelector.matchLabels.app=shop,config.sentinel-listen=0.0.0.0:26379")
     objects = [each for each in yaml.safe_load_all(text) if each]
     policy, = (each for each in objects if each["kind"] == "NetworkPolicy")
-    clients = {("TCP", port) for port in (6379, 6380, 6381, 7379, 7380, 26379, 26380)}
+    clients = {("TCP", port) for port in (6379, 6380, 6381, 7379, 7380, 26379, 26380, 27379, 27380)}
     peers = {(protocol, port) for protocol in ("TCP", "UDP") for port in (8379, 8380)}
     for each in (each for each in objects if each["kind"] in ("StatefulSet", "Job", "CronJob")):
         labels = each["spec"].get("jobTemplate", each)["spec"]["template"]["metadata"]["labels"]

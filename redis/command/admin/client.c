@@ -145,6 +145,9 @@ const char *client_local_address(const struct session *session, char out[CLIENT_
     if (self != NULL && session->listener_mode == LISTENER_SENTINEL) {
         host = self->sentinel_host;
         port = self->sentinel_port;
+    } else if (self != NULL && session->is_replica_port) {
+        host = self->replica_host;
+        port = self->replica_port;
     }
     snprintf(out, CLIENT_TEXT_SIZE, strchr(host, ':') == NULL ? "%s:%u" : "[%s]:%u", host, port);
     return out;

@@ -200,8 +200,11 @@ enum run run_hello(struct invocation *in)
     reply_bulk_text(&in->reply, "mode");
     reply_bulk_text(&in->reply, MODES[session->listener_mode]);
     reply_bulk_text(&in->reply, "role");
-    reply_bulk_text(&in->reply,
-                    session->listener_mode == LISTENER_SENTINEL ? "sentinel" : "master");
+    if (session->listener_mode == LISTENER_SENTINEL) {
+        reply_bulk_text(&in->reply, "sentinel");
+    } else {
+        reply_bulk_text(&in->reply, session->is_replica_port ? "replica" : "master");
+    }
     reply_bulk_text(&in->reply, "modules");
     reply_array(&in->reply, 0);
     return RUN_REPLIED;

@@ -248,14 +248,11 @@ enum run run_sentinel_replicas(struct invocation *in)
     struct reply *reply = &in->reply;
 
     sentinel_remember_name(in->clients, in->argv[2]);
-    if (count > 0) {
-        sentinel_on_replicas_named(in->session, master_choose(view));
-    }
     reply_array(reply, count);
     for (unsigned i = 0; i < count; i++) {
         struct instance replica = {.member = replicas[i],
-                                   .host = replicas[i]->client_host,
-                                   .port = sentinel_client_port(view, replicas[i]),
+                                   .host = replicas[i]->replica_host,
+                                   .port = replicas[i]->replica_port,
                                    .flags = "slave"};
         replica.name =
             bytes_of(arena_printf(&in->clients->arena, "%s:%u", replica.host, replica.port));

@@ -15,7 +15,7 @@ enum run run_role(struct invocation *in)
     if (in->session->listener_mode == LISTENER_SENTINEL) {
         return sentinel_reply_role(in);
     }
-    const struct view_member *master = sentinel_tell_role(in->session);
+    const struct view_member *master = sentinel_master_of(in->session);
     if (master != NULL) {
         reply_array(&in->reply, 5);
         reply_bulk_text(&in->reply, "slave");

@@ -4,7 +4,6 @@ sentinel.py RINGFORT NPM_DIR.
 """
 
 import os
-import socket
 import sys
 
 import redis
@@ -20,6 +19,10 @@ SENTINEL_BASE = reserve_ports()
 
 def sentinel_port(node):
     return SENTINEL_BASE + node.number - 1
+
+
+def replica_port(node):
+    return sentinel_port(node) + 1000
 
 
 def start(node):
@@ -47,15 +50,16 @@ def agreed_master(cluster):
     return eventually(agreed, "all nodes name the same master")
 
 
-def connect_as_replica(sentinel, node):
-    """Return a socket to which `node` has reported the role slave, or None."""
-    sentinel.discover_slaves("mymaster")
-    connection = socket.create_connection(("127.0.0.1", node.port))
-    connection.sendall(f"AUTH {PASSWORD}\r\nROLE\r\nPING\r\n".encode())
-    replies = b""
-    while not replies.endswith(b"+PONG\r\n") and (more := connection.recv(4096)):
-        replies += more
-    return connection if b"slave" in replies else connection.close()
+def role_at(port):
+    with redis.Redis("127.0.0.1", port, password=PASSWORD) as client:
+        return client.info("replication")["role"]
+
+
+def the_role_belongs_to_the_port(cluster, _):
+    """A program asks for replicas, and another on the same machine connects to the nodes directly."""
+    agreed_master(cluster)
+    check_equal([role_at(node.port) for node in cluster], ["master"] * 3, "the roles on client-listen")
+    check_equal([role_at(replica_port(node)) for node in cluster], ["slave"] * 3, "the roles on replica-listen")
 
 
 def redis_py_fails_over_when_the_master_is_killed(cluster, _):
@@ -66,18 +70,14 @@ def redis_py_fails_over_when_the_master_is_killed(cluster, _):
     others = [node for node in cluster if node is not master]
     clients = [on_client_ports.master_for("mymaster", password=PASSWORD),
                on_sentinel_ports.master_for("mymaster", password=PASSWORD)]
-    replica_ports = {node.port for node in others}
+    replica_ports = {replica_port(node) for node in others}
     eventually(lambda: {port for _, port in on_sentinel_ports.discover_slaves("mymaster")} == replica_ports, "both replicas are named")
     reader = on_sentinel_ports.slave_for("mymaster", password=PASSWORD)
-    check_equal(reader.info("server")["tcp_port"] in replica_ports, True, "slave_for uses a replica")
+    check_equal(reader.info("replication")["role"], "slave", "slave_for uses a replica")
     for client in clients:
         check_equal(client.info("server")["tcp_port"], master.port, "the first master")
     eventually(lambda: clients[0].set("key", "kept"), "SET")
-    replica = eventually(lambda: connect_as_replica(on_sentinel_ports, others[0]), "a connection is told the role slave")
     master.kill()
-    replica.settimeout(60)
-    check_equal(replica.recv(1), b"", "the new master closes that connection")
-    replica.close()
     for client in clients:
         check_equal(eventually(lambda client=client: client.get("key"), "GET"), b"kept", "the value")
         check_equal(client.info("server")["tcp_port"], others[0].port, "the next master")
@@ -109,7 +109,7 @@ def body():
             node.terminate()
         for node in cluster:
             start(node)
-        run_claims([redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over], cluster, given.directory)
+        run_claims([the_role_belongs_to_the_port, redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over], cluster, given.directory)
 
 
 main(body)

@@ -761,6 +761,8 @@ static inline void fake_members(struct fake *fake)
         member->client_port = (uint16_t)(7001 + i);
         member->cluster_port = (uint16_t)(7101 + i);
         member->peer_port = (uint16_t)(8001 + i);
+        member->replica_port = (uint16_t)(7201 + i);
+        strcpy(member->replica_host, "127.0.0.1");
         member->weight = 1;
         member->status = MEMBER_ACTIVE;
         member->self = i == 0;

@@ -254,6 +254,8 @@ TEST(every_key_has_its_default)
         {"digest-reads", "yes"},
         {"sync", "always"},
         {"sentinel-listen", "off"},
+        {"replica-listen", "auto"},
+        {"advertise-replica", ""},
         {"sentinel-master-names", "mymaster"},
         {"advertise-sentinel", ""},
         {"secret-file", ""},

@@ -139,142 +139,46 @@ TEST(the_other_hosts_that_are_ready_are_the_replicas)
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect_prefix(fake, "SENTINEL REPLICAS any",
-                  "*2\r\n*42\r\n$4\r\nname\r\n$14\r\n127.0.0.1:7002");
+                  "*2\r\n*42\r\n$4\r\nname\r\n$14\r\n127.0.0.1:7202");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "SENTINEL MASTERS"), "num-slaves\r\n$1\r\n2"));
     expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
     fake->members[1].live = false;
-    expect_prefix(fake, "SENTINEL SLAVES any", "*1\r\n*42\r\n$4\r\nname\r\n$14\r\n127.0.0.1:7003");
+    expect_prefix(fake, "SENTINEL SLAVES any", "*1\r\n*42\r\n$4\r\nname\r\n$14\r\n127.0.0.1:7203");
+    fake->members[2].replica_port = 0;
+    expect_prefix(fake, "SENTINEL REPLICAS any", "*0\r\n");
     fake_free(fake);
 }
 END_TEST
 
-TEST(only_a_machine_that_has_just_asked_for_replicas_finds_one)
+/* All connections of the fake come from one address, as from one machine or through a NAT. */
+TEST(a_question_for_replicas_changes_nothing_for_the_clients_of_client_listen)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->members[0].weight = 0; /* n2 is the master. */
-    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
     expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
-    fake->members[1].pong_ms_ago = 750;
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "INFO replication"), "role:master"));
     expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
-    fake->members[1].pong_ms_ago = 0;
+    fake_free(fake);
+}
+END_TEST
+
+TEST(replica_listen_is_a_replica_whichever_node_is_the_master)
+{
+    struct fake *fake = fake_ready(LISTENER_REPLICA);
+
+    fake->members[0].weight = 0; /* n2 is the master. */
     expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n");
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO replication"), "role:slave\r\n"));
-    fake_open(fake, 4, LISTENER_STANDALONE);
-    clients_on_open(fake->clients, fake->now, 2, LISTENER_STANDALONE, "10.0.0.2:1");
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "INFO replication"), "role:master\r\n"));
-    fake->now.ns += 3000000000;
-    fake_open(fake, 3, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "ROLE"), "master"));
-    expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 4, "ROLE"), "master")); /* It is not new. */
-    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave"); /* It keeps the role that it was told. */
-    fake_free(fake);
-}
-END_TEST
+    const char *info = fake_ask(fake, 1, "INFO replication");
+    ck_assert_ptr_nonnull(strstr(info, "role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:7002"));
+    const char *hello = fake_ask(fake, 1, "HELLO 2");
+    ck_assert_ptr_nonnull(strstr(hello, "standalone\r\n$4\r\nrole\r\n$7\r\nreplica"));
+    expect_of(fake, 1, "SET key value", "+OK\r\n");
 
-static void hear_of_asker(struct fake *fake, const char *message)
-{
-    clients_on_published(
-        fake->clients, fake->now,
-        &(struct publication){.kind = CHANNEL_SHARD,
-                              .channel = BYTES_LITERAL("__sentinel__:asked-for-replicas"),
-                              .message = bytes_of(message)});
-}
-
-TEST(a_node_that_another_has_named_as_the_master_is_no_replica)
-{
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
-
-    fake->members[0].weight = 0; /* n2 is the master. */
-    hear_of_asker(fake, "127.0.0.1 n2");
-    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave");
-    hear_of_asker(fake, "127.0.0.1 n1");
-    fake_open(fake, 2, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "ROLE"), "master"));
-    pass_time(fake);
-    ck_assert(clients_is_open(fake->clients, 2));
-    expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
-    buf_put_u8(&fake->other_nodes, 0);
-    ck_assert_ptr_nonnull(strstr((const char *)fake->other_nodes.data, "replicas=127.0.0.1 n2 "));
-    fake_free(fake);
-}
-END_TEST
-
-TEST(a_connection_is_closed_when_its_role_becomes_false)
-{
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
-
-    fake->members[0].weight = 0;                       /* n2 is the master. */
-    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster"); /* This client knows no Sentinel. */
-    hear_of_asker(fake, "127.0.0.1 n2");
-    fake_open(fake, 2, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "INFO replication"), "role:slave"));
-    fake->now.ns += 10000000000;
-    pass_time(fake);
-    ck_assert(clients_is_open(fake->clients, 2));
     fake->members[0].weight = 1;
     pass_time(fake);
-    ck_assert(!clients_is_open(fake->clients, 2));
-
-    fake_open(fake, 3, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "ROLE"), "master"));
-    fake->now.ns += 10000000000;
-    fake->members[0].weight = 0;
-    pass_time(fake);
-    ck_assert(!clients_is_open(fake->clients, 3));
-    fake_open(fake, 4, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 4, "ROLE"), "slave"));
-    ck_assert(clients_is_open(fake->clients, 1));
-    fake_free(fake);
-}
-END_TEST
-
-TEST(a_node_that_returns_is_a_replica_to_the_libraries_that_use_the_master)
-{
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
-
-    fake->members[0].boot = fake->members[1].boot = 1;
-    fake_ask(fake, 1, "CLIENT SETINFO LIB-NAME lib\r\nSENTINEL REPLICAS any\r\nROLE");
-    pass_time(fake);
-    buf_clear(&fake->other_nodes);
-    fake->members[1].boot++;
-    pass_time(fake);
-    buf_put_u8(&fake->other_nodes, 0);
-    ck_assert_ptr_nonnull(strstr((const char *)fake->other_nodes.data, "=127.0.0.1/lib n1 "));
-    fake_free(fake);
-
-    fake = fake_ready(LISTENER_STANDALONE);
-    fake->members[0].weight = 0; /* n2 is the master. */
-    hear_of_asker(fake, "127.0.0.1/lib n2");
-    fake->now.ns += 30000000000;
-    fake_open(fake, 2, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "ROLE"), "master"));
-    ck_assert_ptr_nonnull(
-        strstr(fake_ask(fake, 2, "CLIENT SETINFO LIB-NAME lib\r\nROLE"), "slave"));
-    fake_free(fake);
-}
-END_TEST
-
-TEST(a_library_that_has_reached_a_starting_node_is_told_its_role_again)
-{
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    const char *handshake = "CLIENT SETINFO LIB-NAME lib\r\nROLE";
-
-    fake->members[0].weight = 0; /* n2 is the master. */
-    fake->members[1].since_ms = 60000;
-    fake_open(fake, 2, LISTENER_STANDALONE);
-    fake_open(fake, 3, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, handshake), "master"));
-    fake->members[1].since_ms = 0;
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, handshake), "master"));
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "ROLE"), "master"));
-    hear_of_asker(fake, "127.0.0.1/lib n2");
-    pass_time(fake);
-    ck_assert(!clients_is_open(fake->clients, 2));
-    ck_assert(clients_is_open(fake->clients, 1) && clients_is_open(fake->clients, 3));
-    fake_open(fake, 4, LISTENER_STANDALONE);
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 4, handshake), "slave"));
+    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7001\r\n");
     fake_free(fake);
 }
 END_TEST
@@ -300,16 +204,13 @@ TEST(the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0)
 }
 END_TEST
 
-UNIT_MAIN(a_node_that_returns_is_a_replica_to_the_libraries_that_use_the_master,
-          a_library_that_has_reached_a_starting_node_is_told_its_role_again,
-          a_connection_is_closed_when_its_role_becomes_false,
-          the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0,
-          a_node_that_another_has_named_as_the_master_is_no_replica,
-          the_other_hosts_that_are_ready_are_the_replicas,
-          only_a_machine_that_has_just_asked_for_replicas_finds_one,
-          the_master_is_the_first_member_that_is_ready_and_stays,
+UNIT_MAIN(the_master_is_the_first_member_that_is_ready_and_stays,
           a_host_with_several_members_is_named_by_its_shared_port,
           masters_lists_the_configured_names_and_none_hides_the_command,
           sentinel_listen_needs_no_password_and_reveals_no_data,
           the_subscriptions_of_sentinel_listen_have_a_limit_of_their_own,
-          a_switch_does_not_reach_an_application_that_subscribes_to_everything)
+          a_switch_does_not_reach_an_application_that_subscribes_to_everything,
+          the_other_hosts_that_are_ready_are_the_replicas,
+          a_question_for_replicas_changes_nothing_for_the_clients_of_client_listen,
+          replica_listen_is_a_replica_whichever_node_is_the_master,
+          the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0)
