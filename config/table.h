@@ -137,6 +137,9 @@ OPTION("sync", enum sync_mode, sync, CHOICE("always", "interval", "os"), "always
 OPTION("sync-interval-ms", uint32_t, sync_interval_ms, RANGE(NUMBER, 10, 60000), "1000",
     SET_AT_RESTART,
     "Time between syncs if sync is interval.")
+OPTION("wal-zero-fill", bool, wal_zero_fill, FORM(SWITCH), "yes", SET_AT_RESTART,
+    "Write zeros ahead of the write-ahead log, so that a sync need not wait for the file system's "
+    "journal. It applies if sync is always, on ext4 and XFS.")
 OPTION("commit-marker-sync-ms", uint32_t, commit_marker_sync_ms, RANGE(NUMBER, 0, 60000), "1000",
     SET_AT_RESTART,
     "Longest delay before the commit marker, which detects lost writes at startup, is synced to "

@@ -16,6 +16,7 @@
 #include "storage/rocks_db.h"
 #include "storage/rocks_failure.h"
 #include "storage/rocks_filters.h"
+#include "storage/rocks_zeros.h"
 
 enum {
     BLOCK_CACHE_TIER = 1,      /* rocksdb::ReadTier::kBlockCacheTier. */
@@ -43,6 +44,7 @@ struct rocks {
     bool has_large_values, writes_blobs;                        /* See rocks_allow_blobs. */
     struct rocks_counters counters;
     struct rocks_failures failures;
+    struct rocks_zeros zeros;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
     atomic_bool is_stopped_by_corruption;
 };
@@ -270,6 +272,7 @@ static enum err sync_locked(struct rocks *rocks)
     if (rocks_failure_is_fatal(&rocks->failures)) {
         return ERR_IO;
     }
+    rocks_zeros_before_sync(&rocks->zeros, &rocks->db, atomic_load(&rocks->counters.commit_bytes));
     rocks_failure_set_syncing(true);
     rocksdb_flush_wal(rocks->db.handle, true /* sync */, &status);
     rocks_failure_set_syncing(false);
@@ -760,8 +763,16 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     rocks->write = rocksdb_writeoptions_create();
     rocksdb_writeoptions_set_sync(rocks->write, 0);
     rocks->batch = rocksdb_writebatch_create();
+    if (options->zero_fill) {
+        rocks_zeros_enable(&rocks->zeros, db.directory);
+    }
     *out = &rocks->storage;
     return OK;
+}
+
+const char *rocks_zero_fill_obstacle(struct storage *storage)
+{
+    return rocks_of(storage)->zeros.obstacle;
 }
 
 static enum err set_option(struct storage *storage, const char *key, const char *value)

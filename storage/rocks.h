@@ -47,6 +47,7 @@ struct rocks_options {
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
     bool create;    /* Create the directory (mode 0700) and the store if they are missing. */
     bool low_space; /* Disk space is low: start with compaction disabled. */
+    bool zero_fill; /* Syncs keep zeros ahead of the WAL where that is safe (rocks_zeros.h). */
     struct rocks_watcher watcher;
 };
 
@@ -61,6 +62,10 @@ struct rocks_options {
  *   ERR_IO         any other failure, such as a full disk */
 MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct storage **out,
                                struct buf *message);
+
+/* Return why the store ignores the option `zero_fill`, as a constant clause for the log. Return
+ * NULL if the option is in effect or was not set. */
+const char *rocks_zero_fill_obstacle(struct storage *storage);
 
 /* Take or release snapshot `number`, from 1 to STORAGE_SNAPSHOTS_MAX. A snapshot holds the commits
  * so far, and keeps their disk space in use. No scan of it may be running when it is released. */

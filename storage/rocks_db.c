@@ -256,7 +256,14 @@ static enum err close_wal_gap(const char *directory, struct buf *message)
         return open_failed(directory, is_held ? "While lock file" : strerror(errno), message);
     }
     struct rocks_wal_gap gap = rocks_wal_find_gap(directory);
-    int error = gap.state == ROCKS_WAL_UNSYNCED_GAP ? rocks_wal_cut(directory, gap) : 0;
+    int error = 0;
+    while (gap.state == ROCKS_WAL_PARTIAL_ZEROS && error == 0) {
+        error = rocks_wal_cut(directory, gap);
+        gap = rocks_wal_find_gap(directory);
+    }
+    if (gap.state == ROCKS_WAL_UNSYNCED_GAP && error == 0) {
+        error = rocks_wal_cut(directory, gap);
+    }
     close(lock);
     if (gap.state == ROCKS_WAL_SYNCED_GAP) {
         return open_failed(directory, "Corruption: a write-ahead log is missing or truncated",

@@ -4,8 +4,8 @@
 #include <string.h>
 
 enum {
-    BLOCK_SIZE = 32768,
-    HEADER_SIZE = 7,
+    BLOCK_SIZE = ROCKS_LOG_BLOCK_SIZE,
+    HEADER_SIZE = ROCKS_LOG_HEADER_SIZE,
     TYPE_FULL = 1,
     TYPE_FIRST = 2,
     TYPE_MIDDLE = 3,

@@ -8,7 +8,11 @@
 
 #include "base/bytes.h"
 
-enum { ROCKS_LOG_HEAD_SIZE = 256 };
+enum {
+    ROCKS_LOG_BLOCK_SIZE = 32768,
+    ROCKS_LOG_HEADER_SIZE = 7, /* Of a fragment. Its last byte, the type, is never zero. */
+    ROCKS_LOG_HEAD_SIZE = 256,
+};
 
 /* A position in a file. Set `file` and `verifies`, and leave the other fields zero. */
 struct rocks_log {

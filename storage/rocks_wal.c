@@ -73,6 +73,17 @@ static uint64_t little_endian(const uint8_t *at, unsigned size)
     return value;
 }
 
+/* Return true if only zeros follow the last record that `log` has returned. */
+static bool has_only_zeros_left(const struct rocks_log *log)
+{
+    for (uint64_t at = log->end; at < log->file.size; at++) {
+        if (log->file.data[at] != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Follow the batches of one file. *next is the sequence number that must come next, or 0 before
  * the first batch. RocksDB itself stops at a record with a wrong checksum. */
 static struct rocks_wal_gap follow_file(const struct rocks_manifest_state *manifest,
@@ -96,6 +107,9 @@ static struct rocks_wal_gap follow_file(const struct rocks_manifest_state *manif
                                           number, offset};
         }
         *next = MAX(*next, sequence + little_endian(head.data + 8, 4));
+    }
+    if (log.end < file.size && file.size % ROCKS_LOG_BLOCK_SIZE != 0 && has_only_zeros_left(&log)) {
+        return (struct rocks_wal_gap){ROCKS_WAL_PARTIAL_ZEROS, number, log.end};
     }
     return (struct rocks_wal_gap){ROCKS_WAL_COMPLETE, 0, 0};
 }
@@ -129,7 +143,8 @@ struct rocks_wal_gap rocks_wal_find_gap(const char *directory)
         }
     }
     /* The batches show no gap if the later files are empty, or begin right after a table file. */
-    if (is_readable && needs_synced_files(&manifest) && flushed_end <= manifest.last_sequence) {
+    if (is_readable && gap.state != ROCKS_WAL_PARTIAL_ZEROS && needs_synced_files(&manifest) &&
+        flushed_end <= manifest.last_sequence) {
         gap.state = ROCKS_WAL_SYNCED_GAP;
     }
     buf_release(&contents);
@@ -153,20 +168,36 @@ bool rocks_wal_is_intact(const char *directory)
         struct rocks_log log = {.file = buf_bytes(&contents), .verifies = true};
         while (rocks_log_next(&log, &head)) {
         }
-        is_intact = is_intact && !log.is_torn;
+        is_intact = is_intact && (!log.is_torn || has_only_zeros_left(&log));
     }
     buf_release(&contents);
     mem_free(files.numbers);
     return is_intact;
 }
 
+bool rocks_wal_find_newest(const char *directory, char path[PATH_MAX])
+{
+    struct wal_files files;
+    bool is_found = list_files(directory, 0, &files) == 0 && files.count > 0;
+
+    if (is_found) {
+        path_of(directory, files.numbers[files.count - 1], path);
+    }
+    mem_free(files.numbers);
+    return is_found;
+}
+
 int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap)
 {
     char path[PATH_MAX], aside[PATH_MAX];
     struct wal_files files;
-    int error = list_files(directory, gap.number + (gap.offset > 0), &files);
 
+    if (gap.state == ROCKS_WAL_PARTIAL_ZEROS) {
+        path_of(directory, gap.number, path);
+        return rocks_manifest_truncate(path, gap.offset);
+    }
     ASSERT(gap.state == ROCKS_WAL_UNSYNCED_GAP);
+    int error = list_files(directory, gap.number + (gap.offset > 0), &files);
     /* Any part of this work leaves either no gap or one that the next start finds. */
     for (size_t i = 0; i < files.count && error == 0; i++) {
         path_of(directory, files.numbers[i], path);

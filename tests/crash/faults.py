@@ -18,10 +18,10 @@ from cluster import Failed, check, check_equal, tail
 from cuts import SMALL
 
 # A failure of these calls must stop the node; for the first pattern, before it acknowledges another
-# write. The node may survive other failures: OPTIONS and LOG are informational, preallocation (for
-# which a WAL is opened to append) is an optimization, and an undeleted file is deleted at the next
-# start. A failed directory sync may concern only OPTIONS; the power failure that follows checks
-# this.
+# write. The node may survive other failures: OPTIONS and LOG are informational, preallocation and
+# the zeros ahead of a WAL (for which it is opened to append) are optimizations, and an undeleted
+# file is deleted at the next start. A failed directory sync may concern only OPTIONS; the power
+# failure that follows checks this.
 LOG_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open) N\.log")
 STORE_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open|rename) "
                          r"(N\.log|N\.sst|N\.blob|MANIFEST-N|N\.dbtmp)")

@@ -42,11 +42,15 @@ void _exit(int status)
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
+static bool appends(int fd)
+{
+    return (syscall(SYS_fcntl, fd, F_GETFL) & O_APPEND) != 0;
+}
+
 /* Return the offset at which write(2) would write. */
 static uint64_t position_of(int fd)
 {
-    long flags = syscall(SYS_fcntl, fd, F_GETFL);
-    return (uint64_t)syscall(SYS_lseek, fd, 0, (flags & O_APPEND) != 0 ? SEEK_END : SEEK_CUR);
+    return (uint64_t)syscall(SYS_lseek, fd, 0, appends(fd) ? SEEK_END : SEEK_CUR);
 }
 
 static ssize_t write_at(const char *call, int fd, const void *data, size_t size, bool has_offset,
@@ -58,7 +62,8 @@ static ssize_t write_at(const char *call, int fd, const void *data, size_t size,
     }
     shim_enter();
     ssize_t result = -1;
-    enum shim_verdict verdict = shim_judge(SHIM_CLASS_WRITE, call, fd, NULL);
+    enum shim_verdict verdict =
+        shim_judge(SHIM_CLASS_WRITE, appends(fd) ? "append" : call, fd, NULL);
     size = verdict == SHIM_HALVE ? size / 2 : size;
     if (verdict == SHIM_HALVE && size == 0) {
         errno = ENOSPC; /* A single byte cannot be written partially. */

@@ -6,7 +6,8 @@ the C library, but not RocksDB, the event loop or the kernel. A second program c
 records, fsyncs, commits and copies (work.c), and strace counts the system calls of a real node
 (system_calls.py). Instructions, copies and system calls depend on the architecture, the compiler and
 its libraries, so recorded.json has one entry per toolchain for them, and the entry "any" for the rest.
-The reads and writes of a real node's files have fixed limits (disk_reads.py, disk_writes.py, large_values.py).
+The reads and writes of a real node's files have fixed limits (disk_reads.py, disk_writes.py, large_values.py,
+sync_metadata.py).
 So has the growth of a bulk command's instructions with its keys (bulk_commands.py).
 """
 
@@ -22,6 +23,7 @@ import bulk_commands
 import disk_reads
 import disk_writes
 import large_values
+import sync_metadata
 import system_calls
 
 RECORDED = pathlib.Path(__file__).resolve().with_name("recorded.json")
@@ -129,6 +131,7 @@ def main():
     disk_reads.check_limits(given.ringfort)
     disk_writes.check_limits(given.ringfort)
     large_values.check_limits(given.ringfort)
+    sync_metadata.check_limits(given.ringfort)
     return 1 if grown else 0
 
 

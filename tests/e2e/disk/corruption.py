@@ -232,7 +232,8 @@ class Faults:
             if os.path.getsize(path) > 0 and not name.startswith("LOG"):
                 files.setdefault(name.split("-")[0].lstrip("0123456789"), []).append(path)
         path = self.random.choice(files[self.random.choice(sorted(files))])
-        at, sector = self.random.randrange(os.path.getsize(path)), self.random.random() < 0.3
+        size = max(data_loss.records_size(path), 1) if path.endswith(".log") else os.path.getsize(path)
+        at, sector = self.random.randrange(size), self.random.random() < 0.3
         with open(path, "r+b") as file:
             file.seek(at - at % 512 if sector else at)
             harmed = bytes(len(file.read(512))) if sector else bytes([file.read(1)[0] ^ 1 << self.random.randrange(8)])

@@ -32,7 +32,13 @@ def store(node):
 
 def wal(node):
     """Return the node's current WAL file."""
-    return max(glob.glob(os.path.join(store(node), "*.log")), key=os.path.getsize)
+    return max(glob.glob(os.path.join(store(node), "*.log")), key=records_size)
+
+
+def records_size(path):
+    """Return the size of a WAL file without the zeros ahead of its records."""
+    with open(path, "rb") as file:
+        return len(file.read().rstrip(b"\0"))
 
 
 def patch(path, offset, data):
@@ -78,13 +84,13 @@ def log_cut_between_records(node):
 
 
 def one_sector_of_zeros(node):
-    middle = os.path.getsize(wal(node)) // 2 // SECTOR * SECTOR
+    middle = records_size(wal(node)) // 2 // SECTOR * SECTOR
     patch(wal(node), middle, bytes(SECTOR))
     return BEHIND
 
 
 def one_byte_flipped(node):
-    middle = os.path.getsize(wal(node)) // 2
+    middle = records_size(wal(node)) // 2
     with open(wal(node), "rb") as file:
         file.seek(middle)
         byte = file.read(1)[0]

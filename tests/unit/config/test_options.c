@@ -253,6 +253,7 @@ TEST(every_key_has_its_default)
         {"sloppy-quorum", "no"},
         {"digest-reads", "yes"},
         {"sync", "always"},
+        {"wal-zero-fill", "yes"},
         {"sentinel-listen", "off"},
         {"replica-listen", "auto"},
         {"advertise-replica", ""},

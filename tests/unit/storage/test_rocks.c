@@ -57,7 +57,7 @@ static void remove_parent(void)
 static enum err open_with(bool create, struct storage **storage, struct buf *message)
 {
     struct rocks_options options = {
-        .directory = directory, .cache_bytes = 8 << 20, .create = create};
+        .directory = directory, .cache_bytes = 8 << 20, .create = create, .zero_fill = true};
     buf_clear(message);
     return rocks_open(&options, storage, message);
 }
@@ -79,7 +79,8 @@ static struct storage *open_small(void)
     struct rocks_options options = {.directory = directory,
                                     .cache_bytes = 8 << 20,
                                     .write_buffer_bytes = ROCKS_WRITE_BUFFER_BYTES_MIN,
-                                    .create = true};
+                                    .create = true,
+                                    .zero_fill = true};
     struct storage *storage = NULL;
     struct buf message;
     buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
