@@ -4,12 +4,15 @@ if(TARGET ringfort)
   add_test(NAME bench_smoke
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --only default scans cache latency --no-peers --keys 1000 --value-sizes 100
             --write-buffer 0 --rounds 1 --seconds 0.05 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/smoke)
+  add_test(NAME bench_zones_smoke
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --only zones --no-peers --keys 10000
+            --rounds 1 --seconds 0.1 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/zones_smoke)
   add_test(NAME bench_published COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --verify)
   add_test(NAME bench_large_smoke
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/large.py --seconds 1 --rounds 1 --rate 50
             --connections 2 --size 300000 --ringfort $<TARGET_FILE:ringfort>)
-  set_tests_properties(bench_smoke bench_large_smoke PROPERTIES TIMEOUT 240)
-  busy(20 bench_smoke bench_large_smoke)
+  set_tests_properties(bench_smoke bench_zones_smoke bench_large_smoke PROPERTIES TIMEOUT 240)
+  busy(20 bench_smoke bench_zones_smoke bench_large_smoke)
 
   # The library is preloaded into nodes with and without sanitizers, so it is built without any.
   add_library(stall MODULE stall.c)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Measures Ringfort beside redis-server, and beside Valkey and Kvrocks if they are on PATH.
+"""Measures Ringfort beside redis-server, and beside Valkey, Kvrocks and etcd if they are on PATH.
 
 Each finished section is merged into OUT/results.json, printed as tables and plotted as SVG in OUT.
 docs/benchmarks.md explains the method, and suite/__init__.py lists the modules.
@@ -15,12 +15,12 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS / "e2e/lib"), str(TESTS / "apps")]
 
 from cluster import check, main, run  # noqa: E402
-from suite import interference, plots, publish, results, scaling, tables  # noqa: E402
+from suite import interference, plots, publish, results, scaling, tables, zones  # noqa: E402
 from suite.runner import Runner  # noqa: E402
 from suite.sections import SECTIONS, STORED_SIZES, TARGET_SECTIONS  # noqa: E402
 
 # The sections that start their own clusters, and the functions that return their rows.
-OWN_CLUSTERS = {"interference": interference.rows, "nodes": scaling.rows}
+OWN_CLUSTERS = {"interference": interference.rows, "nodes": scaling.rows, "zones": zones.rows}
 
 
 def parse_arguments():
@@ -44,9 +44,11 @@ def parse_arguments():
     parser.add_argument("--value-sizes", nargs="+", type=int, default=STORED_SIZES, choices=STORED_SIZES, metavar="BYTES",
                         help=f"some of the value sizes of the section cache ({' '.join(map(str, STORED_SIZES))})")
     parser.add_argument("--baseline", type=os.path.abspath, metavar="PROGRAM",
-                        help="another ringfort for the sections cache and interference, built in the same way;\n"
-                        "the targets of cache assume 2.0.0")
-    parser.add_argument("--no-peers", action="store_true", help="skip Valkey and Kvrocks")
+                        help="another ringfort for the sections cache, interference and zones, built in the same way;\n"
+                        "the targets of cache assume 2.0.0, and those of zones 2.1.0")
+    parser.add_argument("--volumes", nargs=3, type=os.path.abspath, metavar="DIRECTORY",
+                        help="in the section zones, run three nodes with real syncs, each in one of these directories")
+    parser.add_argument("--no-peers", action="store_true", help="skip Valkey, Kvrocks and etcd")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a target is missed")
     parser.add_argument("--out", type=pathlib.Path, default=results.ROOT / "build/bench",
                         help="directory of the results and plots (build/bench)")

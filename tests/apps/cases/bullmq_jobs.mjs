@@ -6,9 +6,9 @@ import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 const fail = e => { console.log(e.message ?? e); process.exit(1); };
 const nodes = process.argv.slice(2).map(a => ({ host: a.split(':')[0], port: +a.split(':')[1] }));
 const on = i => ({ connection: nodes[i % nodes.length] });
-const jobs = Number(process.env.JOBS), seen = [];
-const queue = new Queue('mail', on(0)).on('error', fail), events = new QueueEvents('mail', on(1)).on('error', fail);
-const workers = [0, 1, 2, 3].map(i => new Worker('mail', async job => {
+const jobs = Number(process.env.JOBS), seen = [], queueName = process.env.QUEUE ?? 'mail';
+const queue = new Queue(queueName, on(0)).on('error', fail), events = new QueueEvents(queueName, on(1)).on('error', fail);
+const workers = [0, 1, 2, 3].map(i => new Worker(queueName, async job => {
   seen.push(job.name);
   if (job.name === 'flaky' && job.attemptsMade < 2) throw new Error('not yet');
   if (job.name === 'parent') return Object.values(await job.getChildrenValues()).sort();
@@ -26,8 +26,8 @@ const late = await queue.add('late', {}, { delay: 1000, jobId: 'only-one' });
 await queue.add('late', {}, { delay: 1000, jobId: 'only-one' });
 const flaky = await queue.add('flaky', {}, { attempts: 3, backoff: 200 });
 await queue.addBulk([1, 2, 3].map(priority => ({ name: 'urgent', data: {}, opts: { priority } })));
-const flow = await new FlowProducer(on(2)).add({ name: 'parent', queueName: 'mail',
-  children: ['a', 'b'].map(name => ({ name, queueName: 'mail' })) });
+const flow = await new FlowProducer(on(2)).add({ name: 'parent', queueName,
+  children: ['a', 'b'].map(name => ({ name, queueName })) });
 assert.deepEqual(await flow.job.waitUntilFinished(events), ['a', 'b']);
 assert.equal(await flaky.waitUntilFinished(events), 'flaky');
 assert.ok(await late.waitUntilFinished(events) >= sent + 1000, 'the delayed job ran early');

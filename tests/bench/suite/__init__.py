@@ -4,6 +4,8 @@
     runner.py     starts and loads the systems, and measures the cases
     scaling.py    measures the section nodes, which compares clusters
     interference.py  measures the section of that name: small requests beside large work
+    zones.py      measures the section of that name: latency with delayed links and syncs
+    emulation.py  starts the systems of that section, and etcd_client.py talks to etcd
     results.py    the result file, and the medians of its rounds
     stored.py     the derived figures and the targets of the section cache
     tables.py     Markdown tables and the verdicts on the targets

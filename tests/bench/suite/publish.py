@@ -13,7 +13,7 @@ from .sections import STORED_SIZES
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
 # These sections compare only within themselves, so they may come from another build or machine.
-SELF_CONTAINED = ("cache", "interference", "nodes")
+SELF_CONTAINED = ("cache", "interference", "nodes", "zones")
 
 
 def image(name, folder):
@@ -53,6 +53,7 @@ def publish(runs):
         check(run.conditions["rounds"] >= ROUNDS_MIN, f"the section {name} has fewer than {ROUNDS_MIN} rounds")
         check(name != "default" or tables.write_buffers(run), "the section default must be measured by work")
         check(name != "cache" or run.distinct("x") == list(STORED_SIZES), "the section cache must have all value sizes")
+        check(name != "zones" or not run.rows[0]["has_real_syncs"], "the section zones must be measured without --volumes")
     merged = {**results.read(PUBLISHED), **runs}
     check(merged, "there are no results: run ./dev bench first")
     files = generated_files(merged)

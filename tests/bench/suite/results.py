@@ -7,6 +7,7 @@ Per replica, it has the bytes `written` to the disk per request, and those `stor
 A round of writes on Ringfort also has the flushes and compactions of the node that had the fewest.
 Its `load` has the keys_per_s of loading the data, and the bytes written per key and replica.
 A round of the section interference has only requests, failed, the percentiles, and the `seconds` that it lasted.
+A round of the section zones has requests, p50, p99, cpu_us, and the `zone_share` of the CPU time that the first zone used.
 """
 
 import datetime

@@ -21,7 +21,7 @@ import time
 from apps import measure_rate
 from cluster import END_WITH_PARENT, Connection, check, check_equal, encode, stop, wait_until
 from programs import HERE as APPS_HOME, Installation
-from systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, stored_bytes, wait_quiet
+from systems import DEFAULT_WRITE_BUFFER, Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, stored_bytes, wait_quiet
 
 from .sections import ABSENT, BASELINE, KEY_SIZE, KVROCKS, RINGFORT, SCRUB_RATE, SORTED_SET
 
@@ -34,6 +34,10 @@ CYCLE_S_MAX = 600  # The deadline of a round by work, per megabyte of write buff
 ROUND_S_PER_BYTE, OVERHEAD_S = 8 / 2**20, 0.2  # For the first estimate of the remaining time.
 
 
+def write_buffer_of(case):
+    return case.instance.write_buffer or DEFAULT_WRITE_BUFFER
+
+
 class Progress:
     """Estimates the remaining time from the rounds and the keys that are left."""
 
@@ -41,7 +45,7 @@ class Progress:
         self.rounds_count = given.rounds * len(cases)
         self.rounds_left = {case: given.rounds for case in cases}
         # The duration of a round. The guess is replaced when the case has had its first one.
-        self.round_s = {case: case.instance.write_buffer * ROUND_S_PER_BYTE if case.is_by_work else
+        self.round_s = {case: write_buffer_of(case) * ROUND_S_PER_BYTE if case.is_by_work else
                         given.seconds * case.length + OVERHEAD_S for case in cases}
         sizes = collections.Counter()
         for case in cases:
@@ -108,11 +112,15 @@ def scan_all(connection, command):
 
 
 def load_with_mset(system, dataset, first):
-    """Load strings in large commands. Kvrocks syncs each command, even those of a pipeline."""
+    """Load strings in large commands. Kvrocks syncs each command, even those of a pipeline.
+
+    The order is random, as that of Ringfort's hashed keys is. Ascending keys would spare Kvrocks its compactions."""
+    numbers = list(range(first, dataset.keys))
+    random.Random(first).shuffle(numbers)
     step = max(1, min(MSET_KEYS, MSET_BYTES // dataset.value_size))
     with Connection(system.ports[0], 120) as connection:
-        for begin in range(first, dataset.keys, step):
-            words = [word for number in range(begin, min(begin + step, dataset.keys)) for word in
+        for begin in range(0, len(numbers), step):
+            words = [word for number in numbers[begin:begin + step] for word in
                      (f"{dataset.prefix}{number:012}", base64.b64encode(os.urandom(dataset.value_size))[:dataset.value_size])]
             check_equal(connection.call("MSET", *words), "OK", "reply to MSET")
 
@@ -212,7 +220,7 @@ class Runner:
 
     def run_bench(self, case, arguments, watch):
         """Run `ringfort bench` for one round. Return the number of requests, and the client's figures."""
-        seconds = (CYCLE_S_MAX * max(1, case.instance.write_buffer >> 20) if case.is_by_work else
+        seconds = (CYCLE_S_MAX * max(1, write_buffer_of(case) >> 20) if case.is_by_work else
                    self.given.seconds * case.length)
         end = ("--requests", case.requests) if case.requests else ("--duration", f"{seconds:.3f}")
         command = self.bench_command(case, "--json", "--quiet", *end, *arguments)
@@ -249,9 +257,9 @@ class Runner:
 
     def run_application(self, case):
         """Run the jobs of one round. Return the same as run_bench."""
-        (script, jobs), installation = case.arguments, Installation(self.given.apps)
-        rate = measure_rate(installation.command(APPS_HOME / "cases" / script), installation.new_log(script),
-                            self.systems[case.instance].ports, jobs)
+        (script, jobs, queue), installation = case.arguments, Installation(self.given.apps)
+        command = ["env", f"QUEUE={queue}", *installation.command(APPS_HOME / "cases" / script)]
+        rate = measure_rate(command, installation.new_log(script), self.systems[case.instance].ports, jobs)
         return jobs, {"rate": rate, "failed": 0}
 
     def run_client(self, case, watch):

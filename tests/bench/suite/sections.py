@@ -5,8 +5,9 @@ round, so that noise from the machine affects all of them alike.
 
 A round of writes on Ringfort is measured by work: it lasts from one compaction to the next, and so
 contains the eight or so flushes between them. With the default write buffer, that takes millions of
-writes, so most sections scale the buffer down together with their data. The section cache compares
-stores whose compactions differ, so its rounds give each of them the same number of writes instead.
+writes, so most sections scale the buffer down together with their data. The section keys keeps the
+default, and takes that long. The section cache compares stores whose compactions differ, so its
+rounds give each of them the same number of writes instead.
 """
 
 import dataclasses
@@ -19,6 +20,7 @@ LOADS = (0.1, 0.25, 0.5, 0.75, 0.9)  # Fractions of the closed-loop capacity.
 RINGFORT, BASELINE, REDIS, KVROCKS = "ringfort", "baseline", "redis-server", "kvrocks"
 SMALL_KEYS = 100
 APPLICATIONS = {"BullMQ": ("bullmq_jobs.mjs", "node"), "Sidekiq": ("sidekiq_jobs.rb", "sidekiq")}  # Case and program.
+QUEUE = "mail"  # The name of BullMQ's queue.
 
 # The section cache. Each value size has its bytes of data, as a multiple of --keys, and its write buffer, as a multiple
 # of --write-buffer. By default, the data fills about 30 buffers.
@@ -84,12 +86,13 @@ class Case:
     load: float = 0  # For an open loop, the fraction of the rate that the same workload reached before.
     length: float = 1  # The duration of a round, as a multiple of --seconds.
     writes: bool = False  # Many connections write as fast as they can.
+    has_whole_cycles: bool = False  # Ringfort's writes are measured by work even with the default write buffer.
     requests: int = 0  # If not 0, a round has so many requests, and `length` is only an estimate.
 
     @property
     def is_by_work(self):
         """Whether a round lasts until every node has finished a compaction, instead of a fixed time."""
-        return self.writes and self.instance.write_buffer > 0
+        return self.writes and (self.instance.write_buffer > 0 or (self.has_whole_cycles and self.instance.program == RINGFORT))
 
 
 def pair(role, write_buffer=0):
@@ -138,8 +141,15 @@ def scans(given):
 
 def apps(given):
     """Jobs per second of the job queues in tests/apps that are installed."""
-    return [[Case(instance, Dataset(0), name, (script, max(1, round(500 * given.seconds))), client="application", length=3)
-             for name, (script, program) in APPLICATIONS.items() if shutil.which(program) for instance in pair("apps")]]
+    def cases(name, application, instances, queue=QUEUE):
+        script, program = APPLICATIONS[application]
+        return [Case(instance, Dataset(0), name, (script, max(1, round(500 * given.seconds)), queue), client="application", length=3)
+                for instance in instances if shutil.which(program)]
+
+    # On three nodes, all keys have the same replicas, with or without a hash tag.
+    nine = [Instance(RINGFORT, "apps", nodes=9), Instance(REDIS, "apps")]
+    return [[case for name in APPLICATIONS for case in cases(name, name, pair("apps"))],
+            [case for queue in (QUEUE, f"{{{QUEUE}}}") for case in cases(f"BullMQ, 9 nodes, queue {queue}", "BullMQ", nine, queue)]]
 
 
 def beyond_cache(programs, given, size):
@@ -203,14 +213,19 @@ def interference(_):
     return []  # interference.py measures it.
 
 
+def zones(_):
+    """Latency in three emulated zones, with 1 ms per round trip and per sync, beside --baseline, Valkey and etcd."""
+    return []  # zones.py measures it.
+
+
 def keys(given):
     """The cost against the number of keys. The systems of earlier sections grow to the largest size."""
     counts = sorted({max(1, given.keys // 10), given.keys, given.max_keys})
-    return [strings(pair("few keys" if count < given.keys else "main"), Dataset(count), (16,), x=count, length=5)
-            for count in counts]
+    return [strings(pair("few keys" if count < given.keys else "main"), Dataset(count), (16,), x=count, length=5,
+                    has_whole_cycles=given.write_buffer > 0) for count in counts]
 
 
 # The sections run in this order. `keys` is last because it grows the data that the others use.
 SECTIONS = {section.__name__: section for section in
-            (default, sequential, commands, scans, apps, cache, latency, interference, nodes, types, keys)}
+            (default, sequential, commands, scans, apps, cache, latency, interference, nodes, zones, types, keys)}
 TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

@@ -1,11 +1,11 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
-from . import interference, scaling, stored
-from .sections import (ABSENT, APPLICATIONS, COLD, CONNECTIONS, KEY_SIZE, KVROCKS, LARGE_CONNECTIONS, LARGE_SIZE, REDIS,
-                       RINGFORT, SCANS, SCRUB_RATE, VALUE_SIZE)
+from . import emulation, interference, scaling, stored, zones
+from .sections import (ABSENT, APPLICATIONS, BASELINE, COLD, CONNECTIONS, KEY_SIZE, KVROCKS, LARGE_CONNECTIONS, LARGE_SIZE,
+                       REDIS, RINGFORT, SCANS, SCRUB_RATE, VALUE_SIZE)
 
 # The figure of the sections that are not about CPU time.
-FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate", "interference": "p99"}
+FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate", "interference": "p99", "zones": "p50"}
 # The limit of a section's figure for Ringfort, as a multiple of redis-server's in the same run. It is a lower limit
 # for a rate, and otherwise an upper one. In a section with a variable, it applies at the largest value.
 TARGETS = {
@@ -257,6 +257,42 @@ def beside_large_work(run):
             + f"\n\nThe expiry took {duration(expiry)}, and the join {duration(join)}.")
 
 
+def in_zones(run):
+    counts, first = run.distinct("x"), run.rows[0]
+    has_baseline = BASELINE in run.distinct("system")
+
+    def figure(system, case, count, name):
+        """Format a figure. That of Ringfort is followed by its multiple of the baseline's, and that of a peer by Ringfort's multiple of it."""
+        value = run.median(system, case, count, name)
+        text = f"{value:.2f} ms" if name == "p50" else f"{number(value)} µs"
+        other = BASELINE if system == RINGFORT else system
+        return text + (f" ({zones.multiple(run, other, case, count, name):.2f}×)" if other in run.distinct("system") else "")
+
+    def costs(system, command, layout, count):
+        return [figure(system, zones.workload(command, layout), count, name) for name in ("p50", "cpu_us")]
+
+    def share(command, count):
+        return f"{run.median(RINGFORT, zones.workload(command, zones.ONE_ZONE), count, 'zone_share'):.0%}"
+
+    cases = [(command, count) for count in counts for command in zones.COMMANDS]
+    peers = {zones.VALKEY: "Valkey {version}: two synced replicas, `WAIT 1 0`", zones.ETCD: "etcd {version}: three members"}
+    peer_rows = [[label.format(**run.row(system)), *[cell for command in zones.PEER_COMMANDS
+                                                     for cell in costs(system, command, zones.ONE_CLIENT, emulation.ZONES)]]
+                 for system, label in peers.items() if system in run.distinct("system")]
+    syncs = "Syncs were real" if first["has_real_syncs"] else f"An emulated sync took {emulation.SYNC_US / 1000:g} ms"
+    return "\n\n".join(filter(None, [
+        f"{syncs}, and an emulated round trip between zones {emulation.ROUND_TRIP_US / 1000:g} ms. There were {first['keys']:,} keys, "
+        f"`MGET` read {zones.MGET_KEYS} of them, and the sorted set had {first['members']:,} members."
+        + (f" Multiples refer to version {run.row(BASELINE)['version']}." if has_baseline else ""),
+        table(["One client", "Median latency", "CPU time"],
+              [[f"`{command}`, {count} nodes", *costs(RINGFORT, command, zones.ONE_CLIENT, count)] for command, count in cases]),
+        table([f"{zones.CLIENTS} clients", "In all zones: median latency", "CPU time", "In one zone: median latency", "CPU time", "That zone's share"],
+              [[f"`{command}`, {count} nodes", *costs(RINGFORT, command, zones.SPREAD, count), *costs(RINGFORT, command, zones.ONE_ZONE, count),
+                share(command, count)] for command, count in cases]),
+        peer_rows and table(["One client (three Ringfort nodes as a multiple)",
+                             *[title for command in zones.PEER_COMMANDS for title in (f"`{command}`: median latency", "CPU time")]], peer_rows)]))
+
+
 TABLES = {
     "default": default,
     "sequential": lambda run: beside_redis(run, "Time per request", "time_us"),
@@ -268,6 +304,7 @@ TABLES = {
     "interference": beside_large_work,
     "types": types,
     "nodes": nodes,
+    "zones": in_zones,
     "keys": lambda run: by_variable(run, "Keys"),
 }
 
@@ -282,6 +319,8 @@ def verdicts(name, run):
         found = stored.targets(run)
     elif name == "interference":
         found = interference.targets(run)
+    elif name == "zones":
+        found = zones.targets(run)
     else:
         found = [(f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, x, figure), limit)
                  for workload, limit in TARGETS.get(name, {}).items() if workload in run.distinct("workload")]
@@ -307,6 +346,6 @@ def section(name, run):
     """Return the tables of a section, the spread of its rounds, its targets and its caption."""
     targets = [[text, f"{ratio:.2f}", f"{limit:g}", "met" if is_met else "**missed**"]
                for text, ratio, limit, is_met in verdicts(name, run)]
-    parts = [TABLES[name](run), "" if name in ("latency", "interference", "nodes") else spread(name, run),
+    parts = [TABLES[name](run), "" if name in ("latency", "interference", "nodes", "zones") else spread(name, run),
              table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(name, run)]
     return "\n\n".join(filter(None, parts))
