@@ -15,12 +15,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/time_units.h"
+
 enum {
     FDS_MAX = 1024,
     CHUNKS_MAX = 1024,
     CHUNK_SIZE = 16384,
-    NS_PER_US = 1000,
-    NS_PER_SECOND = 1000000000,
     SERVER_ADDRESS = INADDR_LOOPBACK,
     RELAY_ADDRESS = INADDR_LOOPBACK + 1,
 };
@@ -36,7 +36,7 @@ static struct endpoint {
 
 /* The data in flight, in a ring. The delay is constant, so the oldest chunk is due first. */
 static struct chunk {
-    int64_t due_ns;
+    uint64_t due_ns;
     int to;
     size_t size; /* 0 ends the stream. */
     char data[CHUNK_SIZE];
@@ -44,7 +44,7 @@ static struct chunk {
 static size_t chunks_first, chunks_count;
 
 static int poller;
-static int64_t delay_ns;
+static uint64_t delay_ns;
 
 static void require(bool condition, const char *what)
 {
@@ -54,12 +54,12 @@ static void require(bool condition, const char *what)
     }
 }
 
-static int64_t now_ns(void)
+static uint64_t now_ns(void)
 {
     struct timespec now;
 
     clock_gettime(CLOCK_MONOTONIC, &now);
-    return now.tv_sec * NS_PER_SECOND + now.tv_nsec;
+    return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
 }
 
 static struct sockaddr_in address_of(uint32_t host, uint16_t port)
@@ -152,11 +152,13 @@ static void deliver(const struct chunk *chunk)
 /* Wait for one event, or until the oldest chunk is due. While the ring is full, nothing is read. */
 static void handle_event(void)
 {
-    int64_t left_ns = chunks_count > 0 ? chunks[chunks_first].due_ns - now_ns() : NS_PER_SECOND;
-    struct timespec timeout = {left_ns / NS_PER_SECOND, left_ns % NS_PER_SECOND};
+    uint64_t began_ns = now_ns();
+    uint64_t due_ns = chunks_count > 0 ? chunks[chunks_first].due_ns : began_ns + NS_PER_SECOND;
+    uint64_t left_ns = due_ns > began_ns ? due_ns - began_ns : 0;
+    struct timespec timeout = {(time_t)(left_ns / NS_PER_SECOND), (long)(left_ns % NS_PER_SECOND)};
     struct epoll_event event;
 
-    if (left_ns <= 0) {
+    if (left_ns == 0) {
         deliver(&chunks[chunks_first]);
         chunks_first = (chunks_first + 1) % CHUNKS_MAX;
         chunks_count--;
@@ -180,7 +182,7 @@ int main(int count, char **arguments)
         (void)fputs("usage: delay_link MICROSECONDS PORT...\n", stderr);
         return 2;
     }
-    delay_ns = strtol(arguments[1], NULL, 10) * NS_PER_US;
+    delay_ns = strtoull(arguments[1], NULL, 10) * NS_PER_US;
     poller = epoll_create1(0);
     (void)prctl(PR_SET_TIMERSLACK, 1);
     for (int i = 2; i < count; i++) {

@@ -19,7 +19,9 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { CONCURRENT_SYNCS_MAX = 4, US_PER_SECOND = 1000000, NS_PER_US = 1000 };
+#include "base/time_units.h"
+
+enum { CONCURRENT_SYNCS_MAX = 4 };
 
 static int listener;
 static struct timespec delay;
@@ -92,8 +94,8 @@ int main(int count, char **arguments)
         (void)fputs("usage: delay_sync MICROSECONDS PROGRAM [ARGUMENT...]\n", stderr);
         return 2;
     }
-    long delay_us = strtol(arguments[1], NULL, 10);
-    delay = (struct timespec){delay_us / US_PER_SECOND, delay_us % US_PER_SECOND * NS_PER_US};
+    uint64_t delay_ns = strtoull(arguments[1], NULL, 10) * NS_PER_US;
+    delay = (struct timespec){(time_t)(delay_ns / NS_PER_SECOND), (long)(delay_ns % NS_PER_SECOND)};
     listener = install_filter();
     if (listener < 0) {
         fail("delay_sync: installing the seccomp filter, which needs Linux 5.19");

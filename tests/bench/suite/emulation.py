@@ -8,12 +8,13 @@ does not count. Every system has `ports`, `version` and pids(), and an ExitStack
 import itertools
 import json
 import os
-import pathlib
 import re
 import tempfile
 
 from cluster import check, read_text, remove_data, reserve_ports, run, spawn, stop, tail, wait_until
 from systems import ask
+
+from .results import ROOT
 
 ZONES = 3
 ROUND_TRIP_US, SYNC_US = 1000, 1000
@@ -24,8 +25,7 @@ PEER = 1000  # The distance of a server's peer port from its client port.
 def build_tools(directory):
     """Compile the two programs of the emulation into `directory`, so that no build tree is needed."""
     for name in ("delay_link", "delay_sync"):
-        source = pathlib.Path(__file__).resolve().parents[1] / f"{name}.c"
-        run(["cc", "-O2", "-D_GNU_SOURCE", "-pthread", source, "-o", os.path.join(directory, name)])
+        run(["cc", "-O2", "-D_GNU_SOURCE", "-pthread", "-I", ROOT, ROOT / f"tests/bench/{name}.c", "-o", os.path.join(directory, name)])
 
 
 class Zoned:
