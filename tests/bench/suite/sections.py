@@ -149,7 +149,7 @@ def apps(given):
     # On three nodes, all keys have the same replicas, with or without a hash tag.
     nine = [Instance(RINGFORT, "apps", nodes=9), Instance(REDIS, "apps")]
     return [[case for name in APPLICATIONS for case in cases(name, name, pair("apps"))],
-            [case for queue in (QUEUE, f"{{{QUEUE}}}") for case in cases(f"BullMQ, 9 nodes, queue {queue}", "BullMQ", nine, queue)]]
+            cases("BullMQ, 9 nodes", "BullMQ", nine) + cases("BullMQ, 9 nodes, hash tag", "BullMQ", nine, f"{{{QUEUE}}}")]
 
 
 def beyond_cache(programs, given, size):
