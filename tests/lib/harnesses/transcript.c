@@ -134,6 +134,24 @@ static bool form(struct world *world)
     return all_serve(world);
 }
 
+/* Apply a word that concerns the first `count` hosts. Return false if it is no such word. */
+static bool set_up_hosts(struct world *world, struct bytes word, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        struct host *host = &world->cluster.hosts[i];
+        if (bytes_equal(word, bytes_of("level-0"))) {
+            host->feature_level = 0;
+        } else if (bytes_equal(word, bytes_of("level-1"))) {
+            host->feature_level = FEATURE_LEVEL_2_1;
+        } else if (bytes_equal(word, bytes_of("zones"))) {
+            (void)snprintf(host->rack, sizeof(host->rack), "%c", 'a' + i % 3);
+        } else {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool do_nodes(struct world *world, const struct line *line)
 {
     struct options *options = world->cluster.options;
@@ -151,10 +169,7 @@ static bool do_nodes(struct world *world, const struct line *line)
             world->linearizable_clients = true;
             continue;
         }
-        if (bytes_equal(line->words[i], bytes_of("level-0"))) {
-            for (unsigned host = 0; host < count; host++) {
-                world->cluster.hosts[host].feature_level = 0;
-            }
+        if (set_up_hosts(world, line->words[i], (unsigned)count)) {
             continue;
         }
         if (bytes_equal(line->words[i], bytes_of("router"))) {

@@ -364,7 +364,8 @@ static void format_prepare(struct world *world, struct buf *out,
     uint64_t count = reader_varint(&in);
     struct attempt_item item;
 
-    buf_printf(out, prepare->rechecks ? "transaction: check again" : "transaction: vote on");
+    buf_printf(out, count == 0 && prepare->rechecks ? "transaction: check again"
+                                                    : "transaction: vote on");
     for (uint64_t i = 0; i < MIN(count, (uint64_t)4) && attempt_item_decode(&in, &item); i++) {
         buf_printf(out, "%s %s %s", i > 0 ? "," : "", item.writes ? "writing" : "reading",
                    format_key(world, item.key));
