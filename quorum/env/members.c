@@ -103,6 +103,8 @@ bool members_set_racks(struct env *env, const char *const *racks)
         memcpy(member->region, region.data, region.size);
         member->region[region.size] = '\0';
         member->is_remote = is_remote;
+        member->shares_rack =
+            racks[i][0] != '\0' && strcmp(racks[i], racks[env->options.self]) == 0;
     }
     return changed;
 }

@@ -23,6 +23,7 @@ struct member {
     bool is_gone;          /* The member has left, and its connections are refused. */
     bool shares_partition; /* The member and this node are replicas of a common partition. */
     bool is_remote;        /* The member is in another region than this node. */
+    bool shares_rack;      /* This node has a rack, and the member is in it. */
     bool live;
     uint64_t live_since_ns; /* When the member last became reachable. */
     bool silent;            /* The member is suspect: connected, but not responding. */
@@ -62,7 +63,7 @@ uint64_t members_broadcast_interval_ns(const struct env *env, uint32_t least_ms)
 bool member_is_live(const struct env *env, uint16_t member);
 /* Return the name of a member's region (ring/region.h), borrowed until the members change. */
 const char *member_region(const struct env *env, uint16_t member);
-/* Take the regions of all members from racks[member]. Return true if any has changed. */
+/* Take the racks of all members from racks[member]. Return true if any region has changed. */
 bool members_set_racks(struct env *env, const char *const *racks);
 /* Add members until there are `count`. Existing members keep their indexes. */
 void members_grow(struct env *env, uint16_t count);

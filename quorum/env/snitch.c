@@ -92,28 +92,71 @@ unsigned snitch_choose(const struct env *env, uint16_t partition, uint32_t able,
     return count;
 }
 
+static bool is_recent(const struct latency *latency, uint64_t now_ns)
+{
+    uint64_t last_ns = MAX(latency->timed_ns, latency->received_ns);
+
+    return last_ns != 0 && now_ns - last_ns < 2 * LATENCY_GIVE_UP_MS * NS_PER_MS;
+}
+
+/* A node may never again read from or write to a member to which it forwards. An old time of such a
+ * request must then not count, or the member would be avoided for ever. */
 uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uint32_t among)
 {
-    uint32_t slow = slow_at(env, partition, among, LATENCY_RESULT);
+    uint32_t at_results = slow_at(env, partition, among, LATENCY_RESULT);
+    uint32_t at_reads = slow_at(env, partition, among, LATENCY_READ);
+    uint32_t at_writes = slow_at(env, partition, among, LATENCY_ACK);
+    uint32_t slow = 0;
+    uint64_t now_ns = env->now.ns;
     unsigned count;
     const uint16_t *replicas = replicas_of(env, partition, &count);
 
     for (unsigned i = 0; i < count; i++) {
         const struct member *member = &env->members[replicas[i]];
-        if (latency_probe_is_due(&member->latencies[LATENCY_RESULT], env->now.ns)) {
-            slow &= ~(1U << i); /* Only a forwarded operation can show a recovery. */
-        }
+        const struct latency *latencies = member->latencies;
+        /* Only a forwarded operation can show a recovery, so one gets through now and then. */
+        bool is_slow = ((at_results >> i & 1) != 0 &&
+                        !latency_probe_is_due(&latencies[LATENCY_RESULT], now_ns)) ||
+                       ((at_reads >> i & 1) != 0 && is_recent(&latencies[LATENCY_READ], now_ns)) ||
+                       ((at_writes >> i & 1) != 0 && is_recent(&latencies[LATENCY_ACK], now_ns));
+        slow |= (uint32_t)(is_slow || member->is_withdrawn) << i;
     }
-    return slow | snitch_slow_replicas(env, partition, among);
+    return slow & among;
 }
 
 /* -- Very slow members. */
 
-static bool is_recent(const struct latency *probes, uint64_t now_ns)
+static bool is_very_slow(uint64_t own_ns, uint64_t usual_ns)
 {
-    uint64_t last_ns = MAX(probes->timed_ns, probes->received_ns);
+    return own_ns > SNITCH_VERY_SLOW_TIMES * usual_ns + SNITCH_VERY_SLOW_MS * NS_PER_MS;
+}
 
-    return last_ns != 0 && now_ns - last_ns < 2 * LATENCY_GIVE_UP_MS * NS_PER_MS;
+void snitch_on_unanswered(struct env *env, uint16_t member, uint64_t id, uint64_t sent_ns)
+{
+    struct latency *results = &env->members[member].latencies[LATENCY_RESULT];
+    uint64_t waited_ns = env->now.ns - sent_ns;
+
+    if (waited_ns > SNITCH_VERY_SLOW_MS * NS_PER_MS &&
+        waited_ns > latency_age_ns(results, env->now.ns)) {
+        results->timed = id;
+        results->timed_ns = sent_ns;
+    }
+}
+
+/* Any coordinator may have to wait for the most distant replica, so that is the measure. */
+bool snitch_coordinates_slowly(const struct env *env, uint16_t member, uint16_t partition)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct latency *results = &env->members[member].latencies[LATENCY_RESULT];
+    uint64_t longest_us = 0;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        const struct member *other = &env->members[replicas->members[i]];
+        if (replicas->members[i] != member && other->live) {
+            longest_us = MAX(longest_us, other->ping_us);
+        }
+    }
+    return is_very_slow(latency_expected_ns(results, env->now.ns), longest_us * NS_PER_US);
 }
 
 static void probe(struct env *env, uint16_t member)
@@ -187,7 +230,7 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
         }
     }
     snitch_probe(env, member, partition);
-    return own_ns > SNITCH_VERY_SLOW_TIMES * best_ns + SNITCH_VERY_SLOW_MS * NS_PER_MS;
+    return is_very_slow(own_ns, best_ns);
 }
 
 uint32_t snitch_avoided_replicas(struct env *env, uint16_t partition, uint32_t among)

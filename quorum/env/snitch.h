@@ -16,9 +16,17 @@ enum { SNITCH_VERY_SLOW_TIMES = 4, SNITCH_VERY_SLOW_MS = 20 };
 /* Return the replicas in `among` whose reads or writes are much slower than those of the best one.
  * A member that has withdrawn is always slow, and this node never is. */
 uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_t among);
-/* Return snitch_slow_replicas, plus the replicas that are slow to coordinate forwarded operations
- * and are not due for a probe. */
+/* Return snitch_slow_replicas as far as their times are recent, plus the replicas that are slow to
+ * coordinate forwarded operations and are not due for a probe. */
 uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uint32_t among);
+/* Return true if `member` takes very long for forwarded operations, compared with the heartbeats of
+ * the other replicas of `partition`. Unlike snitch_slow_coordinators, this needs no operation to
+ * have been forwarded to those. */
+bool snitch_coordinates_slowly(const struct env *env, uint16_t member, uint16_t partition);
+/* Note that `member` has not answered the forwarded operation `id`, which was sent at `sent_ns`. If
+ * that is long ago, it becomes the operation that is timed. A member whose disk hangs still answers
+ * some operations at once, and a sample could consist of those. */
+void snitch_on_unanswered(struct env *env, uint16_t member, uint64_t id, uint64_t sent_ns);
 /* Return the index of the replica in `among` that a query asks first, or 0 if there is none. The
  * order of the members is random, and changes every few milliseconds. It thus spreads the load,
  * while the queries of one moment share their system calls. */

@@ -57,14 +57,62 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
     return prefer(prefer(prefer(ready, ~withdrawn), roomy), not_full);
 }
 
+/* Return the replicas that are in this node's rack. */
+static uint32_t replicas_in_rack(const struct env *env, uint16_t partition)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint32_t in_rack = 0;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        in_rack |= (uint32_t)env->members[replicas->members[i]].shares_rack << i;
+    }
+    return in_rack;
+}
+
+/* Return the member for FORWARD_SPREAD. While the rack's replica gets all operations, nothing shows
+ * whether the others would be faster. It therefore loses its precedence when it is slow by itself.
+ * The operations are then spread again, which times all replicas. */
+static uint16_t choose_fast(struct env *env, uint16_t partition, uint32_t among)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint32_t near = replicas_in_rack(env, partition);
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        if ((near >> i & 1) != 0 &&
+            snitch_coordinates_slowly(env, replicas->members[i], partition)) {
+            near &= ~(1U << i);
+        }
+    }
+    among = prefer(among, ~snitch_slow_coordinators(env, partition, among));
+    among = prefer(among, near);
+    unsigned at = (unsigned)prng_below(&env->prng, replicas->count);
+    while ((among >> at & 1) == 0) {
+        at = (at + 1) % replicas->count;
+    }
+    return replicas->members[at];
+}
+
+/* Return the other member for FORWARD_SELF_OR_FIRST. The last one is taken however slow it is. */
+static uint16_t choose_first(struct env *env, uint16_t partition, uint32_t among)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint32_t near = replicas_in_rack(env, partition);
+
+    for (;;) {
+        unsigned first = (unsigned)__builtin_ctz(prefer(among, near));
+        among &= ~(1U << first);
+        if (among == 0 || !snitch_avoids(env, replicas->members[first], partition)) {
+            return replicas->members[first];
+        }
+    }
+}
+
 static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, uint32_t excluded)
 {
     struct env *env = vnodes->env;
-    const struct replica_list *replicas = &env->replicas[plan->partition];
     uint32_t self = bit_of(env, plan->partition, env->options.self);
     bool spreads = plan->order == FORWARD_SPREAD;
     uint32_t among = candidates_of(vnodes, plan, excluded | plan->excluded | (spreads ? self : 0));
-    unsigned at = 0;
 
     if (among == 0) {
         return QUORUM_MEMBER_NONE;
@@ -73,22 +121,10 @@ static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, u
         return env->options.self;
     }
     if (!MUTANT(region_not_preferred)) {
-        among = prefer(among, replicas->local);
+        among = prefer(among, env->replicas[plan->partition].local);
     }
-    if (spreads) {
-        among = prefer(among, ~snitch_slow_coordinators(env, plan->partition, among));
-        at = (unsigned)prng_below(&env->prng, replicas->count);
-    }
-    /* The last candidate is taken however slow it is. */
-    for (;; at = (at + 1) % replicas->count) {
-        if ((among >> at & 1) == 0) {
-            continue;
-        }
-        among &= ~(1U << at);
-        if (spreads || among == 0 || !snitch_avoids(env, replicas->members[at], plan->partition)) {
-            return replicas->members[at];
-        }
-    }
+    return spreads ? choose_fast(env, plan->partition, among)
+                   : choose_first(env, plan->partition, among);
 }
 
 uint16_t forward_choose(struct vnodes *vnodes, const struct forward_plan *plan)
@@ -194,6 +230,21 @@ static void move_on_or_end(struct forward *forward)
     }
 }
 
+/* Return true if a request should leave the replica in this node's rack for `next`. When that
+ * replica stops, it has all of this node's requests for its partitions. These are more than the
+ * budget for hedges allows. */
+static bool leaves_rack(const struct forward *forward, uint16_t latest, uint16_t next)
+{
+    struct env *env = forward->vnodes->env;
+
+    if (!env->members[latest].shares_rack || env->members[next].shares_rack) {
+        return false;
+    }
+    snitch_on_unanswered(env, latest, forward->pending.id, forward->sent_ns);
+    return snitch_coordinates_slowly(env, latest, forward->plan.partition) &&
+           !snitch_coordinates_slowly(env, next, forward->plan.partition);
+}
+
 /* A request that hedges does so once, as soon as it takes longer than most. Any other request
  * may be large or may wait in a queue, so its own duration only prompts a probe of the replicas. */
 static void on_wake(struct pending_request *request)
@@ -224,7 +275,7 @@ static void on_wake(struct pending_request *request)
         at_ns = next_check_ns(forward, latest);
     } else if (hedges) {
         uint64_t half_ns = forward->sent_ns + (request->deadline_ns - forward->sent_ns) / 2;
-        hedges = snitch_may_hedge(env, half_ns, &at_ns);
+        hedges = leaves_rack(forward, latest, next) || snitch_may_hedge(env, half_ns, &at_ns);
     }
     if (hedges) {
         forward->hedged = true;

@@ -25,13 +25,13 @@ struct vnodes;
 /* The most members that work on one repeatable request at a time. */
 enum { FORWARD_TARGETS_MAX = 4 };
 
-/* Which of several suitable replicas gets a request. The replicas in
- * this node's region come before all others. */
+/* Which of several suitable replicas gets a request. The replicas in this node's region come before
+ * all others. Among them, those in its rack come first unless they are slow. */
 enum forward_order {
     /* A random one of the fast replicas, and never this node. */
     FORWARD_SPREAD,
-    /* This node, or else the first one that is not very slow (env/snitch.h). All nodes normally
-       agree on it, so the requests for one key meet there. */
+    /* This node, or else the first one that is not very slow (env/snitch.h). All nodes of a rack
+       normally agree on it, so their requests for one key meet there. */
     FORWARD_SELF_OR_FIRST,
 };
 

@@ -1105,6 +1105,9 @@ static void profile_hot_keys(struct swarm *swarm, struct prng *prng, bool any_sh
         profile_bystanders(swarm, prng, any_shape);
         swarm->log_small = prng_chance(prng, 2); /* The node returns through transfers. */
         swarm->log_bytes = swarm->log_small ? 16 << 10 : 16 << 20;
+    } else if (variant == 4 && any_shape) { /* Each zone forwards to a coordinator of its own. */
+        swarm->shape = (struct shape){(unsigned)PICK(prng, 6, 9), 3, 2, 2};
+        swarm->has_zones = true;
     }
     if (!swarm->has_victim && prng_chance(prng, 3)) {
         only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_STOP |

@@ -41,6 +41,8 @@ void regions_rack(const struct sim *sim, unsigned node, char *out, size_t size)
     out[0] = '\0';
     if (sim->swarm.layout.count > 0) {
         (void)snprintf(out, size, "%s/n%u", NAMES[regions_of(sim, node)], node + 1);
+    } else if (sim->swarm.has_zones) {
+        (void)snprintf(out, size, "z%u", node % 3);
     }
 }
 

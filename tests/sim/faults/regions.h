@@ -21,7 +21,7 @@ void regions_release(struct sim *sim);
 
 /* Return the region of a node. A run without regions has only region 0. */
 unsigned regions_of(const struct sim *sim, unsigned node);
-/* Write the rack of a node, such as "eu/n1", or "" in a run without regions. */
+/* Write the rack of a node, such as "eu/n1" or "z0", or "" in a run without regions and zones. */
 void regions_rack(const struct sim *sim, unsigned node, char *out, size_t size);
 /* Fill `out` with the replica counts of the first `count` regions of the layout. */
 void regions_counts(const struct sim *sim, unsigned count, struct region_counts *out);

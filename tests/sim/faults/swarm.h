@@ -102,6 +102,7 @@ struct swarm {
     bool leaver_dies;       /* A leaving node fails permanently and is removed. */
     bool reshapes;          /* The cluster is created at feature level 0, upgraded and reshaped. */
     bool changes_racks;     /* Each start of a node draws its option `rack`. */
+    bool has_zones;         /* Without regions: the nodes are in three racks, in turn. */
     bool leaver_returns;    /* An empty node joins under the name of the last leaving node. */
     bool leaver_replaced;   /* The last joining node replaces the leaving node. */
     bool at_once;           /* Membership changes overlap. */

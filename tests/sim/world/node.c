@@ -90,14 +90,10 @@ static void set_log_limits(const struct swarm *swarm, struct options *options)
 
 /* -- Node options. */
 
-static void set_regions(const struct sim *sim, const struct sim_node *node, struct options *options)
+static void set_regions(const struct sim *sim, struct options *options)
 {
     const struct layout *layout = &sim->swarm.layout;
 
-    regions_rack(sim, node->index, options->rack, sizeof(options->rack));
-    for (unsigned i = 0; i < options->members_count; i++) {
-        regions_rack(sim, i, options->members[i].rack, sizeof(options->members[i].rack));
-    }
     regions_counts(sim, layout->count - (layout->change == LAYOUT_ADDS_REGION), &options->regions);
     options->n = region_counts_total(&options->regions);
     options->r = options->w = region_counts_quorum(&options->regions);
@@ -147,8 +143,12 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->w = swarm->shape.w;
     options->sync = swarm->sync;
     set_databases(swarm, options);
+    regions_rack(sim, node->index, options->rack, sizeof(options->rack));
+    for (unsigned i = 0; i < options->members_count; i++) {
+        regions_rack(sim, i, options->members[i].rack, sizeof(options->members[i].rack));
+    }
     if (swarm->layout.count > 0) {
-        set_regions(sim, node, options);
+        set_regions(sim, options);
     }
     if (swarm->changes_racks) {
         struct prng prng;
