@@ -20,6 +20,7 @@
 #include "redis/command/data/stored_code.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/incoming.h"
+#include "redis/command/paged_reads.h"
 #include "redis/command/table.h"
 #include "redis/command/trace_output.h"
 #include "redis/command/transact.h"
@@ -134,6 +135,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
                                                         .member_counts = io->member_counts},
                                    hash_seeded(BYTES_LITERAL("math.random"), seed));
     map_init(&clients->ended_scripts);
+    clients->paged_reads = paged_reads_new(seed);
     clients->runners = runners_new();
     clients->command_stats = command_stats_new(clients);
     clients->audit = audit_new(clients);
@@ -164,6 +166,7 @@ void clients_free(struct clients *clients)
     audit_free(clients);
     command_stats_free(clients);
     runners_free(clients->runners);
+    paged_reads_free(clients->paged_reads);
     map_release(&clients->ended_scripts);
     scripts_free(clients->scripts);
     operation_abandon_all(clients);

@@ -1,6 +1,8 @@
 #include "redis/command/path.h"
 
+#include "redis/acl/acl.h"
 #include "redis/command/blocked.h"
+#include "redis/command/paged_reads.h"
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
 #include "redis/session/output.h"
@@ -84,6 +86,20 @@ static bool joins_stream(const struct invocation *in)
            in->keyed && !in->exclusive && path_may_stream(in) && has_transactions(in);
 }
 
+/* Return true if the quorum read of a collection's head would probably be in vain. A request with
+ * a consistency of its own always makes that read, because a transaction would ignore it. */
+static bool expects_pages(const struct invocation *in)
+{
+    const struct session *session = in->session;
+
+    return in->keyed && path_may_stream(in) &&
+           paged_reads_guess(in->clients->paged_reads,
+                             &(struct paged_read){.user = session->user->name,
+                                                  .command = in->command,
+                                                  .database = session->database,
+                                                  .key = in->key});
+}
+
 void path_choose(struct invocation *in)
 {
     in->path = lone_path(in);
@@ -107,6 +123,8 @@ void path_choose(struct invocation *in)
     } else if (in->path == PATH_COLLECTION_READ && !in->has_options && path_is_behind_key(in)) {
         in->path = PATH_TRANSACTION; /* The scheduler runs the waiting reads as one batch. */
         in->is_streamed = true;
+    } else if (in->path == PATH_COLLECTION_READ && expects_pages(in)) {
+        in->path = PATH_TRANSACTION;
     }
 }
 

@@ -1,7 +1,8 @@
 /* redis/command/path.h - decides how a request runs, and how it is ordered among those in flight.
  *
  * The command table gives the path of each command (enum command_path). Only the arguments, the
- * kind of database, a token and the pipeline change it for one request, and only in path_choose.
+ * kind of database, a token, the pipeline and the earlier reads of a large collection
+ * (paged_reads.h) change it for one request, and only in path_choose.
  *
  * The transactions of a session form one stream. The scheduler applies a stream in order and
  * commits many of its transactions together, so they start without waiting for each other. Plain

@@ -1,8 +1,10 @@
 #include "redis/command/read.h"
 
+#include "redis/acl/acl.h"
 #include "redis/command/convergent.h"
 #include "redis/command/data/access_time.h"
 #include "redis/command/data/large_read.h"
+#include "redis/command/paged_reads.h"
 #include "redis/command/transact.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -68,6 +70,26 @@ void read_pages(struct call *call, uint64_t size)
     }
 }
 
+/* Let the next such reads begin as transactions. A read that learns the size of its reply from the
+ * head is left out, because it needs that size to await its turn. */
+static void note_pages(const struct call *call, uint64_t expected_size)
+{
+    struct clients *clients = call->clients;
+    uint32_t argc;
+
+    if (call->path != PATH_COLLECTION_READ || call->session == NULL || expected_size > 0) {
+        return;
+    }
+    const struct bytes *argv = command_args_unpack(&clients->arena, buf_bytes(&call->args), &argc);
+    struct bytes name = argv[call->command->first];
+    paged_reads_note(
+        clients->paged_reads,
+        &(struct paged_read){.user = call->session->user->name,
+                             .command = call->command,
+                             .database = call->database,
+                             .key = key_encode(&clients->arena, call->database, name)});
+}
+
 static void on_read(struct call *call, uint32_t part, const struct op_result *result)
 {
     ASSERT(part == 0);
@@ -87,6 +109,7 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
     } else if (options_is_quorum_database(call->clients->options, call->database)) {
         convergent_read(call, result);
     } else if (result->found) {
+        note_pages(call, applied.expected_size);
         read_pages(call, applied.expected_size);
     } else {
         read_again_as_transaction(call, 0 /* hits */, 1 /* misses */);

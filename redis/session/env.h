@@ -143,7 +143,8 @@ struct clients {
     /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
     struct scripts *scripts;  /* The interpreters of transactions. */
     struct map ended_scripts; /* transact.c: a set of hashes. */
-    struct runners *runners;  /* The fibers of transactions. */
+    struct paged_reads *paged_reads;
+    struct runners *runners; /* The fibers of transactions. */
     struct command_stats *command_stats;
     struct audit *audit;
     struct dispatcher *dispatcher;
