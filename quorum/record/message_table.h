@@ -595,7 +595,7 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
     /* The remaining fields are for an attempt that only reads. */
     FIELD_NUMBER(6, uint32_t, left_ms) /* For how long the keys must be watched. */
     FIELD_NUMBER(7, bool, is_last)     /* No further part follows. */
-    FIELD_NUMBER(8, bool, rechecks)    /* No items: the watched keys must be unchanged. */
+    FIELD_NUMBER(8, bool, rechecks)    /* The watches must hold. With items: from level 2. */
     FIELD_NUMBER(9, bool, ignores_fields) /* Hash fields may have expired meanwhile. */
     /* For an attempt that writes, by ascending offset. From feature level 2. */
     FIELD_LIST(10, message_omitted, omitted, .max = TXN_PART_ITEMS_MAX))

@@ -33,6 +33,7 @@
 #include "quorum/txn/plan.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/feature_level.h"
 
 enum {
     PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
@@ -84,6 +85,7 @@ struct transaction {
     struct bytes encoded;
     struct txn_decision *decision; /* NULL if the attempt only reads, or has been decided. */
     bool needs_recheck, awaits_time;
+    bool rechecks_alone; /* The other voters are asked only once: see may_recheck_alone. */
 
     enum phase phase;
     bool is_advancing; /* A response that arrives now is left to the running call of `advance`. */
@@ -500,6 +502,37 @@ static struct part encode_part(struct transaction *txn, uint32_t last)
     return part;
 }
 
+/* Return true if the other voters can make both checks of rule 16 at once. `self` is this node's
+ * voter, which has just been given the first part.
+ *
+ * The rule needs an instant at which a quorum watches all keys. If this node watches them already,
+ * and is a quorum with any one other voter, that is the instant of the other one's vote. Below
+ * feature level 2, a voter would ignore the items of a part that rechecks. */
+static bool may_recheck_alone(const struct transaction *txn, unsigned self)
+{
+    const struct attempt_header *header = &txn->header;
+    const struct quorum_io *io = &txn->protocol->env->options.io;
+
+    if (!txn->needs_recheck || txn->awaits_time || txn->parts_count > 0 ||
+        txn->next < txn->accesses.count || txn->votes[self] != SAID_YES) {
+        return false;
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_set *sets = header->groups[i].sets;
+        if (sets[0].count != header->voters_count || sets[0].quorum != 2 || sets[1].count > 0) {
+            return false;
+        }
+    }
+    return io->feature_level != NULL && io->feature_level(io->context) >= FEATURE_LEVEL_2_2;
+}
+
+/* Return true if a voter has made its last check, although this node's voter has not. */
+static bool is_finished(const struct transaction *txn, unsigned voter)
+{
+    return txn->rechecks_alone && txn->parts_count > 0 &&
+           txn->header.voters[voter].member != txn->protocol->env->options.self;
+}
+
 /* Send a part to the voters that are asked, this node first. If its own voter meets a rival's lock
  * in the first part, the others probably have that lock too, and the attempt ends without them. */
 static void send_to_voters(struct transaction *txn, const struct part *part,
@@ -514,7 +547,7 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
     for (unsigned i = 0; i < header->voters_count; i++) {
         unsigned voter = (first + i) % header->voters_count;
         uint16_t member = header->voters[voter].member;
-        if (!header->voters[voter].is_asked) {
+        if (!header->voters[voter].is_asked || is_finished(txn, voter)) {
             continue;
         }
         if (txn->uploads == NULL || member == env->options.self) {
@@ -536,6 +569,12 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
         if (txn->parts_count == 0 && txn->result.blocker != QUORUM_MEMBER_NONE) {
             txn->failure = OUTCOME_CONFLICT;
             break;
+        }
+        if (may_recheck_alone(txn, voter)) {
+            txn->rechecks_alone = true;
+            txn->needs_recheck = !MUTANT(txn_no_own_recheck);
+            message->txn_prepare.is_last = true;
+            message->txn_prepare.rechecks = true;
         }
     }
     txn->parts_count += txn->failure == OUTCOME_DONE;
@@ -567,6 +606,9 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         (txn->next == txn->accesses.count || txn->order.direct_end == txn->accesses.count) &&
         !txn->needs_recheck && !txn->awaits_time;
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        if (is_finished(txn, i) && txn->votes[i] == SAID_YES) {
+            continue;
+        }
         /* A voter that has not answered the previous round may have begun to watch the keys late,
          * so its yes to a further round would prove nothing. */
         bool is_out = (txn->votes[i] & (rechecks ? IS_OUT | IS_AWAITED : IS_OUT)) != 0 ||
@@ -574,6 +616,8 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         txn->has_left_voter |= is_out && txn->header.voters[i].is_asked;
         txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
     }
+    /* Two finished voters share no instant, so only the first yes of them has been counted. */
+    ASSERT(!txn->rechecks_alone || !has_quorums_of_yes(txn));
     enter(txn, VOTING);
     txn->sent_ns = env->now.ns;
     txn->late_ns = 0;

@@ -350,7 +350,7 @@ static void note_expiry(struct entry *entry, int64_t expiry_ms)
 static bool check_items(struct check *check)
 {
     struct entry_part *part = check->part;
-    bool takes_locks = !check->entry->only_reads || !part->is_last;
+    bool takes_locks = !check->entry->only_reads || !part->is_last || part->rechecks;
 
     while (part->checked < part->count) {
         struct attempt_item scratch;
@@ -382,9 +382,9 @@ static bool check_items(struct check *check)
     return true;
 }
 
-/* Vote in a further round of an attempt that only reads (rule 16). The first round has checked each
- * key at another time. All held at one instant only if none has changed, been locked or expired
- * since. */
+/* Check the watched keys of an attempt that only reads (rule 16), including those of this part.
+ * Each key has been checked at another time. All held at one instant only if none has changed, been
+ * locked or expired since. */
 static void recheck(struct check *check)
 {
     const struct entry *entry = check->entry;
@@ -461,7 +461,7 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     struct group_commit *commit = &voter->layer->commit;
 
     ASSERT(part->vote == PART_OPEN);
-    ASSERT(part->rechecks || part->checked == part->count);
+    ASSERT(part->checked == part->count);
     ASSERT(!entry->has_no);
     ASSERT(part->number == 0 || entry->has_yes || entry->only_reads);
     part->vote = PART_YES;
@@ -506,10 +506,12 @@ static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_p
         part->has_begun = true;
         part->earlier = entry->holder.first;
     }
-    if (check.no.reason == OUTCOME_DONE && part->rechecks) {
-        recheck(&check);
-    } else if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
+    if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
         return false;
+    }
+    if (check.no.reason == OUTCOME_DONE && part->rechecks &&
+        !(part->count > 0 && MUTANT(txn_one_check_takes_time))) {
+        recheck(&check);
     }
     enum outcome refusal = has_waited ? check_attempt(&check) : OUTCOME_DONE;
     if (refusal != OUTCOME_DONE) {

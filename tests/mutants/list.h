@@ -447,6 +447,8 @@
     X(txn_outranked_issued, 3, "no dot is issued for a version that is outranked")                 \
     X(txn_no_recheck, 3, "several absent or plain keys are checked twice")                         \
     X(txn_no_watch, 3, "the second check sees a change of a watched key")                          \
+    X(txn_no_own_recheck, 3, "the coordinator checks again after a voter that checks once")        \
+    X(txn_one_check_takes_time, 3, "a voter that is asked once finds all keys at one instant")     \
     X(txn_no_receipt, 3, "a job that has committed gets its receipt")                              \
     X(txn_receipts_not_handed_over, 3, "a move brings the receipts")                               \
     X(txn_job_from_before_start, 3, "a voter refuses a job that is older than its start")          \

@@ -86,8 +86,32 @@ static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes 
 
 static void on_read(void *context, uint64_t id, int family, struct bytes key)
 {
+    struct txn_cluster_node *node = context;
+
     ASSERT(family == QUORUM_FAMILY_DATA);
+    if (bytes_equal(key, node->slow_key)) {
+        node->slow_read_id = id;
+        return;
+    }
     on_scan(context, id, key, key, 0, 0, false /* skips_pages */);
+}
+
+void txn_cluster_end_slow_read(struct txn_cluster *cluster, uint16_t index)
+{
+    struct txn_cluster_node *node = &cluster->nodes[index];
+    struct bytes key = node->slow_key;
+
+    ASSERT(node->slow_read_id != 0);
+    node->slow_key = (struct bytes){NULL, 0};
+    on_read(node, node->slow_read_id, QUORUM_FAMILY_DATA, key);
+    node->slow_read_id = 0;
+}
+
+static uint8_t feature_level(void *context)
+{
+    const struct txn_cluster_node *node = context;
+
+    return node->cluster->feature_level;
 }
 
 /* The sorted entries of one family. */
@@ -276,6 +300,7 @@ static void start_node(struct txn_cluster_node *node, uint32_t lost_epoch)
                .scan = on_scan,
                .scan_family = on_scan_family,
                .put = on_put,
+               .feature_level = feature_level,
                .log = on_log,
                .key_changed = on_key_changed,
                .removed = on_removed},

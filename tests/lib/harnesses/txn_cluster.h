@@ -40,6 +40,8 @@ struct txn_cluster_node {
     unsigned changes_count; /* Calls of io.key_changed. */
     int64_t wall_offset_ms; /* Added to its wall clock. */
     bool stalled;           /* Its disk syncs only in txn_cluster_sync. */
+    struct bytes slow_key;  /* A disk read of this key waits for txn_cluster_end_slow_read. */
+    uint64_t slow_read_id;  /* Of that read, or 0. */
     struct buf writes;      /* All that it has written: an array of struct txn_cluster_write. */
     size_t synced_size;     /* The bytes of `writes` that survive a restart. */
     uint64_t synced;        /* The sequence of the last batch among them. */
@@ -69,6 +71,7 @@ struct txn_cluster {
     uint64_t now_ns;
     int64_t wall_offset_ms; /* Added to the wall clocks of all nodes. */
     uint32_t timeout_ms;    /* Of txn_cluster_commit; at first a minute. */
+    uint8_t feature_level;  /* The adopted one; at first 0. */
     enum fate (*filter)(const struct txn_cluster *cluster, const struct envelope *envelope);
     struct txn_cluster_event *queue; /* Messages and disk reads, in order. */
     size_t queue_first, queue_end;
@@ -92,6 +95,8 @@ void txn_cluster_filter(struct txn_cluster *cluster,
                         enum fate (*filter)(const struct txn_cluster *, const struct envelope *));
 /* Deliver the parked messages without the filter, which still applies to later ones. */
 void txn_cluster_deliver_parked(struct txn_cluster *cluster);
+/* Let the read of a node's `slow_key` go on. It must have begun. */
+void txn_cluster_end_slow_read(struct txn_cluster *cluster, uint16_t index);
 /* Make all that a node has written durable, even if its disk is stalled. */
 void txn_cluster_sync(struct txn_cluster *cluster, uint16_t node);
 /* Start a node again from what it has synced, after killing it if it runs. The messages that were

@@ -257,13 +257,14 @@ static inline struct command *start(uint16_t node, const char *text,
                                     struct options_of_command options)
 {
     static const char *const USES[][2] = {{"put", "w"},   {"swap", "u"},  {"del", "d"},
-                                          {"copy", "rw"}, {"mset", "ww"}, {"mget", "rr"}};
+                                          {"copy", "rw"}, {"mset", "ww"}, {"mget", "rrr"}};
     struct command *c = command_new(node, text);
     const char *names = strchr(text, ' ') + 1;
 
     c->options = options;
     for (size_t i = 0; i < ARRAY_COUNT(USES); i++) {
-        for (size_t j = 0; is_verb(c, USES[i][0]) && USES[i][1][j] != 0; j++) {
+        for (size_t j = 0; is_verb(c, USES[i][0]) && 2 * j < strlen(names); j++) {
+            ASSERT(j < strlen(USES[i][1]));
             add_access(c, USES[i][1][j], names[2 * j]);
         }
     }

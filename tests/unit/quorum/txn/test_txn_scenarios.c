@@ -4,6 +4,7 @@
  * them with the mutant whose guard it needs, if it has one. */
 #include "base/mutant.h"
 #include "quorum/recovery.h"
+#include "ring/feature_level.h"
 
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/scene.h"
@@ -682,9 +683,52 @@ static void a_key_expires_between_two_checks(void)
     change_between_checks(expire_z, 200);
 }
 
-static void a_checked_value_is_not_synced(void)
+/* A coordinator among A, B and C then asks the other two only once. */
+static void cast_one_set_at_level_2(void)
 {
     cast_one_set(3);
+    cluster->feature_level = FEATURE_LEVEL_2_2;
+    cluster->config.separate_value_min_bytes = UINT32_MAX; /* The checks read only whole records. */
+}
+
+/* A checks y, and a SET of x that only it has. y changes without B, x is still absent for a client,
+ * and then B checks both. */
+static void a_key_changes_after_the_check_of_the_coordinator(void)
+{
+    cast_one_set_at_level_2();
+    run(A, "put y");
+    struct rule *write = hold(M(WRITE), "A", "BC"), *check = hold(M(TXN_PREPARE), "A", "BC");
+    run(A, "set x");
+    run(A, "mget x y");
+    run_with(C, "put y", .skips = "B");
+    hold(M(READ), "B", "A");
+    run(B, "get x");
+    release(write);
+    release(check);
+}
+
+/* B checks y, and waits for its disk. y changes without A, x is still absent for a client, and then
+ * B checks the SET of x that A has read. */
+static void a_key_changes_during_the_only_check_of_a_voter(void)
+{
+    cast_one_set_at_level_2();
+    run(A, "put y");
+    struct rule *write = hold(M(WRITE), "A", "BC");
+    hold(M(TXN_PREPARE), "A", "C");
+    cluster->nodes[B].slow_key = key_named('w');
+    run(A, "set x");
+    run(A, "mget y w x");
+    hold(ANY, "C", "A");
+    hold(M(READ) | M(WRITE), "B", "A");
+    run_with(C, "put y", .skips = "A");
+    run(B, "get x");
+    release(write);
+    txn_cluster_end_slow_read(cluster, B);
+    pass(15);
+}
+
+static void check_an_unsynced_value(void)
+{
     hold(M(WRITE), ALL, "C");
     cluster->nodes[B].stalled = true;
     run(A, "set x");
@@ -692,6 +736,18 @@ static void a_checked_value_is_not_synced(void)
     restart("B");
     cut("A");
     run(B, "get x");
+}
+
+static void a_checked_value_is_not_synced(void)
+{
+    cast_one_set(3);
+    check_an_unsynced_value();
+}
+
+static void a_value_that_is_checked_once_is_not_synced(void)
+{
+    cast_one_set_at_level_2();
+    check_an_unsynced_value();
 }
 
 /* -- Jobs: rule 17. */
@@ -1011,6 +1067,8 @@ static const struct scenario {
     ROW(txn_outranked_issued, a_delete_overtakes_a_lock_and_a_no),
     ROW(txn_no_recheck, a_key_changes_between_two_checks),
     ROW(txn_no_watch, a_key_changes_between_two_checks),
+    ROW(txn_no_own_recheck, a_key_changes_after_the_check_of_the_coordinator),
+    ROW(txn_one_check_takes_time, a_key_changes_during_the_only_check_of_a_voter),
     ROW(txn_no_receipt, a_job_is_repeated_after_restarts),
     ROW(txn_receipts_not_handed_over, a_job_is_repeated_after_a_move),
     ROW(txn_job_from_before_start, a_job_arrives_after_the_voters_have_restarted),
@@ -1038,6 +1096,7 @@ static const struct scenario {
     ROW(none, a_key_is_locked_between_two_checks),
     ROW(none, a_key_expires_between_two_checks),
     ROW(none, a_checked_value_is_not_synced),
+    ROW(none, a_value_that_is_checked_once_is_not_synced),
     ROW(none, a_flush_meets_a_lock),
     ROW(none, a_flush_finds_only_a_lone_flush),
     ROW(none, a_read_finds_a_flush_that_one_replica_has_collected),
