@@ -6,11 +6,17 @@
  * prints one line per workload, with the sums over all nodes divided by the number of requests. A
  * pipeline counts as one request.
  *
+ * A workload with zones has nine nodes in three racks, and its key has no replica on the client's
+ * node. Only the messages between racks are counted then.
+ *
  * An fsync takes a thousand times as long as anything else, so the virtual time that the client
  * waits is the number of sequential fsyncs. The linker redirects the calls of memcpy and memmove to
  * this file, which counts those inside node_step. */
 #include "base/time_units.h"
 #include "node/peer/wire.h"
+#include "quorum/env/placement.h"
+#include "quorum/modules.h"
+#include "quorum/record/key.h"
 #include "quorum/stats.h"
 #include "tests/lib/harnesses/cluster.h"
 
@@ -19,6 +25,8 @@
 
 enum {
     NODES = 3,
+    ZONES = 3,
+    ZONED_NODES = 9,
     REQUESTS = 50,
     PIPELINES = 2,       /* The requests of a workload that is a pipeline. */
     PIPELINE_TURNS = 40, /* How often a pipeline repeats its commands. */
@@ -49,6 +57,8 @@ struct workload {
     enum client waiter;  /* The client that is blocked in BLPOP before each request, or 0. */
     bool has_workers;    /* The next request does not wait for them. */
     bool is_pipeline;    /* `request` has several commands, and # is the number of their turn. */
+    bool has_zones;     /* @ in `request` stands for a key of which the first node is no replica. */
+    const char *before; /* NULL, or a request that prepares the keys. */
 };
 
 #define SCRIPT "EVAL \"return redis.call('INCR', KEYS[1])\" 1 a#\n"
@@ -78,6 +88,11 @@ static const struct workload WORKLOADS[] = {
     {"INCR+PUBLISH", "INCR a#\nPUBLISH news #\n", .is_pipeline = true},
     {"SUBSCRIBE", "SUBSCRIBE a#\nPSUBSCRIBE b#\nUNSUBSCRIBE a#\nPUNSUBSCRIBE b#\n",
      .is_pipeline = true},
+    {"MGET-after-SET", "MGET string absent", .before = "SET string "},
+    {"HGET-large", .request = "HGET hash field:10000"},
+    {"GET-zones", "GET @", .before = "SET @ ", .has_zones = true},
+    {"SET-zones", "SET @ ", .has_zones = true},
+    {"MSET-zones", "MSET @ ", .has_zones = true},
 };
 
 static struct counts {
@@ -87,6 +102,7 @@ static struct counts {
 } counts;
 
 static bool is_in_step, is_in_pipeline;
+static unsigned foreign_key; /* The number that @ stands for. */
 static char *value;
 static unsigned jobs_count;              /* Pushed, and not yet received by a worker. */
 static uint64_t replied_ns[CLIENTS_END]; /* 0 while a client waits. */
@@ -179,10 +195,18 @@ static void note_reply(struct cluster *cluster, const struct effect_client_send 
     }
 }
 
+/* Return true if a connection of host `index` stays within a rack. */
+static bool is_within_rack(const struct cluster *cluster, unsigned index, uint64_t id)
+{
+    const char *rack = cluster->hosts[index].rack;
+    unsigned far = cluster_far_host(cluster, id);
+
+    return rack[0] != '\0' && far != HOST_NONE && strcmp(rack, cluster->hosts[far].rack) == 0;
+}
+
 static bool count_effect(struct cluster *cluster, unsigned index, struct effect *effect)
 {
-    (void)index;
-    if (effect->type == EFFECT_PEER_SEND) {
+    if (effect->type == EFFECT_PEER_SEND && !is_within_rack(cluster, index, effect->peer_send.id)) {
         count_messages(effect->peer_send.bytes);
     } else if (effect->type == EFFECT_DISK_PUT) {
         counts.records += effect->disk_put.family == STORAGE_DATA;
@@ -226,15 +250,18 @@ static uint64_t await_reply(struct cluster *cluster, enum client client)
     return replied_ns[client];
 }
 
-static void start(struct cluster *cluster)
+static void start(struct cluster *cluster, bool has_zones)
 {
-    cluster_init(cluster, NODES);
-    cluster_set_members(cluster, NODES);
+    cluster_init(cluster, has_zones ? ZONED_NODES : NODES);
+    for (unsigned i = 0; has_zones && i < cluster->hosts_count; i++) {
+        (void)snprintf(cluster->hosts[i].rack, sizeof(cluster->hosts[i].rack), "z%u", i % ZONES);
+    }
+    cluster_set_members(cluster, cluster->hosts_count);
     cluster->hooks = (struct cluster_hooks){.step = step, .effect = count_effect};
     cluster->network_ns = TICK_NS;
     cluster->options->cache_bytes = 1 << 30; /* The shell would derive it from the machine. */
     cluster->options->gossip.probe_ms = 0;
-    for (unsigned i = 0; i < NODES; i++) {
+    for (unsigned i = 0; i < cluster->hosts_count; i++) {
         struct host *host = &cluster->hosts[i];
         host->turn_ns = host->read_ns = host->scan_ns = TICK_NS;
         host->sync_ns = SYNC_NS;
@@ -277,6 +304,34 @@ static void fill_sorted_set(struct cluster *cluster)
     cluster_run(cluster, BOOTSTRAP_MS * NS_PER_MS);
 }
 
+/* Advance `foreign_key` to the next key of which the first node is no replica. */
+static void find_foreign_key(struct cluster *cluster)
+{
+    const struct env *env = &node_quorum(cluster->hosts[0].core)->env;
+    struct arena arena;
+
+    arena_init(&arena, 256);
+    for (bool is_replica = true; is_replica;) {
+        struct bytes name = bytes_of(arena_printf(&arena, "%u", ++foreign_key));
+        is_replica = env->replicas[partition_of_key(env, key_encode(&arena, 0, name))].self >= 0;
+    }
+    arena_release(&arena);
+}
+
+static void put_request(struct buf *line, const char *request)
+{
+    for (const char *at = request; *at != '\0'; at++) {
+        if (*at == '@') {
+            buf_printf(line, "%u", foreign_key);
+        } else {
+            buf_put_u8(line, (uint8_t)*at);
+        }
+    }
+    if (request[strlen(request) - 1] == ' ') {
+        buf_printf(line, "%s", value);
+    }
+}
+
 static void put_pipeline(struct buf *line, const char *commands)
 {
     for (unsigned turn = 0; turn < PIPELINE_TURNS; turn++) {
@@ -295,7 +350,7 @@ static uint64_t commits_count(const struct cluster *cluster)
 {
     uint64_t count = 0;
 
-    for (unsigned i = 0; i < NODES; i++) {
+    for (unsigned i = 0; i < cluster->hosts_count; i++) {
         struct quorum_stats stats;
         quorum_stats(node_quorum(cluster->hosts[i].core), &stats);
         count += stats.txn_batches;
@@ -324,7 +379,7 @@ static void run_request(struct cluster *cluster, const struct workload *workload
     if (is_in_pipeline) {
         put_pipeline(&line, request);
     } else {
-        buf_printf(&line, "%s%s", request, request[strlen(request) - 1] == ' ' ? value : "");
+        put_request(&line, request);
     }
     send_line(cluster, CLIENT_MAIN, &line);
     counts.reply_ns += await_reply(cluster, CLIENT_MAIN) - sent_ns;
@@ -343,6 +398,9 @@ static void measure(struct cluster *cluster, const struct workload *workload)
     for (enum client worker = CLIENT_WORKER; workload->has_workers && worker < CLIENTS_END;
          worker++) {
         ask_for_job(cluster, worker);
+    }
+    if (workload->before != NULL) {
+        run_request(cluster, &(struct workload){.request = workload->before});
     }
     run_request(cluster, workload); /* Creates the keys, and compiles the script. */
     cluster_run(cluster, SETTLE_MS * NS_PER_MS);
@@ -381,8 +439,10 @@ int main(int arguments_count, char **arguments)
            "fsyncs_to_reply bytes_copied value_copies commits record_bytes\n");
     for (size_t i = 0; i < ARRAY_COUNT(WORKLOADS); i++) {
         struct cluster cluster;
-        start(&cluster);
-        if (strncmp(WORKLOADS[i].request, "HSET", 4) == 0) {
+        start(&cluster, WORKLOADS[i].has_zones);
+        if (WORKLOADS[i].has_zones) {
+            find_foreign_key(&cluster);
+        } else if (strstr(WORKLOADS[i].request, " hash ") != NULL) {
             fill_hash(&cluster);
         } else if (strncmp(WORKLOADS[i].request, "ZINCRBY", 7) == 0) {
             fill_sorted_set(&cluster);
