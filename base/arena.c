@@ -70,17 +70,36 @@ static void arena_grow(struct arena *arena, size_t size)
     arena->end = arena->at + wanted;
 }
 
-void *arena_alloc(struct arena *arena, size_t size)
+static size_t aligned_size(size_t size)
 {
-    ASSERT(size <= SIZE_MAX - ARENA_ALIGN);
-    size_t rounded = (size + ARENA_ALIGN - 1) / ARENA_ALIGN * ARENA_ALIGN;
-    if (arena->blocks == NULL || rounded > (size_t)(arena->end - arena->at)) {
-        arena_grow(arena, rounded);
-    }
+    return (size + ARENA_ALIGN - 1) / ARENA_ALIGN * ARENA_ALIGN;
+}
+
+/* Allocate from the newest block, which has room. */
+static void *take(struct arena *arena, size_t rounded)
+{
     void *memory = arena->at;
+
     arena->at += rounded;
     arena->used += rounded;
     return memory;
+}
+
+/* Not inlined, so that arena_alloc needs no stack frame. */
+__attribute__((noinline)) static void *alloc_with_growth(struct arena *arena, size_t size)
+{
+    ASSERT(size <= SIZE_MAX - ARENA_ALIGN);
+    arena_grow(arena, aligned_size(size));
+    return take(arena, aligned_size(size));
+}
+
+void *arena_alloc(struct arena *arena, size_t size)
+{
+    if (size > SIZE_MAX - ARENA_ALIGN || arena->blocks == NULL ||
+        aligned_size(size) > (size_t)(arena->end - arena->at)) {
+        return alloc_with_growth(arena, size);
+    }
+    return take(arena, aligned_size(size));
 }
 
 void *arena_alloc_zero(struct arena *arena, size_t size)

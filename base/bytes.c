@@ -117,9 +117,7 @@ void buf_clear_shrink(struct buf *buf, size_t keep_max)
     buf->size = 0;
 }
 
-/* Not inlined, to keep buf_reserve small: one write calls buf_reserve about 60 times, and the
- * buffer rarely grows. */
-__attribute__((noinline)) static void grow(struct buf *buf, size_t needed)
+static void grow(struct buf *buf, size_t needed)
 {
     bool is_mapped = buf->capacity >= BUF_MAPPED_MIN;
     size_t larger = buf->capacity + (is_mapped ? BUF_MAPPED_MIN / 2 : buf->capacity);
@@ -140,7 +138,15 @@ __attribute__((noinline)) static void grow(struct buf *buf, size_t needed)
     buf->capacity = capacity;
 }
 
-uint8_t *buf_reserve(struct buf *buf, size_t size)
+/* Return true if more than `size` bytes can be appended without growing the buffer. */
+static inline bool has_room(const struct buf *buf, size_t size)
+{
+    return size < buf->capacity - buf->size && size <= buf->size_max - buf->size;
+}
+
+/* Not inlined, so that buf_reserve needs no stack frame: one write calls it about 60 times, and the
+ * buffer rarely grows. */
+__attribute__((noinline)) static uint8_t *reserve_with_growth(struct buf *buf, size_t size)
 {
     ASSERT(size <= buf->size_max - buf->size);
     size_t needed = buf->size + size;
@@ -149,6 +155,16 @@ uint8_t *buf_reserve(struct buf *buf, size_t size)
     }
     buf->size = needed;
     return size > 0 ? buf->data + needed - size : buf->data;
+}
+
+inline uint8_t *buf_reserve(struct buf *buf, size_t size)
+{
+    if (!has_room(buf, size)) {
+        return reserve_with_growth(buf, size);
+    }
+    uint8_t *reserved = buf->data + buf->size;
+    buf->size += size;
+    return reserved;
 }
 
 enum err buf_append(struct buf *buf, const void *data, size_t size)
@@ -192,21 +208,37 @@ void buf_put_be64(struct buf *buf, uint64_t value)
     be64_set(buf_reserve(buf, 8), value);
 }
 
-void buf_put_varint(struct buf *buf, uint64_t value)
+enum { VARINT_SIZE_MAX = 10 };
+
+/* Write a varint to `out`, which has room for VARINT_SIZE_MAX bytes, and return its size. */
+static inline size_t varint_set(uint8_t *out, uint64_t value)
 {
-    uint8_t bytes[10];
     size_t size = 0;
 
-    if (value < 0x80) {
-        buf_put_u8(buf, (uint8_t)value);
-        return;
-    }
     while (value >= 0x80) {
-        bytes[size++] = (uint8_t)(value | 0x80);
+        out[size++] = (uint8_t)(value | 0x80);
         value >>= 7;
     }
-    bytes[size++] = (uint8_t)value;
-    buf_put(buf, bytes, size);
+    out[size++] = (uint8_t)value;
+    return size;
+}
+
+/* Not inlined, like reserve_with_growth. */
+__attribute__((noinline)) static void put_varint_with_growth(struct buf *buf, uint64_t value)
+{
+    uint8_t bytes[VARINT_SIZE_MAX];
+
+    buf_put(buf, bytes, varint_set(bytes, value));
+}
+
+void buf_put_varint(struct buf *buf, uint64_t value)
+{
+    if (!has_room(buf, VARINT_SIZE_MAX)) {
+        put_varint_with_growth(buf, value);
+        return;
+    }
+    size_t size = varint_set(buf->data + buf->size, value);
+    buf->size += size;
 }
 
 void buf_printf(struct buf *buf, const char *format, ...)

@@ -41,6 +41,11 @@ void hedge_note(struct hedge_times *times, uint64_t nanoseconds)
     ASSERT(times->total < HEDGE_WINDOW);
 }
 
+static uint32_t count_of_doubling(const uint16_t counts[4])
+{
+    return (uint32_t)counts[0] + counts[1] + counts[2] + counts[3];
+}
+
 uint64_t hedge_p95_ns(const struct hedge_times *times)
 {
     uint32_t within = 0;
@@ -48,14 +53,19 @@ uint64_t hedge_p95_ns(const struct hedge_times *times)
     if (times->total < HEDGE_SAMPLES_MIN) {
         return 0;
     }
-    for (unsigned i = 0; i < HEDGE_BUCKETS; i++) {
-        within += times->counts[i];
-        if (within * 100 >= times->total * 95) {
-            return bucket_end(i) * 1000;
-        }
+    /* Every read asks for this, so the search first passes over whole doublings. */
+    uint32_t wanted = (times->total * 95 + 99) / 100;
+    unsigned bucket = 0;
+    while (within + count_of_doubling(&times->counts[bucket]) < wanted) {
+        within += count_of_doubling(&times->counts[bucket]);
+        bucket += 4;
+        ASSERT(bucket < HEDGE_BUCKETS);
     }
-    ASSERT(within == times->total);
-    return bucket_end(HEDGE_BUCKETS - 1) * 1000;
+    while (within + times->counts[bucket] < wanted) {
+        within += times->counts[bucket];
+        bucket++;
+    }
+    return bucket_end(bucket) * 1000;
 }
 
 void hedge_init(struct hedge_budget *budget)

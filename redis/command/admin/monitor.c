@@ -54,6 +54,10 @@ bool monitor_is_secret(const struct invocation *in, uint32_t index)
 {
     const char *name = in->command->name;
 
+    /* SLOWLOG asks for each argument of every request, so ordinary commands must pass quickly. */
+    if (in->command->path != PATH_HANDLER) {
+        return false;
+    }
     if (strcmp(name, "auth") == 0) {
         return index > 0;
     }
