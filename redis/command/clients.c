@@ -21,6 +21,7 @@
 #include "redis/command/dispatch.h"
 #include "redis/command/feature_hooks.h"
 #include "redis/command/incoming.h"
+#include "redis/command/paged_reads.h"
 #include "redis/command/table.h"
 #include "redis/command/trace_output.h"
 #include "redis/command/transact.h"
@@ -138,6 +139,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
                                                         .member_counts = io->member_counts},
                                    hash_seeded(BYTES_LITERAL("math.random"), seed));
     map_init(&clients->ended_scripts);
+    clients->paged_reads = paged_reads_new(seed);
     clients->runners = runners_new();
     clients->command_stats = command_stats_new(clients);
     clients->audit = audit_new(clients);
@@ -168,6 +170,7 @@ void clients_free(struct clients *clients)
     audit_free(clients);
     command_stats_free(clients);
     runners_free(clients->runners);
+    paged_reads_free(clients->paged_reads);
     map_release(&clients->ended_scripts);
     scripts_free(clients->scripts);
     operation_abandon_all(clients);
@@ -425,9 +428,7 @@ void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message)
 {
     enter(clients, now);
-    if (!sentinel_on_published(clients, message)) {
-        pubsub_deliver(clients, message);
-    }
+    pubsub_deliver(clients, message);
     leave(clients);
 }
 
@@ -505,6 +506,13 @@ bool clients_accept_traffic(struct clients *clients, struct now now)
 void clients_on_suspect_wait(struct clients *clients)
 {
     schedule_turn(clients);
+}
+
+void clients_on_transit(struct clients *clients, struct now now)
+{
+    enter(clients, now);
+    inflight_on_transit(clients);
+    leave(clients);
 }
 
 void clients_on_member_down(struct clients *clients)

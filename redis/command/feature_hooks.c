@@ -1,7 +1,6 @@
 #include "redis/command/feature_hooks.h"
 
 #include "redis/discovery/routing.h"
-#include "redis/discovery/sentinel.h"
 #include "redis/pubsub/keyspace_events.h"
 #include "redis/pubsub/pubsub.h"
 #include "redis/tracking/tracked_op.h"
@@ -24,7 +23,6 @@ static void on_close(struct session *session)
 {
     pubsub_unsubscribe_all(session);
     routing_detach(session);
-    sentinel_detach(session);
     tracking_detach(session);
 }
 

@@ -2,6 +2,7 @@
 
 #include "redis/discovery/sentinel.h"
 #include "redis/host/master.h"
+#include "redis/resp/version.h"
 #include "redis/session/invocation.h"
 
 #include <string.h>
@@ -247,14 +248,11 @@ enum run run_sentinel_replicas(struct invocation *in)
     struct reply *reply = &in->reply;
 
     sentinel_remember_name(in->clients, in->argv[2]);
-    if (count > 0) {
-        sentinel_on_replicas_named(in->session, master_choose(view));
-    }
     reply_array(reply, count);
     for (unsigned i = 0; i < count; i++) {
         struct instance replica = {.member = replicas[i],
-                                   .host = replicas[i]->client_host,
-                                   .port = sentinel_client_port(view, replicas[i]),
+                                   .host = replicas[i]->replica_host,
+                                   .port = replicas[i]->replica_port,
                                    .flags = "slave"};
         replica.name =
             bytes_of(arena_printf(&in->clients->arena, "%s:%u", replica.host, replica.port));
@@ -343,7 +341,8 @@ enum run sentinel_reply_info(struct invocation *in)
     buf_printf(&text,
                "# Server\r\nredis_version:%s\r\nredis_mode:sentinel\r\nrun_id:%s\r\ntcp_port:%u\r\n"
                "\r\n# Sentinel\r\nsentinel_masters:%zu\r\nsentinel_tilt:0\r\n",
-               REDIS_VERSION, self->id, self->sentinel_port, count_names(options));
+               redis_version_reported(options, view->agreed->feature_level).text, self->id,
+               self->sentinel_port, count_names(options));
     for (unsigned i = 0; sentinel_next_name(&names, &master.name); i++) {
         buf_printf(&text, "master%u:name=%.*s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n",
                    i, (int)master.name.size, master.name.data,

@@ -449,6 +449,9 @@ static inline void fake_load(void *context, uint32_t index, struct bytes key)
 static inline enum outcome fake_refuse_wait(void *context, enum txn_wait_event event)
 {
     MAYBE(context == NULL);
+    if (event == TXN_WAIT_FIXED_DEADLINE || event == TXN_WAIT_UNTIL_APPLIED) {
+        return OUTCOME_DONE;
+    }
     ck_assert_int_eq(event, TXN_WAIT_BEGIN);
     return OUTCOME_BUSY;
 }
@@ -765,6 +768,8 @@ static inline void fake_members(struct fake *fake)
         member->client_port = (uint16_t)(7001 + i);
         member->cluster_port = (uint16_t)(7101 + i);
         member->peer_port = (uint16_t)(8001 + i);
+        member->replica_port = (uint16_t)(7201 + i);
+        strcpy(member->replica_host, "127.0.0.1");
         member->weight = 1;
         member->status = MEMBER_ACTIVE;
         member->self = i == 0;
