@@ -1,7 +1,10 @@
-/* ring/place.h - replica placement: the preference list of every partition.
+/* ring/place.h - replica placement by consistent hashing: gives every partition its preference
+ * list, and every member its virtual nodes.
  *
  * The scheme is consistent hashing with Q equal partitions (Dynamo, sections 4.3 and 6.2, strategy
- * 3) and bounded loads (Mirrokni, Thorup and Zadimoghaddam, 2018). Every table guarantees:
+ * 3) and bounded loads (Mirrokni, Thorup and Zadimoghaddam, 2018). A virtual node, or vnode, is
+ * one member's copy of one partition. docs/internals/placement.md has examples. Every table
+ * guarantees:
  *
  *   - Each partition has exactly min(N, members) distinct replicas.
  *   - The per-host limit on a partition's replicas is as low as possible: one, given N hosts.

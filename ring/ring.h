@@ -1,8 +1,8 @@
-/* ring/ring.h - the hash ring: consistent hashing with virtual nodes.
+/* ring/ring.h - the hash ring of consistent hashing, with the tokens of each member.
  *
  * Each member has tokens on a ring of 2^64 positions, in proportion to its weight (Karger et al.
  * 1997; Dynamo, section 4.2). Tokens depend only on names and weights, so every node computes the
- * same ring. The ring gives the initial placement, which ring/place.h then balances. Pure. */
+ * same ring. Replicas are chosen in ring/place.h, which needs no tokens for copysets. Pure. */
 #pragma once
 
 #include "base/bytes.h"

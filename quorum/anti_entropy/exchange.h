@@ -1,5 +1,5 @@
 /* quorum/anti_entropy/exchange.h - anti-entropy: replicas exchange their durable dot sets in
- * rounds.
+ * rounds, in place of Dynamo's Merkle trees.
  *
  * Anti-entropy is the background repair of replicas that have missed writes (Dynamo, section 4.7).
  * Dynamo finds the differences with Merkle trees. Ringfort compares dot sets, as in DottedDB
@@ -14,7 +14,7 @@
  *   orphan.h        finds stored versions whose dots are in no dot set
  *
  * Equal dot sets do not prove equal data on a faulty disk: scrub/compare.h compares checksums. Read
- * repair is in coordinator/, and hinted handoff in replica/. */
+ * repair is in coordinator/read_repair.h, and hinted handoff in round/sloppy.h and hints/. */
 #pragma once
 
 #include "base/timers.h"

@@ -1,4 +1,4 @@
-/* quorum/hints/hint_store.h - the hints that a fallback stores for replicas that are down.
+/* quorum/hints/hint_store.h - hinted handoff: the hints that a fallback stores for other replicas.
  *
  * DeCandia et al., Dynamo (SOSP 2007), section 4.6; model/hint_model.py is the specification. A
  * fallback keeps a write until its target holds it durably. A hint is delivered as an ordinary

@@ -1,9 +1,9 @@
-/* quorum/record/dotset.h - a set of dots, stored as intervals per actor: a version vector that can
- * have gaps.
+/* quorum/record/dotset.h - the version vector, Ringfort's vector clock: a set of dots, stored as
+ * intervals per actor, that can have gaps.
  *
- * A vnode's dot set contains the writes that the vnode has applied (Goncalves et al., DottedDB,
- * SRDS 2017, section 3: node-wide dot-based clocks). Normally each actor has the single interval
- * 1..counter. A write that is still in flight leaves a gap.
+ * Dynamo (section 4.4) stores a vector clock with each version. Here a version has one dot, and a
+ * vnode has one set of all dots that it has applied (Goncalves et al., DottedDB, SRDS 2017, section
+ * 3). Normally each actor has the single interval 1..counter. A write in flight leaves a gap.
  *
  * Actor GC closes a set for all generations before g: the set then contains every dot of their
  * actors without listing any. The reserved actor 0 records this as the interval 1..g, so a closed

@@ -1,4 +1,4 @@
-/* quorum/record/tally.c - decides whether a set of replicas is a quorum. */
+/* quorum/record/tally.c - decides whether a set of replicas is a quorum: R or W of the N. */
 #include "quorum/record/tally.h"
 
 #include "base/mutant.h"

@@ -1,4 +1,4 @@
-/* quorum/record/tally.h - decides whether a set of replicas is a quorum.
+/* quorum/record/tally.h - decides whether a set of replicas is a quorum: R or W of the N.
  *
  * A replica mask has bit i set for replica i of the partition's struct replica_list. While a
  * partition moves, it has a new and an old replica set, and a quorum is needed in both

@@ -1,5 +1,5 @@
-/* quorum/round/sloppy.c - sloppy quorum: stores hints on fallbacks in place of unreachable
- * replicas. */
+/* quorum/round/sloppy.c - sloppy quorum, the first half of hinted handoff: stores hints on
+ * fallbacks in place of unreachable replicas. */
 #include "quorum/round/sloppy.h"
 
 #include "base/mutant.h"

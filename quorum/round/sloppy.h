@@ -1,5 +1,5 @@
-/* quorum/round/sloppy.h - sloppy quorum: stores hints on fallbacks in place of unreachable
- * replicas.
+/* quorum/round/sloppy.h - sloppy quorum, the first half of hinted handoff: stores hints on
+ * fallbacks in place of unreachable replicas.
  *
  * Dynamo, section 4.6. A hint goes to the first live fallback (ring/fallbacks.h). A replica counts
  * towards W once, by its own acknowledgement or by that of its fallback. Only writes that are not

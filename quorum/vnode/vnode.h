@@ -1,9 +1,9 @@
-/* quorum/vnode/vnode.h - one vnode: its dot set, its dot log and the reports of the other replicas.
+/* quorum/vnode/vnode.h - one virtual node (vnode): its dot set, its dot log and the reports of the
+ * other replicas.
  *
  * The class Replica in model/partition_model.py is the specification, after Goncalves et al.,
- * DottedDB (SRDS 2017). A report is the durable dot set that another replica has sent in
- * anti-entropy. The caller loads and saves the objects of keys (store.h). A parameter named
- * `replica` or `self` is a replica index. Pure. */
+ * DottedDB (SRDS 2017). A report is another replica's durable dot set, from anti-entropy. The
+ * caller loads and saves objects (store.h). `replica` and `self` are replica indexes. Pure. */
 #pragma once
 
 #include "quorum/record/dotset.h"

@@ -6,6 +6,7 @@ add_test(NAME docs_references COMMAND ${python} ${here}/references.py ${CMAKE_BI
 add_test(NAME docs_references_negative COMMAND ${python} ${here}/references.py ${CMAKE_BINARY_DIR} --negative)
 add_test(NAME docs_coverage COMMAND ${python} ${here}/coverage.py)
 add_test(NAME docs_coverage_negative COMMAND ${python} ${here}/coverage.py --negative)
+add_test(NAME docs_map COMMAND ${here}/map.sh)
 add_test(NAME docs_site COMMAND ${python} -m mkdocs build --strict --config-file ${CMAKE_SOURCE_DIR}/mkdocs.yml
          --site-dir ${CMAKE_CURRENT_BINARY_DIR}/site)
 set_tests_properties(docs_site PROPERTIES TIMEOUT 420)
