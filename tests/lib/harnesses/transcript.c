@@ -858,6 +858,10 @@ static bool do_line(struct world *world, struct line line)
         print_disks(world);
         return true;
     }
+    if (line_is(&line, "vectors", 1)) {
+        print_vectors(world);
+        return true;
+    }
     if (line_is(&line, "evictions", 1)) {
         print_evictions(world);
         return true;

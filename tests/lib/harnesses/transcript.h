@@ -79,6 +79,7 @@
  *     hide connections          print no log lines about members that connect or go down
  *                               (`show` and `hide` take any list of these words)
  *     disk                      print the contents of every disk
+ *     vectors                   print the version vector of each running node
  *     checks                    print what each running node answers to /readyz and /restartz
  *     flushed                   print the strings that `ringfort undo-flush` would restore
  *     reads                     print the number of disk reads since the last `reads`

@@ -4,7 +4,8 @@
  *     transcript_world.c   the cluster (cluster.h) with its clients and hooks
  *     transcript_load.c    the load and burst commands
  *     transcript_format.c  formats peer messages
- *     transcript_print.c   prints lines, replies and disk contents */
+ *     transcript_print.c   prints lines, replies and disk contents
+ *     transcript_vectors.c prints version vectors */
 #pragma once
 
 #include "base/arena.h"
@@ -124,6 +125,8 @@ void print_reply(struct world *world, const char *client, const struct resp_valu
 bool is_vote_segment(struct bytes name);
 /* Print the records and the log size of every node, and whether it has a log of votes. */
 void print_disks(struct world *world);
+/* Print the version vector of the only partition at each running node. */
+void print_vectors(struct world *world);
 /* Print each node's number of reads and scans since the last call. */
 void print_reads(struct world *world);
 /* Print the evictions of all nodes since the last call, the records that each has read, and the
