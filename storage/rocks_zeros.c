@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "storage/rocks_log.h"
+#include "storage/rocks_property.h"
 #include "storage/rocks_wal.h"
 
 enum {
@@ -85,7 +86,7 @@ static uint64_t version_of(const struct rocks_db *db)
     uint64_t sum = 0;
 
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
-        sum += rocks_db_property(db, family, "rocksdb.current-super-version-number");
+        sum += rocks_property(db, family, "rocksdb.current-super-version-number");
     }
     return sum;
 }
