@@ -3,6 +3,7 @@
 #include "quorum/recovery.h"
 
 #include "quorum/modules.h"
+#include "quorum/transfer/data_loss.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"

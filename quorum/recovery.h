@@ -74,7 +74,7 @@ MUST_CHECK enum err quorum_recover_locks(struct quorum *quorum);
  * be durable before the first operation. */
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);
 /* Declare that this node may have lost acknowledged writes, and rebuild all its vnodes. Requests in
- * flight end. data_loss_begin (transfer/transfer.h) describes `epoch`. The caller must set a new
+ * flight end. data_loss_begin (transfer/data_loss.h) describes `epoch`. The caller must set a new
  * actor with quorum_set_identity before the next operation. */
 void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch);
 /* As quorum_on_data_loss, if only unsynced commits can be missing. */

@@ -21,6 +21,7 @@
 #include "quorum/env/send.h"
 #include "quorum/gc/sweep.h"
 #include "quorum/gc/tombstone_gc.h"
+#include "quorum/transfer/handoff.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"

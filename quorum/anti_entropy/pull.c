@@ -21,6 +21,7 @@
 #include "quorum/env/send.h"
 #include "quorum/record/denial.h"
 #include "quorum/replica/lost_record.h"
+#include "quorum/transfer/catch_up.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/handoff_state.h"

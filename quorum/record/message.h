@@ -41,7 +41,7 @@ enum refuse_reason {
     REFUSE_NOT_REPLICA = 1,
     REFUSE_UNREADABLE, /* The record is corrupt or the read failed; never "not found". */
     REFUSE_BUSY,
-    REFUSE_CATCHING_UP, /* The vnode is catching up: transfer/transfer.c. */
+    REFUSE_CATCHING_UP, /* The vnode is catching up: transfer/catch_up.h. */
     REFUSE_DISK_FULL,   /* The disk is too full for a write, repair or hint. */
     REFUSE_VALUE,       /* The replica lacks the value that a write has omitted. */
     REFUSE_EPOCH,       /* The sender's epoch is stale: replica/epoch_fence.c. */

@@ -5,7 +5,7 @@
  * times. Replicas with equal dot sets have equal checksums, unless a value is about to expire; a
  * second checksum covers only values without a TTL. A replica that twice differs from the majority
  * has lost a record or regained an old one. Each replica judges only itself, and is then rebuilt
- * (transfer/transfer.c).
+ * (transfer/rebuild.h).
  *
  * Wall clocks may be minutes apart, and a value expires first where the clock is ahead. So each
  * response carries the sender's time, and a difference counts only if it outlasts the values that
@@ -24,6 +24,7 @@
 #include "quorum/scrub/disk_scan.h"
 #include "quorum/scrub/report.h"
 #include "quorum/scrub/verdict.h"
+#include "quorum/transfer/rebuild.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"

@@ -71,13 +71,13 @@ void estimate_on_comparison(struct transfers *transfers, struct transfer *transf
         transfer->progress.reason == TRANSFER_DRAINING) {
         return;
     }
-    if (transfer->merged_count == 0) {
+    if (transfer->sources.merged_count == 0) {
         transfer->first_cost = cost;
         measures->first_cost += cost;
         measures->first_count++;
     } else {
         measures->later_cost += cost;
-        measures->later_base += transfer->merged_count == 1 ? transfer->first_cost : 0;
+        measures->later_base += transfer->sources.merged_count == 1 ? transfer->first_cost : 0;
     }
 }
 
@@ -98,7 +98,7 @@ static double cost_left(const struct transfers *transfers, uint32_t *count)
             continue;
         }
         (*count)++;
-        bool is_first = transfer->merged_count == 0;
+        bool is_first = transfer->sources.merged_count == 0;
         if (receiver_has_compared(transfer->receiver)) {
             cost += (double)receiver_cost_left(transfer->receiver);
             cost += is_first ? later * (double)transfer->first_cost : 0;

@@ -19,6 +19,7 @@
 #include "quorum/env/throttle.h"
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/digest.h"
+#include "quorum/transfer/handoff.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/txn/voter.h"

@@ -1,7 +1,7 @@
 /* quorum/vnode/handoff_state.h - the durable record of what this node has done for a partition
  * whose replicas changed.
  *
- * record/replicas.h describes the two epochs of a handoff, and transfer/transfer.c drives it. A new
+ * record/replicas.h describes the two epochs of a handoff, and transfer/handoff.h drives it. A new
  * replica joins (merges) the data of the old ones, and every replica drains (merges) the data of
  * leaving members. */
 #pragma once

@@ -30,12 +30,12 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
 
     (void)fprintf(out, "; %s%s", NAMES[transfer->progress.reason],
                   transfer->progress.sending_writes ? " (sending its writes)" : "");
-    print_members(out, "copied from", transfer->merged, transfer->merged_count);
+    print_members(out, "copied from", transfer->sources.merged, transfer->sources.merged_count);
     uint16_t sender = receiver_sender(transfer->receiver);
     if (sender != QUORUM_MEMBER_NONE) {
         print_members(out, "asks", &sender, 1);
     }
-    (void)fprintf(out, "; refused by %x", transfer->refused);
+    (void)fprintf(out, "; refused by %x", transfer->sources.refused);
 }
 
 static void print_partition(const struct quorum *quorum, unsigned node, uint16_t index, FILE *out)
