@@ -20,7 +20,7 @@ FOLDERS = ["base", "ring", "gossip", "quorum", "storage", "config", "redis", "no
 PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
-README_LINES_MAX = 160
+README_LINES_MAX = 170
 
 # Pages whose names belong to other programs, are examples, or are generated from the source.
 NAMES_UNCHECKED = {"docs/clients/libraries.md", "docs/internals/style.md", "docs/reference/configuration.md"}

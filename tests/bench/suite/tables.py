@@ -17,6 +17,8 @@ TARGETS = {
 }
 TAIL_RATIO_MAX = 10  # p99.9 / p50 at half of capacity.
 
+CPU_TIME = "Each figure is the CPU time of one request in µs, summed over all server processes. Less is better."
+
 LABELS = {
     RINGFORT: "**Ringfort**: three fsynced replicas, linearizable",
     REDIS: "redis-server {version}: one node, `appendfsync always`",
@@ -49,10 +51,23 @@ def ratio_text(ratio):
     return f"{ratio:.1f}" if ratio >= 0.5 else f"{ratio:.2f}"
 
 
-def cost(run, system, workload, x=None, figure="cpu_us"):
-    """Format the median of a case, and its multiple of redis-server's."""
-    text = amounts([run.median(system, workload, x, figure)], figure)
-    return text if system == REDIS else f"{text} ({ratio_text(multiple(run, system, workload, x, figure))}×)"
+def with_multiples(meaning, title, columns, rows):
+    """Return a sentence and a table of medians, and a second table with their multiples of redis-server's.
+
+    `rows` maps the label of each row to its cases, one for each column. A case is (run, system, workload, x, figure)."""
+    def ratio(case):
+        return f"{ratio_text(multiple(*case))}×"
+
+    medians = [[label, *[number(run.median(*case)) for run, *case in cases]] for label, cases in rows.items()]
+    ratios = [[label, *map(ratio, cases)] for label, cases in rows.items() if cases[0][1] != REDIS]
+    return "\n\n".join([meaning, table([title, *columns], medians),
+                        "The next table divides each figure by that of redis-server.", table([title, *columns], ratios)])
+
+
+def by_system(run, figure):
+    """Return the rows for `with_multiples` that have one system each, and a column for each workload."""
+    return {LABELS[system].format(**run.row(system)): [(run, system, workload, None, figure) for workload in run.distinct("workload")]
+            for system in run.distinct("system")}
 
 
 def write_buffers(run):
@@ -133,85 +148,79 @@ def growth_beyond_memory(run):
 
 
 def summary(runs):
-    """Return the README's table, in which every figure is a time, a paragraph on the method, and one on growth."""
+    """Return the README's table of CPU times, a paragraph on elapsed times, one on the method, and one on growth."""
     run = runs["default"]
-    # A column has a title, a section and a workload.
-    columns = [(workload, "default", workload) for workload in run.distinct("workload")]
-    more = [column for column in (("INCR, one client", "sequential", "INCR"), ("BullMQ job", "apps", "BullMQ"))
-            if column[1] in runs and column[2] in runs[column[1]].distinct("workload")]
+    times = [[label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "cpu_us").items()]
+    elapsed = {}
+    if "sequential" in runs and "INCR" in runs["sequential"].distinct("workload"):
+        ours, theirs = (number(runs["sequential"].median(system, "INCR", figure="time_us")) for system in (RINGFORT, REDIS))
+        elapsed["sequential"] = f"A single client waits {ours} µs for the reply to an `INCR`, and {theirs} µs with redis-server. "
+    if "apps" in runs and "BullMQ" in runs["apps"].distinct("workload"):
+        ours, theirs = (number(runs["apps"].median(system, "BullMQ", figure="rate")) for system in (RINGFORT, REDIS))
+        elapsed["apps"] = f"BullMQ with one producer completes {ours} jobs per second, and {theirs} with redis-server. "
 
-    def cell(system, _, name, workload):
-        figure = FIGURES.get(name, "cpu_us")
-        if system not in runs[name].distinct("system"):
-            return ""
-        if figure != "rate":
-            return cost(runs[name], system, workload, figure=figure)
-        time_ms, redis_ms = (1000 / runs[name].median(one, workload, figure=figure) for one in (system, REDIS))
-        return f"{number(time_ms)} ms" + ("" if system == REDIS else f" ({ratio_text(time_ms / redis_ms)}×)")
-
-    settings = (f"Settings are the defaults, except that `write-buffer-bytes` is {write_buffers(run)} in the `GET` and `SET` "
-                "columns, so that writes include flushes and a compaction. " if write_buffers(run) else
+    settings = (f"Settings are the defaults, except that `write-buffer-bytes` is {write_buffers(run)} in the table, "
+                "so that writes include flushes and a compaction. " if write_buffers(run) else
                 "All settings are the defaults. ")
     growth = {name: text(runs[name]) for name, text in (("nodes", growth_with_nodes), ("cache", growth_beyond_memory)) if name in runs}
-    return (table(["Time per operation (multiple of redis-server)", *[title for title, _, _ in columns + more]], [
-                [LABELS[system].format(**run.row(system)), *[cell(system, *column) for column in columns + more]]
-                for system in run.distinct("system")])
-            + f"\n\n`GET` and `SET` show the CPU time of all server processes, with {CONNECTIONS} clients and "
-            f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. "
-            + ("`INCR` shows the wait for each reply. " if "sequential" in runs else "")
-            + ("BullMQ shows the elapsed time divided by the number of jobs. " if "apps" in runs else "")
-            + f"{settings}{origin(runs[name] for name in [name for _, name, _ in columns + more] + list(growth))} "
+    return (f"{CPU_TIME} {CONNECTIONS} clients use {run.rows[0]['keys']:,} keys of 100 bytes, and `-P` is the pipeline depth.\n\n"
+            + table(["CPU time, µs", *run.distinct("workload")], times)
+            + f"\n\n{''.join(elapsed.values())}{settings}{origin(runs[name] for name in ['default', *elapsed, *growth])} "
             f"[Benchmarks](docs/benchmarks.md) has more results.\n\n{' '.join(growth.values())}").strip()
 
 
 def default(run):
-    def cell(*case):
-        return f"{cost(run, *case)}, {amounts([run.median(*case, figure='rate')], 'rate')}"
-
     workloads = run.distinct("workload")
-    return (f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.\n\n" +
-            table(["CPU time, throughput", *workloads], [
-                [LABELS[system].format(**run.row(system)), *[cell(system, workload) for workload in workloads]]
-                for system in run.distinct("system")]))
+    rates = [[label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "rate").items()]
+    return "\n\n".join([
+        f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.",
+        with_multiples(CPU_TIME, "System", workloads, by_system(run, "cpu_us")),
+        "The same runs completed these numbers of requests per second.", table(["System", *workloads], rates)])
 
 
-def beside_redis(run, title, figure):
-    """Return a table with one row per workload, and two columns for each number of keys if that varies."""
-    columns = [(system, x) for x in run.distinct("x") or [None] for system in (RINGFORT, REDIS)]
-    return table([title, *[REDIS if system == REDIS else f"Ringfort, {x:,} keys" if x else "Ringfort" for system, x in columns]],
-                 [[f"`{workload}`", *[cost(run, system, workload, x, figure) for system, x in columns]]
-                  for workload in run.distinct("workload")])
+def beside_redis(run, meaning, figure):
+    """Return tables with a column for each workload, and a row for each system and number of keys."""
+    workloads = run.distinct("workload")
+    rows = {("Ringfort" if system == RINGFORT else system) + (f", {x:,} keys" if x else ""):
+            [(run, system, workload, x, figure) for workload in workloads]
+            for x in run.distinct("x") or [None] for system in (RINGFORT, REDIS)}
+    return with_multiples(meaning, "System", [f"`{workload}`" for workload in workloads], rows)
 
 
 def by_variable(run, title):
-    """Return a table with one row per value of the section's variable."""
+    """Return tables with one row per value of the section's variable."""
     workloads = run.distinct("workload")
-    return table([title, *workloads], [[f"{x:,}", *[cost(run, RINGFORT, workload, x) for workload in workloads]]
-                                       for x in run.distinct("x")])
+    return with_multiples(CPU_TIME, title, workloads, {f"{x:,}": [(run, RINGFORT, workload, x, "cpu_us") for workload in workloads]
+                                                       for x in run.distinct("x")})
 
 
 def cache(run):
     names, sizes = stored.system_names(run), run.distinct("x")
 
-    def times(system, workload, size):
-        return f"{number(run.mean(system, workload, size))} ({number(run.mean(system, workload + COLD, size))})"
+    def by_size(columns, figures):
+        return table(["Values", *columns], [
+            [f"**{stored.size_name(size)}**: {name}" if system == RINGFORT else name, *map(number, figures(system, size))]
+            for size in sizes for system, name in names.items()])
 
-    def figures(system, size):
-        return [f"**{stored.size_name(size)}**: {names[system]}" if system == RINGFORT else names[system],
-                times(system, "SET", size), times(system, "GET", size),
-                "/".join(number(run.mean(system, name + COLD, size, "disk_bytes") / 1024) for name in ("SET", "GET")),
-                "/".join(number(figure(run, system, size)) for figure in (stored.loaded, stored.overwritten)),
-                number(stored.space(run, system, size))]
+    def written(system, size):
+        return [figure(run, system, size) for figure in (stored.loaded, stored.overwritten, stored.space)]
 
-    others = {"Absent key, µs": lambda system: times(system, ABSENT, VALUE_SIZE)} if VALUE_SIZE in sizes else {}
-    others |= {"Cached `SET`/`GET`, µs": lambda system: "/".join(number(run.mean(system, f"{name} -P 1")) for name in ("SET", "GET")),
-               "`ZINCRBY`, µs": lambda system: number(run.mean(system, "ZINCRBY")),
-               "`ZINCRBY`, KB written": lambda system: number(run.mean(system, "ZINCRBY", figure="written") / 1024)}
+    others = {"Absent key": (ABSENT, VALUE_SIZE), "Absent key, cold": (ABSENT + COLD, VALUE_SIZE)} if VALUE_SIZE in sizes else {}
+    others |= {"Cached `SET`": ("SET -P 1",), "Cached `GET`": ("GET -P 1",), "`ZINCRBY`": ("ZINCRBY",)}
     data_mb = [run.row(RINGFORT, "SET", size)["keys"] * (KEY_SIZE + size) / 2**20 for size in sizes]
     return "\n\n".join([
-        table(["Values", "`SET`, µs", "`GET`, µs", "Cold disk reads, KB: `SET`/`GET`", "Written: load/overwrite", "Space"],
-              [figures(system, size) for size in sizes for system in names]),
-        table(["", *others], [[name, *[cell(system) for cell in others.values()]] for system, name in names.items()]),
+        CPU_TIME,
+        by_size(["`SET`", "`SET`, cold", "`GET`", "`GET`, cold"],
+                lambda system, size: [run.mean(system, name + cold, size) for name in ("SET", "GET") for cold in ("", COLD)]),
+        "The next table shows how many KB one cold request reads from the disks.",
+        by_size(["`SET`", "`GET`"],
+                lambda system, size: [run.mean(system, name + COLD, size, "disk_bytes") / 1024 for name in ("SET", "GET")]),
+        "The next table shows how many bytes one replica writes to its disk, or occupies there, for each byte of data.",
+        by_size(["Written by a load", "Written by an overwrite", "Space"], written),
+        "The last table shows the CPU time of other requests, in µs.",
+        table(["System", *others], [[name, *[number(run.mean(system, *case)) for case in others.values()]] for system, name in names.items()]),
+        "One `ZINCRBY` writes " + ", ".join(f"{number(run.mean(system, 'ZINCRBY', figure='written') / 1024)} KB with {name}"
+                                            for system, name in names.items()) + ".",
         f"Cached requests and `ZINCRBY`, among {run.row(RINGFORT, 'ZINCRBY')['keys']:,} members, have default sizes. Otherwise, "
         f"`cache-bytes` is a tenth of the {number(min(data_mb))} to {number(max(data_mb))} MB of data, and "
         f"`scrub-bytes-per-second` is {SCRUB_RATE}. From {stored.size_name(LARGE_SIZE)}, there are {LARGE_CONNECTIONS} connections."
@@ -227,16 +236,23 @@ def latency(run):
 
 
 def types(run):
-    return table(["Request", "Ringfort", "redis-server", "Ringfort, requests/s"], [
-        [name, cost(run, RINGFORT, name), cost(run, REDIS, name),
-         number(run.median(RINGFORT, name, figure="rate"))] for name in run.distinct("workload")])
+    workloads = run.distinct("workload")
+    return "\n\n".join([beside_redis(run, CPU_TIME, "cpu_us"), "The same runs completed these numbers of requests per second.",
+                        table(["System", *[f"`{name}`" for name in workloads]],
+                              [["Ringfort", *[number(run.median(RINGFORT, name, figure="rate")) for name in workloads]]])])
 
 
 def nodes(run):
     counts = scaling.sizes(run, RINGFORT)
-    return table(["CPU time (write calls)", *(f"{count} nodes" for count in counts)],
-                 [[workload, *(f"{scaling.multiple(run, workload, count):.2f}× ({scaling.multiple(run, workload, count, 'write_calls'):.2f}×)"
-                               for count in counts)] for workload in run.distinct("workload")])
+
+    def multiples(*figure):
+        return table(["Request", *(f"{count} nodes" for count in counts)],
+                     [[workload, *(f"{scaling.multiple(run, workload, count, *figure):.2f}×" for count in counts)]
+                      for workload in run.distinct("workload")])
+
+    return "\n\n".join([
+        "Each figure is the CPU time of a request in one cluster, divided by that in clusters of three. 1× means that size costs nothing.",
+        multiples(), "The next table compares the number of write calls in the same way.", multiples("write_calls")])
 
 
 def beside_large_work(run):
@@ -251,18 +267,19 @@ def beside_large_work(run):
         return ours + "".join(f" ({other})" for other in others)
 
     *_, expiry, join = run.distinct("workload")
-    return (table(["Meanwhile", *(figure + of(system) for system, figure in columns)],
-                  [[workload, *(f"{number(run.median(system, workload, figure=figure))} ms" for system, figure in columns)]
+    return ("Each figure is a latency in ms, within which 99% or 99.9% of the small requests were answered.\n\n"
+            + table(["Meanwhile", *(figure + of(system) for system, figure in columns)],
+                  [[workload, *(number(run.median(system, workload, figure=figure)) for system, figure in columns)]
                    for workload in run.distinct("workload")])
             + f"\n\nThe expiry took {duration(expiry)}, and the join {duration(join)}.")
 
 
 TABLES = {
     "default": default,
-    "sequential": lambda run: beside_redis(run, "Time per request", "time_us"),
+    "sequential": lambda run: beside_redis(run, "Each figure is the time in µs for which the client waits for one reply.", "time_us"),
     "commands": types,
-    "scans": lambda run: beside_redis(run, "Time for all keys", "time_us"),
-    "apps": lambda run: beside_redis(run, "Jobs", "rate"),
+    "scans": lambda run: beside_redis(run, "Each figure is the elapsed time in µs that it takes to list all keys.", "time_us"),
+    "apps": lambda run: beside_redis(run, "Each figure is a number of jobs per second. More is better.", "rate"),
     "cache": cache,
     "latency": latency,
     "interference": beside_large_work,
