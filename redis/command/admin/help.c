@@ -232,15 +232,20 @@ static void put_redis_settings(struct buf *out, bool ignored)
     buf_printf(out, "\n");
 }
 
-bool help_lists_option(unsigned index, enum option_category category)
+bool help_lists_option(unsigned index, enum option_category category,
+                       const struct option_subject *subject)
 {
     const char *key = options_key(index);
 
+    if (subject != NULL && !option_subject_has(subject, key)) {
+        return false;
+    }
     return options_category(index) == category &&
            (strncmp(key, "db.", 3) != 0 || strncmp(key, "db.0.", 5) == 0);
 }
 
-static void put_option_table(struct buf *out, enum option_category category)
+static void put_option_table(struct buf *out, enum option_category category,
+                             const struct option_subject *subject)
 {
     static const char *const SETTINGS[] = {[SET_FOR_CLUSTER] = "all nodes",
                                            [SET_AT_RUN_TIME] = "one node",
@@ -252,7 +257,7 @@ static void put_option_table(struct buf *out, enum option_category category)
     buf_printf(out, "| Option | Default | Values | Change | Description |\n"
                     "| --- | --- | --- | --- | --- |\n");
     for (unsigned i = 0; options_key(i) != NULL; i++) {
-        if (help_lists_option(i, category)) {
+        if (help_lists_option(i, category, subject)) {
             buf_printf(out, "| `%s` |", options_key(i));
             put_code_cell(out, options_default(i));
             buf_printf(out, " ");
@@ -273,24 +278,26 @@ void help_config_reference(struct buf *out)
              "## Main options\n\n"
              "An operator sets these options first. [Deploy](../operating/deploy.md) has "
              "a complete example.\n\n");
-    put_option_table(out, OPTION_MAIN);
+    put_option_table(out, OPTION_MAIN, NULL);
     buf_printf(out, "\nThe column *Change* says how a new value takes effect:\n\n"
                     "* *all nodes*, *one node*: [`CONFIG SET`](../operating/configure.md"
                     "#changing-options-at-run-time) changes the option durably on all nodes, or on "
                     "one node until it stops.\n"
                     "* *restart*: the node reads the option when it starts.\n"
                     "* *new cluster*: the option applies when the cluster is created. "
-                    "[`ringfort set-n`](cli.md#administration) changes `n`, `r` and `w` later.\n\n"
-                    "## Other options\n\n"
-                    "The `db.0.*` options exist for each database from 0 to 15.\n\n");
-    put_option_table(out, OPTION_OTHER);
+                    "[`ringfort set-n`](cli.md#administration) changes `n`, `r` and `w` later.\n");
+    for (unsigned i = 0; option_subject_at(i) != NULL; i++) {
+        const struct option_subject *subject = option_subject_at(i);
+        buf_printf(out, "\n## %s\n\n%s\n\n", subject->title, subject->introduction);
+        put_option_table(out, OPTION_OTHER, subject);
+    }
     buf_printf(out, "\n## Internal options\n\n"
                     "These options exist for tests and developers. Keep their defaults, unless "
                     "this manual advises a change.\n\n");
-    put_option_table(out, OPTION_INTERNAL);
+    put_option_table(out, OPTION_INTERNAL, NULL);
     buf_printf(out, "\n## Retired options\n\nThese options of earlier releases have no effect. A "
                     "node accepts them, and logs a warning if it starts with one.\n\n");
-    put_option_table(out, OPTION_RETIRED);
+    put_option_table(out, OPTION_RETIRED, NULL);
     buf_printf(
         out, "\n## Ignored Redis settings\n\n`CONFIG SET` stores these settings for all nodes and "
              "`CONFIG GET` reports them, but they have no effect:\n\n");

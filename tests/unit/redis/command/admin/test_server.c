@@ -77,8 +77,9 @@ END_TEST
 TEST(main_options_are_listed_first_and_internal_ones_last)
 {
     static const char *const IN_ORDER[] = {
-        "## Main options",     "| `secret-file` |",  "## Other options",          "| `db.0.r` |",
-        "## Internal options", "| `digest-reads` |", "## Ignored Redis settings",
+        "## Main options",     "| `secret-file` |",          "## Eviction",
+        "| `maxmemory` |",     "## Options of one database", "| `db.0.r` |",
+        "## Internal options", "| `digest-reads` |",         "## Ignored Redis settings",
     };
     struct buf text;
 
