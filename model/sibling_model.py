@@ -100,7 +100,7 @@ def begin(state, o, replaced, deletes, mutant):
         yield write(state, o, replaced, deletes, mutant)
         return
     for q in REPLICAS:
-        own, other = state.replicas[o], state.replicas[q]
+        other = state.replicas[q]
         if q == o or other.distrusted:
             continue
         yield write(distrust(state, o) if lacks(state, o, other.held) else state, o, replaced, deletes, mutant)

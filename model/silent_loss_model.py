@@ -541,7 +541,8 @@ def outdate(*states):
             for r in sim.reps.values():
                 r.seen = {n: set(q.clock) for n, q in sim.reps.items() if q is not r}
                 r.collect(sim.names)
-        earlier = dict(a.store[KEY]) if i == 0 else earlier
+        if i == 0:
+            earlier = dict(a.store[KEY])
     a.store[KEY] = earlier
     return sim
 
