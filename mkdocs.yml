@@ -5,7 +5,7 @@ site_dir: build/site
 use_directory_urls: false
 strict: true
 hooks:
-  - tests/docs/site_hooks.py
+  - tools/site_hooks.py
 theme:
   name: material
   font: false # The site loads nothing from other hosts.

@@ -4,8 +4,9 @@ set(chaos libexec/ringfort/chaos) # tests/chaos/base.py finds bin/ringfort relat
 set(doc share/doc/ringfort)
 
 add_custom_command(OUTPUT ${generated}/ringfort.conf
-  COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py ${generated} ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:ringfort>
-  DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/tests/chaos/run ${CMAKE_SOURCE_DIR}/tests/chaos/scripts.py
+  COMMAND ${PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py ${generated} ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:ringfort>
+  DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/tests/chaos/__main__.py ${CMAKE_SOURCE_DIR}/tests/chaos/scripts.py
+  WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
   COMMENT "Generating the configuration file, the manual pages and the shell completion")
 add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history list_pages skew)
 
@@ -24,11 +25,14 @@ install(FILES prometheus/alerts.yml DESTINATION share/ringfort/prometheus)
 install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
 
 install(TARGETS check_history list_pages skew DESTINATION ${chaos})
-install(PROGRAMS ${CMAKE_SOURCE_DIR}/tests/chaos/run DESTINATION ${chaos})
-file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/chaos/*.py)
-list(FILTER scripts EXCLUDE REGEX "/(alarms|copies_test|long_cut|smoke|users_test)\\.py$") # The tests of the scripts.
-install(FILES ${scripts} ${CMAKE_SOURCE_DIR}/tests/e2e/lib/cluster.py DESTINATION ${chaos})
-file(CREATE_LINK ../${chaos}/run ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos SYMBOLIC)
+install(PROGRAMS ringfort-chaos DESTINATION ${chaos})
+install(FILES ../tests/__init__.py DESTINATION ${chaos}/tests)
+foreach(package chaos support)
+  file(GLOB modules CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/${package}/*.py)
+  list(FILTER modules EXCLUDE REGEX "/(alarms|long_cut|smoke|[a-z_]+_test)\\.py$") # The tests of these packages.
+  install(FILES ${modules} DESTINATION ${chaos}/tests/${package})
+endforeach()
+file(CREATE_LINK ../${chaos}/ringfort-chaos ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos SYMBOLIC)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos DESTINATION bin)
 
 install(FILES ../README.md ../SECURITY.md debian/copyright ${generated}/changelog.gz DESTINATION ${doc})

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Test `./dev build` on a system without APT, with and without dpkg. A stand-in for cmake reports that the build has begun."""
 
 import os

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Builds the files of a release in build/dist, and verifies them: `./dev release`.
 
 Each package is installed in a bare root of its system and architecture, and must serve there. So must each image, as it is read
@@ -20,10 +19,12 @@ import subprocess
 import sys
 import tempfile
 
-from machines import ROOT
-from cluster import check, check_equal, main, run
-from images import Store
-from roots import KEPT, NATIVE, Builder, bare_debian, build_package
+from tests.packaging.images import Store
+from tests.packaging.machines import ROOT
+from tests.packaging.roots import KEPT, NATIVE, Builder, bare_debian, build_package
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.processes import run
 
 VERSION = "".join(re.search(r'project\(ringfort VERSION (\S+) .*\nset\(RINGFORT_VERSION "\${PROJECT_VERSION}(.*)"',
                             (ROOT / "CMakeLists.txt").read_text()).groups())

@@ -10,7 +10,7 @@ import re
 
 from mkdocs.structure.files import File, Files
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[1]
 OUTSIDE_DOCS = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "packaging/README.md",
                 "packaging/grafana/ringfort.json", "packaging/prometheus/alerts.yml", "packaging/helm/ringfort/values.yaml",
                 "tests/compat/differential/accepted.txt", "tests/compat/redis_suite/skipped.txt", "node/http/console/icon.svg")

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Check the rules of the source tree that the compiler does not check.
 
     tidy.py BUILD_DIRECTORY [--root DIRECTORY] [--report] [PREFIX ...]
@@ -19,7 +18,7 @@ import re
 import subprocess
 import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
+ROOT = pathlib.Path(__file__).resolve().parents[1]
 TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "config", "redis", "node", "cli", "tests")
 
 COLUMNS_MAX = 100
@@ -78,7 +77,7 @@ class Layers:
         def expand(folder):
             if not folder.endswith("/*"):
                 return {folder}
-            return {os.path.relpath(file.parent, HERE.parent) for file in HERE.parent.glob(folder + "/*.c")} - listed
+            return {os.path.relpath(file.parent, ROOT) for file in ROOT.glob(folder + "/*.c")} - listed
 
         for name, lower in rows:
             used = [self.below[each] for pattern in lower.split() for each in expand(pattern)]
@@ -315,7 +314,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("prefixes", nargs="*")
-    parser.add_argument("--root", type=pathlib.Path, default=HERE.parent)
+    parser.add_argument("--root", type=pathlib.Path, default=ROOT)
     parser.add_argument("--report", action="store_true")
     arguments = parser.parse_intermixed_args()
     build = arguments.build.resolve()
@@ -327,7 +326,7 @@ def main():
         report(sources, symbols)
         return 0
     found = [f"{path}:{line}: {message}"
-             for path, line, message in violations(sources, symbols, Layers(HERE / "layers.txt"))
+             for path, line, message in violations(sources, symbols, Layers(ROOT / "cmake/layers.txt"))
              if path.startswith(tuple(arguments.prefixes) or "")]
     if found:
         print("\n".join(found))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Negative test of tidy.py: break each rule in a scratch tree, and expect exactly those reports."""
 
 import json
@@ -101,7 +100,7 @@ def main():
         problems += ["a clean tree was refused:", *lines]
     status, lines = run_tidy({**CLEAN, **{path: text for files, _ in CASES for path, text in files.items()}})
     expected = tuple(start for _, start in CASES)
-    problems += [f"not reported: {start}" for start in expected if not any(l.startswith(start) for l in lines)]
+    problems += [f"not reported: {start}" for start in expected if not any(line.startswith(start) for line in lines)]
     problems += [f"not expected: {line}" for line in lines if not line.startswith(expected)]
     if status != 1:
         problems.append(f"exit status {status} for a tree with violations")

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs unmodified applications against three nodes.
 
 A case is a file in tests/apps/cases. It receives HOST:PORT of each node as its arguments, exits with status 0 if its
@@ -15,10 +14,14 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Connection, Failed, check, check_equal, count, main, read_text, tail, wait_until
-from kill import kill_each_node
-from programs import HERE, Installation, Unavailable, process_group
+from tests.apps.kill import kill_each_node
+from tests.apps.programs import HERE, Installation, Unavailable, process_group
+from tests.support.cases import main
+from tests.support.checks import Failed, check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, tail
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 CASE_S = 180  # The deadline only detects a hang.
 

@@ -1,7 +1,6 @@
-#!/usr/bin/python3 -B
 """Measures the cost of retired actors in version vectors.
 
-    tests/bench/actors.py RINGFORT STORE_CORRUPT [--gone N,N] [--rate N] [--seconds N]
+    python3 -m tests.bench.actors RINGFORT STORE_CORRUPT [--gone N,N] [--rate N] [--seconds N]
 
 Three nodes start with --gone retired actors in each of 1024 partitions, as after years of power
 failures and node replacements. The SETs use distinct keys, so nearly every version vector changes
@@ -11,13 +10,13 @@ the cluster's CPU time, network bytes and disk bytes per SET.
 
 import argparse
 import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-
-from cluster import Cluster, check_equal, cpu_seconds, main, run, wait_until  # noqa: E402
+from tests.support.cases import main
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import cpu_seconds, run
+from tests.support.waiting import wait_until
 
 VALUE = "." * 100
 TURN_S = 0.02
@@ -90,4 +89,5 @@ def body():
         measure(given, gone)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures backup, export and restore of small keys on three nodes, and checks that no request fails during a backup.
 
 CPU time is that of the subcommand and all nodes. The run ends with the long form of the end-to-end test.
@@ -17,15 +16,15 @@ import queue
 import random
 import shutil
 import socket
-import sys
 import threading
 import time
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path.insert(0, os.path.join(E2E, "lib"))
-
-from cluster import Cluster, check, check_equal, cpu_seconds, main, run, wait_until  # noqa: E402
-from load import Load  # noqa: E402
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.load import Load
+from tests.support.processes import ROOT, cpu_seconds, module_command, run
+from tests.support.waiting import wait_until
 
 KEYS_PER_SECOND_MIN = {"backup": 50000, "export": 50000, "restore": 100000}
 
@@ -192,7 +191,7 @@ def benchmark():
             is_fast.append(measure(binary, target, "restore", directory, keys))
             check_equal(connection.call("DBSIZE"), keys, "the restored keys")
         back_up_under_load(binary, source)
-    run([sys.executable, "-B", os.path.join(E2E, "data", "backup.py"), binary, "--long"], 600)
+    run(module_command("tests.e2e.data.backup", binary, "--long"), 600, cwd=ROOT)
     print("a bank survives a backup with a killed node, and restores into 1 and 5 nodes")
     check(all(is_fast), f"the targets in keys/s are {KEYS_PER_SECOND_MIN}")
 

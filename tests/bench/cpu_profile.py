@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Shows where the CPU time of a request goes, summed over three nodes.
 
 Two clusters run one after the other. The first has default settings, and its cache holds all data.
@@ -27,10 +26,10 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import check, main, run  # noqa: E402
-from systems import Kvrocks, Ringfort, cpu_seconds, io_bytes, wait_quiet  # noqa: E402
+from tests.bench.systems import Kvrocks, Ringfort, cpu_seconds, io_bytes, wait_quiet
+from tests.support.cases import main
+from tests.support.checks import check
+from tests.support.processes import run
 
 BY_FUNCTION = [
     ("RocksDB flush", r"BGWorkFlush"),
@@ -226,4 +225,5 @@ def body():
         run_group(given, group)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Compares the cost of a durable, replicated write on three Ringfort nodes and three etcd members.
 
     etcd RINGFORT [--load s|m|l]
@@ -16,14 +15,15 @@ import argparse
 import json
 import os
 import shutil
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-
-from cluster import Cluster, check, cpu_seconds, main, reserve_ports, run, spawn, stop, wait_until  # noqa: E402
-from open_loop import OpenLoop, Workload  # noqa: E402
+from tests.bench.open_loop import OpenLoop, Workload
+from tests.support.cases import main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.processes import cpu_seconds, run, spawn, stop
+from tests.support.waiting import wait_until
 
 # (writes per second, clients) of `etcdctl check perf`.
 LOADS = {"s": (150, 50), "m": (1000, 200), "l": (8000, 500)}
@@ -118,4 +118,5 @@ def body():
     print(f"a write costs ringfort {own_used / own_writes / (used / writes):.2f} x what it costs etcd")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

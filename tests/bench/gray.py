@@ -1,7 +1,6 @@
-#!/usr/bin/python3 -B
 """Measures how a gray failure or a join of one node affects the clients of the other nodes.
 
-    tests/bench/gray.py RINGFORT STALL [--fault NAME]...
+    python3 -m tests.bench.gray RINGFORT STALL [--fault NAME]...
 
 Clients send GET and SET to four of five nodes at a fixed rate, and measure latency from each
 request's scheduled time (open_loop.py). One fault is applied to the fifth node:
@@ -36,13 +35,13 @@ import subprocess
 import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-
-from cluster import (END_WITH_PARENT, Cluster, DemoNode, check, check_equal, count, main, run,  # noqa: E402
-                     wait_until)
-from open_loop import OpenLoop, Workload  # noqa: E402
-from shares import Shares  # noqa: E402
+from tests.bench.open_loop import OpenLoop, Workload
+from tests.bench.shares import Shares
+from tests.support.cases import main
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.processes import END_WITH_PARENT, ROOT, module_command, own_command, run
+from tests.support.waiting import wait_until
 
 FAULTS = ["none", "stop", "slow", "deaf", "mute", "disk", "join"]
 WINDOW_S = 0.25
@@ -62,7 +61,7 @@ def enter_namespace():
     user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
     os.environ["RINGFORT_GRAY_INSIDE"] = "yes"
     sys.stdout.flush()
-    os.execvp("unshare", ["unshare", *user, "--net", sys.executable, "-B", *sys.argv])
+    os.execvp("unshare", ["unshare", *user, "--net", *own_command()])
 
 
 def nft(table, chain, *rules):
@@ -106,7 +105,7 @@ class FaultyNode:
         """Make the other nodes reconnect to the fifth node through the proxy."""
         port = self.node.peer_port
         self.proxy = subprocess.Popen(
-            [*END_WITH_PARENT, sys.executable, "-B", os.path.join(HERE, "..", "chaos", "proxy.py")],
+            [*END_WITH_PARENT, *module_command("tests.chaos.proxy")], cwd=ROOT,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.tell_proxy(link="faulty", listen=["127.0.0.1", port + 5], to=[DIRECT, port],
                         namespace="/proc/self/ns/net")
@@ -340,4 +339,5 @@ def body():
             summarize(fault, found)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

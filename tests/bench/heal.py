@@ -1,7 +1,6 @@
-#!/usr/bin/python3 -B
 """Measures the speed and cost of anti-entropy, both when idle and after a node returns.
 
-    tests/bench/heal.py RINGFORT [--keys N] [--changed N] [--idle SECONDS]
+    python3 -m tests.bench.heal RINGFORT [--keys N] [--changed N] [--idle SECONDS]
 
 Three nodes hold all keys, with 100-byte values. The idle phase measures the records read and the
 bytes per minute between two replicas, including pings. One node is then killed, some keys change,
@@ -14,14 +13,12 @@ one-time key count at startup is reported separately.
 """
 
 import argparse
-import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-
-from cluster import (Cluster, check_equal, count, main, wait_until)  # noqa: E402
+from tests.support.cases import main
+from tests.support.checks import check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 VALUE_SIZE = 100
 HEALED_S = 10
@@ -117,4 +114,5 @@ def body():
         check_equal(problems, [], "what healing costs")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Compares the hit rate of a cache with that of redis-server, and shows how well the limit is kept.
 
 Clients read Zipf-distributed keys through all nodes, and write each key that they miss. The keys are ten times as
@@ -9,11 +8,13 @@ import argparse
 import itertools
 import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Connection, check_equal, main, start_redis, stop
+from tests.support.cases import main
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import start_redis, stop
+from tests.support.resp import Connection
 
 BATCH = 20
 
@@ -86,4 +87,5 @@ def body():
     print(f"redis-server  {100 * theirs:.1f} % hits with {their_keys} keys")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

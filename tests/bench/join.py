@@ -1,7 +1,6 @@
-#!/usr/bin/python3 -B
 """Measures partition transfers: a join, a rebuild, a join under load, and data in a single slot.
 
-    tests/bench/join.py RINGFORT [--keys N] [--only SCENARIO ...] [--json FILE]
+    python3 -m tests.bench.join RINGFORT [--keys N] [--only SCENARIO ...] [--json FILE]
 
 Three nodes hold the keys, with 100-byte values. Their cache has a tenth of the size of the data. The
 scenarios are:
@@ -24,15 +23,15 @@ import argparse
 import json
 import os
 import shutil
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "e2e", name) for name in ("lib", "cluster")]
-
-import open_loop  # noqa: E402
-from cluster import Cluster, check_equal, cpu_seconds, main, wait_until  # noqa: E402
-from topology import join, status  # noqa: E402
+from tests.bench import open_loop
+from tests.e2e.cluster.topology import join, status
+from tests.support.cases import main
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import cpu_seconds
+from tests.support.waiting import wait_until
 
 VALUE_SIZE = 100
 VERSION_SIZE = 40 + 9  # What transfer_bytes_received counts per key besides its name and value.
@@ -249,4 +248,5 @@ def body():
             json.dump(results, file, indent=1)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures large SETs and GETs, and how those of 64 MiB affect the latency of 1 KiB GETs.
 
 Three nodes run with N=3, R=2, W=2 and fsync. First, one client alone writes and reads values of each
@@ -23,17 +22,19 @@ import os
 import re
 import socket
 import statistics
-import sys
 import tempfile
 import threading
 import time
 
+from tests.bench.open_loop import OpenLoop, Workload
+from tests.support.cases import main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.processes import cpu_seconds, start_redis, stop
+from tests.support.resp import Connection, encode
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.normpath(os.path.join(HERE, "..", ".."))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-
-from cluster import Cluster, Connection, check, cpu_seconds, encode, main, start_redis, stop  # noqa: E402
-from open_loop import OpenLoop, Workload  # noqa: E402
 
 KEYS = 10000
 SMALL_SIZE = 1024

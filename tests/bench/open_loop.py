@@ -8,7 +8,8 @@ import subprocess
 import tempfile
 import time
 
-from cluster import END_WITH_PARENT, check, run
+from tests.support.checks import check
+from tests.support.processes import END_WITH_PARENT, run
 
 TIMEOUT_S = 60
 

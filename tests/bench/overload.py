@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures the successes during and after a burst of load, and a storm of TLS connections.
 
 Each server gets a small share of a core, so that one load generator can exceed its capacity. This
@@ -15,13 +14,13 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import encode, main, run  # noqa: E402
-from retrying_clients import Clients, Tally  # noqa: E402
-from shares import Shares  # noqa: E402
-from suite.svg import Axis, draw  # noqa: E402
-from systems import Redis, Ringfort  # noqa: E402
+from tests.bench.retrying_clients import Clients, Tally
+from tests.bench.shares import Shares
+from tests.bench.suite.svg import Axis, draw
+from tests.bench.systems import Redis, Ringfort
+from tests.support.cases import main
+from tests.support.processes import run
+from tests.support.resp import encode
 
 TIMEOUT_S, TRIES = 0.8, 3
 HALF_BURST_S, RECOVERY_S, AFTER_S = 5, 2, 2

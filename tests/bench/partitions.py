@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures what the number of partitions costs a cluster of three nodes.
 
 One cluster runs for each number. All clusters do the same work at the same time, so other load on the machine affects
@@ -13,14 +12,15 @@ import os
 import re
 import shutil
 import statistics
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "e2e", name) for name in ("lib", "cluster")]
-
-from cluster import Cluster, check_equal, encode, main, read_text, run, served, spawn, wait_until  # noqa: E402
-from topology import join, status  # noqa: E402
+from tests.e2e.cluster.topology import join, status
+from tests.support.cases import main
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, run, spawn
+from tests.support.resp import encode, served
+from tests.support.waiting import wait_until
 
 LIMIT_S = 900
 POLL_S = 1  # Each poll costs the node CPU time, which is part of the result.

@@ -1,5 +1,4 @@
-#!/usr/bin/python3 -B
-"""tests/bench/redis_import.py RINGFORT [--keys N] - measures `ringfort import` into three local nodes.
+"""python3 -m tests.bench.redis_import RINGFORT [--keys N] - measures `ringfort import` into three local nodes.
 
 redis-server writes an RDB file of small strings, and then one of small hashes. The output is the rate of each import,
 and the CPU time per key of the importing process and of the nodes."""
@@ -7,11 +6,14 @@ and the CPU time per key of the importing process and of the nodes."""
 import argparse
 import os
 import resource
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Connection, check, check_equal, cpu_seconds, main, run, start_redis, stop, wait_until
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import cpu_seconds, run, start_redis, stop
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 KEYS_PER_SECOND_MIN = 100000
 FILLS = {"strings": "redis.call('SET', 'key:' .. i, string.format('%032x', i * 2654435761))",
@@ -50,4 +52,5 @@ def body():
     check(min(rates) >= KEYS_PER_SECOND_MIN, f"the target is {KEYS_PER_SECOND_MIN} keys/s")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

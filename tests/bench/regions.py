@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures what a second region costs: latency, round trips and bytes on the WAN.
 
 Two demos run side by side: three nodes in one region, and three in each of two regions. One client sends SET to a
@@ -11,13 +10,12 @@ import concurrent.futures
 import contextlib
 import os
 import statistics
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import Connection, Error, check, check_equal, main  # noqa: E402
-from systems import Ringfort, wait_quiet  # noqa: E402
+from tests.bench.systems import Ringfort, wait_quiet
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.resp import Connection, Error
 
 LATENCY_TARGET = 1.2
 REPORTS_TARGET = 0.25
@@ -143,4 +141,5 @@ def body():
     check(not missed, f"missed targets: {', '.join(missed)}")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures Ringfort beside redis-server, and beside Valkey and Kvrocks if they are on PATH.
 
 Each finished section is merged into OUT/results.json, printed as tables and plotted as SVG in OUT.
@@ -9,15 +8,13 @@ import argparse
 import os
 import pathlib
 import shutil
-import sys
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS / "e2e/lib"), str(TESTS / "apps")]
-
-from cluster import check, main, run  # noqa: E402
-from suite import interference, plots, publish, results, scaling, tables  # noqa: E402
-from suite.runner import Runner  # noqa: E402
-from suite.sections import SECTIONS, STORED_SIZES, TARGET_SECTIONS  # noqa: E402
+from tests.bench.suite import interference, plots, publish, results, scaling, tables
+from tests.bench.suite.runner import Runner
+from tests.bench.suite.sections import SECTIONS, STORED_SIZES, TARGET_SECTIONS
+from tests.support.cases import main
+from tests.support.checks import check
+from tests.support.processes import run
 
 # The sections that start their own clusters, and the functions that return their rows.
 OWN_CLUSTERS = {"interference": interference.rows, "nodes": scaling.rows}
@@ -127,4 +124,5 @@ def body():
         check(not (given.check and missed), f"missed targets: {'; '.join(missed)}")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures how the cost of SETBIT depends on the size of the bitmap.
 
 One client flips bits at random offsets through one of three nodes. A dense bitmap is written by SET,
@@ -12,13 +11,12 @@ import contextlib
 import os
 import random
 import statistics
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import Connection, check, check_equal, main  # noqa: E402
-from systems import Ringfort, cpu_seconds, io_bytes, wait_quiet  # noqa: E402
+from tests.bench.systems import Ringfort, cpu_seconds, io_bytes, wait_quiet
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.resp import Connection
 
 TARGET = 3
 # The bits of each bitmap, and whether it is dense. The first one is the baseline.
@@ -61,4 +59,5 @@ def body():
     check(worst <= TARGET, "SETBIT on a large bitmap costs more than the target allows")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

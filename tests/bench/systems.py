@@ -9,14 +9,15 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import tempfile
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import Cluster, Connection, reserve_ports, run, spawn, stop, wait_until  # noqa: E402
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.processes import run, spawn, stop
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 QUIET_WINDOW_S = 0.1
 QUIET_FRACTION = 0.05  # The share of one core below which a process counts as idle.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures the CPU time that TLS on all links adds to a pipelined operation.
 
 Two clusters of three nodes take turns under `ringfort bench`. One has neither a certificate nor a
@@ -10,14 +9,13 @@ import argparse
 import contextlib
 import os
 import statistics
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from certificates import Authority  # noqa: E402
-from cluster import check, main, run  # noqa: E402
-from systems import Ringfort, cpu_seconds, wait_quiet  # noqa: E402
+from tests.bench.systems import Ringfort, cpu_seconds, wait_quiet
+from tests.support.cases import main
+from tests.support.certificates import Authority
+from tests.support.checks import check
+from tests.support.processes import run
 
 TARGET = 1.25
 KEYS = 20000
@@ -66,4 +64,5 @@ def body():
     check(max(ratios) <= TARGET, "TLS costs more than the target allows")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

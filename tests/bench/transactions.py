@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Compares the cost of transactions and collections with that of plain SET and GET.
 
 Three nodes with default settings serve 50 connections of redis-benchmark, without pipelining. Every
@@ -12,13 +11,14 @@ import concurrent.futures
 import csv
 import os
 import statistics
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import Error, Failed, check, main, run, spawn, stop, wait_until  # noqa: E402
-from systems import Ringfort, cpu_seconds, wait_quiet  # noqa: E402
+from tests.bench.systems import Ringfort, cpu_seconds, wait_quiet
+from tests.support.cases import main
+from tests.support.checks import Failed, check
+from tests.support.processes import run, spawn, stop
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
 
 CONNECTIONS = 50
 KEYS = 20000
@@ -228,4 +228,5 @@ def body():
         raise Failed("a target is missed")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

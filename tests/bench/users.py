@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures the latency of one user's GETs beside another user who saturates a node.
 
 Three nodes run on default settings. The user `light` sends one GET at a time to the first node, with a
@@ -18,13 +17,13 @@ import os
 import signal
 import statistics
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import END_WITH_PARENT, Connection, check, check_equal, main, run  # noqa: E402
-from systems import Ringfort  # noqa: E402
+from tests.bench.systems import Ringfort
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.processes import END_WITH_PARENT, run
+from tests.support.resp import Connection
 
 TARGET = 3
 ACTIVE_S = 2.6  # A user counts as active for this long after its last request.
@@ -104,4 +103,5 @@ def body():
     check(max(ratios) <= TARGET, "a saturating user delays another for longer than the target allows")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

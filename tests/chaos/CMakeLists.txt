@@ -11,18 +11,10 @@ set_target_properties(skew PROPERTIES PREFIX "")
 target_compile_options(skew PRIVATE -fno-sanitize=all)
 target_link_options(skew PRIVATE -fno-sanitize=all)
 if(TARGET ringfort)
-  find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
-  add_test(NAME chaos_smoke
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/smoke.py $<TARGET_FILE:ringfort>
-            $<TARGET_FILE:check_history>)
-  add_test(NAME chaos_users
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/users_test.py $<TARGET_FILE:ringfort>
-            $<TARGET_FILE:check_history>)
-  add_test(NAME chaos_copies
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/copies_test.py $<TARGET_FILE:ringfort>
-            $<TARGET_FILE:check_history>)
-  add_test(NAME chaos_long_cut
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/long_cut.py $<TARGET_FILE:ringfort>)
+  python_test(chaos_smoke smoke.py $<TARGET_FILE:ringfort> $<TARGET_FILE:check_history>)
+  python_test(chaos_users users_test.py $<TARGET_FILE:ringfort> $<TARGET_FILE:check_history>)
+  python_test(chaos_copies copies_test.py $<TARGET_FILE:ringfort> $<TARGET_FILE:check_history>)
+  python_test(chaos_long_cut long_cut.py $<TARGET_FILE:ringfort>)
   set_tests_properties(chaos_smoke chaos_users chaos_copies chaos_long_cut PROPERTIES TIMEOUT 300)
   long(80 chaos_smoke)
   long(35 chaos_users chaos_copies)

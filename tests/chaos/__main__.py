@@ -1,22 +1,19 @@
-#!/usr/bin/python3 -B
 """Runs fault scripts against a cluster under load and reports the result. See docs/operating/chaos-testing.md."""
 
 import argparse
-import os
 import random
 import signal
 import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.realpath(__file__)))
-
-from base import CHECKER, COMMAND, RINGFORT, Failed, count  # noqa: E402
-from copies import has_redis  # noqa: E402
-from lab import CannotBuild, enter_user_namespace  # noqa: E402
-from nodes import can_freeze  # noqa: E402
-from runner import own_cluster, run_script  # noqa: E402
-from scripts import SCRIPTS  # noqa: E402
-from users import UsersCluster  # noqa: E402
+from tests.chaos.base import CHECKER, COMMAND, RINGFORT
+from tests.chaos.copies import has_redis
+from tests.chaos.lab import CannotBuild, enter_user_namespace
+from tests.chaos.nodes import can_freeze
+from tests.chaos.runner import own_cluster, run_script
+from tests.chaos.scripts import SCRIPTS
+from tests.chaos.users import UsersCluster
+from tests.support.checks import Failed, count
 
 PHASE_S = 5.0
 NODES = 5

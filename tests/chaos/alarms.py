@@ -8,13 +8,21 @@ import copy
 import math
 import os
 
-from audit import (Finding, check_bystanders, check_linearizable, check_phases, disagreement, judge_causal,
-                   judge_counter, judge_member)
-from client import OK, REFUSED
-from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
-from records import Members
-from regional import Request, check_elements, check_total
-from transactions import check_holds, check_ids, check_totals
+from tests.chaos.audit import (
+    check_bystanders,
+    check_linearizable,
+    check_phases,
+    disagreement,
+    judge_causal,
+    judge_counter,
+    judge_member,
+)
+from tests.chaos.client import OK, REFUSED
+from tests.chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
+from tests.chaos.finding import Finding
+from tests.chaos.records import Members
+from tests.chaos.regional import Request, check_elements, check_total
+from tests.chaos.transactions import check_holds, check_ids, check_totals
 
 LIES = []
 

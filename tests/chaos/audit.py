@@ -12,15 +12,16 @@ import os
 import subprocess
 import time
 
-from base import Error, Failed, fields, shown
-from client import ERRORS, OK, UNREACHED, outcome_of
-from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
-from collection_load import names_of, unpadded
-from copy_checks import CopyAudit
-from finding import Finding
-from records import Members, history_text
-from transactions import check_holds, check_ids, check_totals, total_of
-from workload import elements_of
+from tests.chaos.client import ERRORS, OK, UNREACHED, outcome_of
+from tests.chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
+from tests.chaos.collection_load import names_of, unpadded
+from tests.chaos.copy_checks import CopyAudit
+from tests.chaos.finding import Finding
+from tests.chaos.records import Members, history_text
+from tests.chaos.transactions import check_holds, check_ids, check_totals, total_of
+from tests.chaos.workload import elements_of
+from tests.support.checks import Failed, shown
+from tests.support.resp import Error, fields
 
 CONVERGE_S = 30
 # The page collector normally needs a few seconds. This allows for several failed attempts, but not for the scrub.

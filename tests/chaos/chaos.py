@@ -10,8 +10,11 @@ import signal
 import subprocess
 import time
 
-from base import Failed, check, served, tail, wait_until
-from client import OK
+from tests.chaos.client import OK
+from tests.support.checks import Failed, check
+from tests.support.processes import tail
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 WHOLE_S = 60   # Time limit for the cluster to become healthy and finish handoff after healing.
 # Time for failure detection (peer-alive-ms plus one request) before progress is required.

@@ -9,10 +9,10 @@ Requests are never retried, because a retry would hide the outcome of the first 
 """
 
 import json
-import socket
 import time
 
-from base import Error, Failed, Reader, encode
+from tests.support.checks import Failed
+from tests.support.resp import Connection, Error
 
 OK, REFUSED, UNCERTAIN, UNREACHED = "ok", "refused", "uncertain", "unreached"
 OUTCOMES = (OK, REFUSED, UNCERTAIN, UNREACHED)
@@ -23,48 +23,42 @@ REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
 FULL = "too many siblings"
 
 
-class Link(Reader):
-    """A connection that is opened on first use."""
+class Link:
+    """A Connection that is opened on first use, and again after close()."""
 
     def __init__(self, host, port, password, timeout):
         self.address = (host, port)
         self.password = password
         self.timeout = timeout
-        self.socket = None
-        self.file = None
+        self.connection = None
 
     def connect(self):
-        if self.socket is not None:
-            return
+        """Return the open connection. Raises OSError if the node cannot be reached or refuses the password."""
+        if self.connection is not None:
+            return self.connection
+        host, port = self.address
+        self.connection = Connection(port, self.timeout, host=host)
         try:
-            self.socket = socket.create_connection(self.address, self.timeout)
-            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self.file = self.socket.makefile("rb", 64 * 1024)
             if self.password:
-                reply = self.call("AUTH", self.password)
+                reply = self.connection.call("AUTH", self.password)
                 if reply != "OK":
                     raise ConnectionError(f"AUTH answers {reply!r}")
         except OSError:
             self.close()
             raise
+        return self.connection
 
     def close(self):
-        if self.file is not None:
-            self.file.close()
-        if self.socket is not None:
-            self.socket.close()
-        self.socket = self.file = None
+        if self.connection is not None:
+            self.connection.close()
+        self.connection = None
 
     def call(self, *arguments):
-        self.connect()
-        self.socket.sendall(encode(*arguments))
-        return self.read()
+        return self.connect().call(*arguments)
 
     def pipeline(self, commands):
         """Send all commands, then read all replies."""
-        self.connect()
-        self.socket.sendall(b"".join(encode(*command) for command in commands))
-        return [self.read() for _ in commands]
+        return self.connect().pipeline(commands)
 
     def status(self):
         """RF.STATUS JSON, or None when there is no answer. Closes the connection."""

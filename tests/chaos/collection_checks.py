@@ -8,7 +8,7 @@ import collections
 import graphlib
 import math
 
-from client import OK, UNCERTAIN
+from tests.chaos.client import OK, UNCERTAIN
 
 DELETED = "(deleted)"  # The history treats DEL as the last append to a list.
 PAGES_SHOWN = 20  # Per node, in the report of a failure.

@@ -9,10 +9,11 @@ import math
 import random
 import threading
 
-from base import Error, Failed, shown
-from client import OK, REFUSED, UNCERTAIN, UNREACHED, Session
-from collection_checks import DELETED, ListTransaction, Queue, check_sets
-from finding import Finding
+from tests.chaos.client import OK, REFUSED, UNCERTAIN, UNREACHED, Session
+from tests.chaos.collection_checks import DELETED, ListTransaction, Queue, check_sets
+from tests.chaos.finding import Finding
+from tests.support.checks import Failed, shown
+from tests.support.resp import Error
 
 ELEMENT_SIZE = 900  # Four elements fill a page.
 LISTS = 2           # The lists that are in use at a time.
@@ -56,7 +57,7 @@ class CollectionClient(threading.Thread):
         try:
             while not self.load.stopping.wait(PACE_S * self.load.slowdown):
                 self.step()
-        except Exception as failure:  # pylint: disable=broad-except
+        except Exception as failure:
             self.failure = Failed(f"{type(self).__name__} {self.number}: {failure!r}")
         finally:
             self.session.close()

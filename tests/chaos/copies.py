@@ -12,10 +12,14 @@ import signal
 import subprocess
 import threading
 
-from base import DemoCluster, Node, read_text, served, start_redis, stop, tail, wait_until
-from client import Link
-from copy_load import KEPT, OPTIONS, CopyLoad
-from lab import CannotBuild
+from tests.chaos.client import Link
+from tests.chaos.copy_load import KEPT, OPTIONS, CopyLoad
+from tests.chaos.lab import CannotBuild
+from tests.support.cluster import Cluster as DemoCluster
+from tests.support.node import Node
+from tests.support.processes import read_text, start_redis, stop, tail
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 EVERY_MS = 400
 TICK_S = 0.05

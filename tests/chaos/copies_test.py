@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs the script `copies` on three nodes, and negative tests for its checks.
 
     copies_test.py RINGFORT CHECK_HISTORY
@@ -10,16 +9,14 @@ import glob
 import os
 import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-
-from base import Failed, check, count  # noqa: E402
-from copy_checks import check_banks, check_equal_contents, check_recent  # noqa: E402
-from copy_load import BANK_CASH, BANK_HASHES, KEPT  # noqa: E402
-from finding import Finding  # noqa: E402
-from lab import enter_user_namespace  # noqa: E402
-from rdb import read_rdb  # noqa: E402
-from runner import own_cluster, run_script  # noqa: E402
-from scripts import SCRIPTS  # noqa: E402
+from tests.chaos.copy_checks import check_banks, check_equal_contents, check_recent
+from tests.chaos.copy_load import BANK_CASH, BANK_HASHES, KEPT
+from tests.chaos.finding import Finding
+from tests.chaos.lab import enter_user_namespace
+from tests.chaos.rdb import read_rdb
+from tests.chaos.runner import own_cluster, run_script
+from tests.chaos.scripts import SCRIPTS
+from tests.support.checks import Failed, check, count
 
 SEED = 1
 PHASE_S = 2.5

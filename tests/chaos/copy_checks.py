@@ -13,10 +13,13 @@ import shutil
 import subprocess
 import time
 
-from base import Error, Failed, check, count, fields, served, shown, start_redis, stop, tail, wait_until
-from copies import compact, local_link
-from copy_load import BANK_CASH, BANK_HASHES, BANK_SCORES, DATABASES, KEPT, SHORT_TTL_MS
-from rdb import HASH, HASH_WITH_TTLS, LIBRARIES, LIST, SET, SORTED_SET, STREAM, STRING, read_rdb
+from tests.chaos.copies import compact, local_link
+from tests.chaos.copy_load import BANK_CASH, BANK_HASHES, BANK_SCORES, DATABASES, KEPT, SHORT_TTL_MS
+from tests.chaos.rdb import HASH, HASH_WITH_TTLS, LIBRARIES, LIST, SET, SORTED_SET, STREAM, STRING, read_rdb
+from tests.support.checks import Failed, check, count, shown
+from tests.support.processes import start_redis, stop, tail
+from tests.support.resp import Error, fields, served
+from tests.support.waiting import wait_until
 
 FOLLOW_S = 60
 DAMAGE_ROUNDS = 2

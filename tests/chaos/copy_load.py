@@ -10,8 +10,9 @@ import random
 import threading
 import time
 
-from base import Error, Failed, shown
-from client import REFUSALS, Link
+from tests.chaos.client import REFUSALS, Link
+from tests.support.checks import Failed, shown
+from tests.support.resp import Error
 
 KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED = 3, 4, 5, 6  # Databases. The other workloads use lower numbers.
 DATABASES = (0, KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED)
@@ -68,7 +69,7 @@ class CopyClient(threading.Thread):
         try:
             while not self.load.stopping.wait(PACE_S * self.load.slowdown):
                 self.step()
-        except Exception as failure:  # pylint: disable=broad-except
+        except Exception as failure:
             self.failure = Failed(f"{type(self).__name__} {self.number}: {failure!r}")
         finally:
             for link in self.links:

@@ -18,7 +18,8 @@ import subprocess
 import sys
 import threading
 
-from base import Failed
+from tests.support.checks import Failed
+from tests.support.processes import own_command
 
 CLONE_NEWNET = 0x40000000
 NETWORK = "10.77.0"
@@ -43,7 +44,7 @@ def enter_user_namespace():
     """Run this program again as root of a new user namespace, unless it is root already."""
     if os.geteuid() == 0:
         return
-    command = ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-B", *sys.argv]
+    command = ["unshare", "--user", "--map-root-user", "--net", *own_command()]
     probe = subprocess.run(["unshare", "--user", "--map-root-user", "--net", "true"], check=False,
                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     if probe.returncode != 0:

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that a node serves requests promptly after a long network partition heals.
 
     long_cut.py RINGFORT
@@ -13,11 +12,10 @@ import os
 import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-
-from base import Failed, check, count, wait_until  # noqa: E402
-from lab import enter_user_namespace  # noqa: E402
-from nodes import Cluster  # noqa: E402
+from tests.chaos.lab import enter_user_namespace
+from tests.chaos.nodes import Cluster
+from tests.support.checks import Failed, check, count
+from tests.support.waiting import wait_until
 
 CUT_S = 14
 SERVES_S = 9  # Shorter than the wait for the next TCP retransmission.

@@ -15,11 +15,14 @@ import subprocess
 import sys
 import tempfile
 
-from base import HERE, Node, check, read_text, tail, wait_until
-from client import Link
-from lab import CannotBuild, Lab
-from proxy import MARK
-from regional import OPTIONS as REGIONAL_OPTIONS
+from tests.chaos.client import Link
+from tests.chaos.lab import CannotBuild, Lab
+from tests.chaos.proxy import MARK
+from tests.chaos.regional import OPTIONS as REGIONAL_OPTIONS
+from tests.support.checks import check
+from tests.support.node import Node
+from tests.support.processes import ROOT, module_command, read_text, tail
+from tests.support.waiting import wait_until
 
 CLIENT_PORT = 6379
 PEER_PORT = 8379
@@ -175,8 +178,7 @@ class Proxy:
         self.delays_ms = {}  # The permanent delay of each link between regions.
         with open(log_path, "ab") as log:
             self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", sys.executable, "-B",
-                 os.path.join(HERE, "proxy.py")], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                ["setpriv", "--pdeathsig", "KILL", *module_command("tests.chaos.proxy")], cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                 stderr=log, text=True)
         self.log = log_path
 

@@ -29,7 +29,7 @@ import socket
 import struct
 import sys
 
-from sockets import connections
+from tests.chaos.sockets import connections
 
 READ_SIZE = 64 * 1024
 QUEUE_MAX = 256        # Chunks in flight per direction before reading pauses.

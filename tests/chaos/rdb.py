@@ -3,7 +3,7 @@
 import functools
 import struct
 
-from base import Failed
+from tests.support.checks import Failed
 
 STRING, LIST, SET, HASH, SORTED_SET, STREAM, HASH_WITH_TTLS = 0, 1, 2, 4, 5, 19, 24
 LIBRARY, AUXILIARY, EXPIRY_MS, SELECT, END = 0xF5, 0xFA, 0xFC, 0xFE, 0xFF

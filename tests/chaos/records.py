@@ -12,7 +12,7 @@ determine its state.
 import itertools
 import threading
 
-from client import OK, REFUSED, UNCERTAIN, UNREACHED
+from tests.chaos.client import OK, REFUSED, UNCERTAIN, UNREACHED
 
 DONE, REFUSED_STATUS, UNKNOWN = "done", "refused", "unknown"
 

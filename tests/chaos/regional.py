@@ -11,8 +11,8 @@ import math
 import random
 import threading
 
-from base import Failed
-from client import OK, UNCERTAIN, UNREACHED, Session
+from tests.chaos.client import OK, UNCERTAIN, UNREACHED, Session
+from tests.support.checks import Failed
 
 DATABASE = 1
 OPTIONS = {f"db.{DATABASE}.consistency": "quorum", f"db.{DATABASE}.scope": "region"}

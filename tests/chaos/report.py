@@ -11,7 +11,7 @@ A denser character means more successful requests, `!` only failed requests, and
 
 import textwrap
 
-from client import OK, OUTCOMES, REFUSED, UNCERTAIN, UNREACHED
+from tests.chaos.client import OK, OUTCOMES, REFUSED, UNCERTAIN, UNREACHED
 
 BUCKETS_MAX = 100
 BUCKET_MS_MIN = 100

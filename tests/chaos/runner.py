@@ -5,14 +5,15 @@ import contextlib
 import os
 import secrets
 
-from audit import Audit
-from base import Failed, wait_until
-from chaos import WHOLE_S, Chaos
-from copies import Copies
-from copy_load import OPTIONS as COPY_OPTIONS
-from nodes import Cluster
-from report import report
-from workload import PACE_S, Load
+from tests.chaos.audit import Audit
+from tests.chaos.chaos import WHOLE_S, Chaos
+from tests.chaos.copies import Copies
+from tests.chaos.copy_load import OPTIONS as COPY_OPTIONS
+from tests.chaos.nodes import Cluster
+from tests.chaos.report import report
+from tests.chaos.workload import PACE_S, Load
+from tests.support.checks import Failed
+from tests.support.waiting import wait_until
 
 
 class Run:

@@ -12,8 +12,8 @@ them, and the further clients of regional.py.
 
 import signal
 
-from base import check
-from copy_load import FLUSHED, QUORUM_FLUSHED
+from tests.chaos.copy_load import FLUSHED, QUORUM_FLUSHED
+from tests.support.checks import check
 
 SCRIPTS = {}
 

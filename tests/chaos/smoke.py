@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Chaos smoke test: several scripts on three nodes, and negative tests for the checkers.
 
     smoke.py RINGFORT CHECK_HISTORY
@@ -10,13 +9,11 @@ import os
 import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-
-from alarms import inject_all  # noqa: E402
-from base import Failed, check, count  # noqa: E402
-from lab import enter_user_namespace  # noqa: E402
-from runner import own_cluster, run_script  # noqa: E402
-from scripts import SCRIPTS  # noqa: E402
+from tests.chaos.alarms import inject_all
+from tests.chaos.lab import enter_user_namespace
+from tests.chaos.runner import own_cluster, run_script
+from tests.chaos.scripts import SCRIPTS
+from tests.support.checks import Failed, check, count
 
 SEED = 20
 PHASE_S = 2.5

@@ -15,11 +15,12 @@ import shutil
 import subprocess
 import tempfile
 
-from base import Failed, check, wait_until
-from lab import NAT, table
-from nodes import START_S, ChaosNode, Proxy, can_freeze, make_freezer, remove_freezer, write
-from proxy import MARK
-from sockets import connections, socket_inodes
+from tests.chaos.lab import NAT, table
+from tests.chaos.nodes import START_S, ChaosNode, Proxy, can_freeze, make_freezer, remove_freezer, write
+from tests.chaos.proxy import MARK
+from tests.chaos.sockets import connections, socket_inodes
+from tests.support.checks import Failed, check
+from tests.support.waiting import wait_until
 
 TABLE = "ringfort_chaos"
 TABLE_OF_PROXY = "ringfort_chaos_proxy"

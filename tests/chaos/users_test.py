@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests `./dev chaos --nodes` against a demo cluster that runs in a private network namespace.
 
     users_test.py RINGFORT CHECK_HISTORY
@@ -13,11 +12,11 @@ import signal
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-
-from base import HERE, Failed, check, count  # noqa: E402
-from cluster import Cluster, run_claims  # noqa: E402
-from lab import Namespace, enter_user_namespace, set_namespace  # noqa: E402
+from tests.chaos.lab import Namespace, enter_user_namespace, set_namespace
+from tests.support.cases import main, run_steps
+from tests.support.checks import check, count
+from tests.support.cluster import Cluster
+from tests.support.processes import ROOT, module_command
 
 
 class Demo:
@@ -31,7 +30,7 @@ class Demo:
         self.started = []
 
     def run(self, *arguments):
-        result = subprocess.run([sys.executable, "-B", os.path.join(HERE, "run"), *arguments, *self.tools],
+        result = subprocess.run(module_command("tests.chaos", *arguments, *self.tools), cwd=ROOT,
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
                                 timeout=150)
         self.started += map(int, re.findall(r"n\d pid (\d+)", result.stdout))
@@ -83,7 +82,7 @@ def scripts_pass_and_clean_up(demo):
         count(name, 2 if pattern is None else sum(map(int, re.findall(pattern, output))))
 
 
-def main():
+def body():
     binary, checker = map(os.path.abspath, sys.argv[1:3])
     enter_user_namespace()
     space = Namespace()
@@ -92,14 +91,11 @@ def main():
     with Cluster(binary) as cluster:
         demo = Demo(cluster, binary, checker)
         try:
-            run_claims([invalid_arguments_are_rejected, scripts_pass_and_clean_up], demo)
+            run_steps([invalid_arguments_are_rejected, scripts_pass_and_clean_up], demo)
         finally:
             for pid in demo.started:
                 os.kill(pid, signal.SIGKILL)
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Failed as problem:
-        sys.exit(f"FAILED: {problem}")
+    main(body)

@@ -9,12 +9,13 @@ import random
 import threading
 import time
 
-from base import Failed, fields
-from client import OK, UNCERTAIN, UNREACHED, Session
-from collection_load import Collections
-from records import Causal, Counter, Members, Registers, Sequence
-from regional import Regional
-from transactions import Transactions, total_of
+from tests.chaos.client import OK, UNCERTAIN, UNREACHED, Session
+from tests.chaos.collection_load import Collections
+from tests.chaos.records import Causal, Counter, Members, Registers, Sequence
+from tests.chaos.regional import Regional
+from tests.chaos.transactions import Transactions, total_of
+from tests.support.checks import Failed
+from tests.support.resp import fields
 
 HOMES_PER_NODE = 2
 ROAMERS = 2

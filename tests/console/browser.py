@@ -6,7 +6,9 @@ import os
 import select
 import subprocess
 
-from cluster import Failed, check, stop, wait_until
+from tests.support.checks import Failed, check
+from tests.support.processes import stop
+from tests.support.waiting import wait_until
 
 REPLY_S = 120
 MARGIN = 8  # Pixels around the picture of one element.

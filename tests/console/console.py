@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the web console in headless Chromium, and saves a screenshot of each state.
 
     console.py RINGFORT DIRECTORY
@@ -7,11 +6,13 @@
 import os
 import pathlib
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from browser import Browser
-from cluster import Cluster, DemoNode, arguments, check, check_equal, main, run, run_claims, spawn, stop, wait_until
+from tests.console.browser import Browser
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.processes import run, spawn, stop
+from tests.support.waiting import wait_until
 
 PASSWORD = "correct horse \u00e9"
 HOSTILE_KEY = b"<img src=x onerror=alert(1)>\xff\0"
@@ -437,7 +438,7 @@ def test(cluster, claims):
     cluster.load = None
     with cluster, Browser(os.path.join(cluster.root, "chromium")) as browser:
         try:
-            run_claims(claims, cluster, browser)
+            run_steps(claims, cluster, browser)
         finally:
             if cluster.load is not None and cluster.load.poll() is None:
                 stop(cluster.load)
@@ -465,4 +466,5 @@ def body():
     print(f"The screenshots are in {SHOTS}.")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

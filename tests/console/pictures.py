@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Takes the three pictures of the console that the manual shows.
 
     pictures.py RINGFORT DIRECTORY
@@ -7,12 +6,14 @@
 import os
 import pathlib
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from browser import Browser
-from cluster import Cluster, Error, arguments, check, main, run, spawn, stop
+from tests.console.browser import Browser
+from tests.support.cases import arguments, main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.processes import run, spawn, stop
+from tests.support.resp import Error
 
 SHOTS = pathlib.Path(arguments("directory").directory)
 CHART_S = 60
@@ -83,4 +84,5 @@ def body():
     print(f"The pictures are in {SHOTS}.")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -2,8 +2,6 @@
 # disk operations and injects faults, and crash.py runs the scenarios. The ctest runs a sample;
 # `./dev crash` runs the full campaign.
 if(TARGET ringfort)
-  find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
-
   # The shim is preloaded into programs with and without sanitizers, so it is built without any.
   add_library(crash_shim MODULE shim.c shim_calls.c)
   target_compile_options(crash_shim PRIVATE -fno-sanitize=all)
@@ -18,9 +16,7 @@ if(TARGET ringfort)
   target_compile_definitions(ringfort-crash-mutants PRIVATE RINGFORT_MUTANTS)
   target_link_libraries(ringfort-crash-mutants PRIVATE rf_cli)
 
-  add_test(NAME crash
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/crash.py $<TARGET_FILE:ringfort>
-            $<TARGET_FILE:crash_shim> $<TARGET_FILE:ringfort-crash-mutants>)
+  python_test(crash crash.py $<TARGET_FILE:ringfort> $<TARGET_FILE:crash_shim> $<TARGET_FILE:ringfort-crash-mutants>)
   set_tests_properties(crash PROPERTIES TIMEOUT 600)
   long(90 crash)
 endif()

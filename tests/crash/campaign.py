@@ -14,10 +14,9 @@ import subprocess
 import tempfile
 import time
 
-import cuts
-import faults
-from rig import Rig
-from cluster import Failed
+from tests.crash import cuts, faults
+from tests.crash.rig import Rig
+from tests.support.checks import Failed
 
 TOLD_S = 30
 FAULTS_PER_STORY = 100

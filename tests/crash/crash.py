@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Injects power failures and failing system calls into one node, then audits every acknowledged
 write.
 
@@ -13,11 +12,11 @@ import os
 import shutil
 import tempfile
 
-from rig import DELETE_SHARE, Broken, Rig  # rig adds the directory of cluster.py to the path.
-from cluster import Failed, check, count, main
-from campaign import Campaign, Record
-import cuts
-import faults
+from tests.crash import cuts, faults
+from tests.crash.campaign import Campaign, Record
+from tests.crash.rig import DELETE_SHARE, Broken, Rig
+from tests.support.cases import main
+from tests.support.checks import Failed, check, count
 
 IN_MEMORY = "/dev/shm"
 STORIES = 2
@@ -144,4 +143,5 @@ def body():
     shutil.rmtree(rig.directory)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

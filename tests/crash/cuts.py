@@ -9,9 +9,10 @@ recovery.
 
 import random
 
-import powercut
-from rig import BLOBS, LARGE, LARGE_OPTIONS, PATIENCE_S, Load, Truth, Write, number_of, read_all
-from cluster import Connection, check
+from tests.crash import powercut
+from tests.crash.rig import BLOBS, LARGE, LARGE_OPTIONS, PATIENCE_S, Load, Truth, Write, number_of, read_all
+from tests.support.checks import check
+from tests.support.resp import Connection
 
 STORY_ROUNDS = 60
 BLOB_ROUNDS = 6

@@ -13,14 +13,14 @@ import os
 import random
 import re
 import shutil
-import sys
 import time
 
-import powercut
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import (Connection, Error, Failed, LOG_ALARMS, check, check_equal, read_text,  # noqa: E402
-                     remove_data, reserve_ports, shown, spawn, stop, tail)
+from tests.crash import powercut
+from tests.support.checks import Failed, check, shown
+from tests.support.node import LOG_ALARMS, Node, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, tail
+from tests.support.resp import Connection, Error, encode
 
 CLASSES = ("write", "sync", "name")
 FAULTS = ("error", "short", "full", "stays")
@@ -107,18 +107,17 @@ def number_of(value):
     return int(found.group(1)) if found else -1
 
 
-class Machine:
-    """A directory with a node in it."""
+class Machine(Node):
+    """A node and the directory that stands for its disk."""
 
     def __init__(self, rig, name, options=None):
         self.rig = rig
         self.home = os.path.join(rig.directory, name)
         self.root = os.path.join(self.home, "disk")
         self.data = os.path.join(self.root, "made", "data")
-        self.log = os.path.join(self.home, "log")
+        super().__init__(name, os.path.join(self.home, "log"))
         self.journal_path = os.path.join(self.home, "journal")
         self.options = options or {}
-        self.process = None
         os.makedirs(self.home)
         control_path = os.path.join(self.home, "control")
         with open(control_path, "wb") as file:
@@ -156,12 +155,12 @@ class Machine:
             command += [f"--{key}", str(value)]
         with open(self.log, "wb"):
             pass
-        self.process = spawn(command, self.log, env=self.environment if is_watched else None)
+        self.launch(command, env=self.environment if is_watched else None)
 
     def wait_serving(self):
         """Wait until the node serves (True) or exits (False)."""
         deadline = time.monotonic() + PATIENCE_S
-        while self.process.poll() is None:
+        while self.is_running():
             try:
                 with Connection(self.rig.port, 5) as connection:
                     if connection.info().get("serving") == "1":
@@ -191,14 +190,13 @@ class Machine:
         """Kill the node between two disk operations."""
         if self.process is not None:
             self.control.is_held = 1
-            while self.process.poll() is None and self.control.is_inside:
+            while self.is_running() and self.control.is_inside:
                 time.sleep(0.0001)
-            self.process.kill()
-            self.process.wait()
+            super().kill()
             self.control.is_held = 0
 
     def stop(self):
-        check_equal(stop(self.process, PATIENCE_S), 0, f"exit status of the node; its log:\n{tail(self.log)}")
+        self.terminate(PATIENCE_S)
 
     def remove(self):
         self.kill()
@@ -330,7 +328,7 @@ class Load:
         injected = self.machine.control.injected
         batches = [self.batch(number) for number in range(len(self.connections))]
         for connection, batch in zip(self.connections, batches):
-            connection.send(b"".join(encoded(command) for command, _ in batch))
+            connection.send(b"".join(encode(*command) for command, _ in batch))
         for connection, batch in zip(self.connections, batches):
             for command, write in batch:
                 reply = connection.read()
@@ -360,11 +358,3 @@ class Load:
         finally:
             for connection in self.connections:
                 connection.close()
-
-
-def encoded(command):
-    parts = [b"*%d\r\n" % len(command)]
-    for argument in command:
-        argument = argument if isinstance(argument, bytes) else str(argument).encode()
-        parts.append(b"$%d\r\n%s\r\n" % (len(argument), argument))
-    return b"".join(parts)

@@ -1,18 +1,15 @@
 # Tests of the documents. Each script explains what it checks.
-set(python /usr/bin/python3 -B)
-set(here ${CMAKE_CURRENT_SOURCE_DIR})
-
-add_test(NAME docs_references COMMAND ${python} ${here}/references.py ${CMAKE_BINARY_DIR})
-add_test(NAME docs_references_negative COMMAND ${python} ${here}/references.py ${CMAKE_BINARY_DIR} --negative)
-add_test(NAME docs_coverage COMMAND ${python} ${here}/coverage.py)
-add_test(NAME docs_coverage_negative COMMAND ${python} ${here}/coverage.py --negative)
-add_test(NAME docs_site COMMAND ${python} -m mkdocs build --strict --config-file ${CMAKE_SOURCE_DIR}/mkdocs.yml
+python_test(docs_references references.py ${CMAKE_BINARY_DIR})
+python_test(docs_references_negative references.py ${CMAKE_BINARY_DIR} --negative)
+python_test(docs_coverage coverage.py)
+python_test(docs_coverage_negative coverage.py --negative)
+add_test(NAME docs_site COMMAND ${PYTHON} -B -m mkdocs build --strict --config-file ${CMAKE_SOURCE_DIR}/mkdocs.yml
          --site-dir ${CMAKE_CURRENT_BINARY_DIR}/site)
 set_tests_properties(docs_site PROPERTIES TIMEOUT 420)
 
 if(TARGET ringfort)
-  add_test(NAME docs_generated COMMAND ${here}/generate.sh $<TARGET_FILE:ringfort> --check)
-  add_test(NAME docs_recipes COMMAND ${python} ${here}/recipes.py $<TARGET_FILE:ringfort>)
+  add_test(NAME docs_generated COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/generate.sh $<TARGET_FILE:ringfort> --check)
+  python_test(docs_recipes recipes.py $<TARGET_FILE:ringfort>)
   set_tests_properties(docs_recipes PROPERTIES TIMEOUT 420)
   waits(12 docs_recipes)
 
@@ -24,11 +21,11 @@ if(TARGET ringfort)
       get_filename_component(name ${page} NAME_WE)
       string(MAKE_C_IDENTIFIER docs_examples_${name} name)
       string(TOLOWER ${name} name)
-      add_test(NAME ${name} COMMAND ${python} ${here}/examples.py $<TARGET_FILE:ringfort> ${page})
+      python_test(${name} examples.py $<TARGET_FILE:ringfort> ${page})
       set_tests_properties(${name} PROPERTIES TIMEOUT 420)
       waits(30 ${name})
     endif()
   endforeach()
-  add_test(NAME docs_examples_negative COMMAND ${python} ${here}/examples.py $<TARGET_FILE:ringfort>
-           ${CMAKE_SOURCE_DIR}/docs/getting-started.md --negative)
+  python_test(docs_examples_negative examples.py $<TARGET_FILE:ringfort>
+              ${CMAKE_SOURCE_DIR}/docs/getting-started.md --negative)
 endif()

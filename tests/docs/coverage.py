@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that every guarantee has a mutant, and that the documents cover every RF command and metadata record.
 
     coverage.py [--negative]

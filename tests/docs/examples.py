@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs the `console` blocks of one document, in order, against a new demo cluster.
 
     examples.py RINGFORT PAGE [--negative]
@@ -25,6 +24,8 @@ import subprocess
 import sys
 import tempfile
 import time
+
+from tests.support.processes import own_command
 
 DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
 DEV_RUN = "./dev run"
@@ -153,7 +154,7 @@ def claim_ports():
         return
     if subprocess.run([*unshare, "true"], stderr=subprocess.DEVNULL, check=False).returncode == 0:
         os.environ["RINGFORT_DOCS_NAMESPACE"] = "1"
-        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
+        os.execvp("unshare", [*unshare, *own_command()])
     fcntl.flock(os.open(__file__, os.O_RDONLY), fcntl.LOCK_EX)
     for port in DEMO_PORTS:
         with socket.socket() as probe:

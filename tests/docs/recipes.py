@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs the recipes of docs/recipes on three nodes, and checks their results: recipes.py RINGFORT.
 
 All recipes begin on the first node, which is killed while each of them has a request in flight. Their clients also
@@ -6,7 +5,7 @@ discard every third reply, so that requests which were applied are certain to be
 """
 
 import collections
-import importlib
+import importlib.util
 import itertools
 import pathlib
 import re
@@ -16,11 +15,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
+from tests.support.cases import arguments, main
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import run
+from tests.support.waiting import START_S
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RECIPES = ROOT / "docs/recipes"
-sys.path[:0] = [str(ROOT / "tests/e2e/lib"), str(RECIPES)]
-from client import Client
-from cluster import START_S, Cluster, arguments, check, check_equal, count, main, run
 
 KILL_AT_REQUEST = 2  # No reply has been discarded yet, so the client still uses the first node.
 DISCARD_EVERY = 3
@@ -41,6 +43,17 @@ EXPECTED = {
     "discovery": {"at first": ["a:80", "b:80", "c:80"], "after b has left and c has crashed": ["a:80"]},
     "cart": {"siblings": lambda siblings: siblings >= 2, "items": ["bread", "eggs", "tea"]},
 }
+
+
+def load(name):
+    """Import a recipe. The recipes are stand-alone scripts in no package, so they import each other by plain names."""
+    specification = importlib.util.spec_from_file_location(name, RECIPES / f"{name}.py")
+    module = sys.modules[name] = importlib.util.module_from_spec(specification)
+    specification.loader.exec_module(module)
+    return module
+
+
+Client = load("client").Client
 
 
 class UnluckyClient(Client):
@@ -70,7 +83,7 @@ class ClientWithoutTokens(UnluckyClient):
 
 
 def check_recipe(name, addresses, barrier):
-    recipe = importlib.import_module(name)
+    recipe = load(name)
     result = recipe.main(UnluckyClient(addresses, getattr(recipe, "DATABASE", 0), barrier))
     check_equal(list(result), list(EXPECTED[name]), f"{name}: the names of the results")
     for key, expected in EXPECTED[name].items():
@@ -91,7 +104,7 @@ def body():
                 future.result()
         check(not cluster[0].is_serving(), "the first node is dead")
 
-        result = importlib.import_module("replay").main(ClientWithoutTokens(addresses[1:]))
+        result = load("replay").main(ClientWithoutTokens(addresses[1:]))
         check(len(result["by position"]) > 9, "without tokens, the discarded replies cause duplicates")
         output = run([sys.executable, "-B", RECIPES / "cart.py", *addresses])
         check("items: ['bread', 'eggs', 'tea']" in output, f"a recipe runs as a script: {output}")

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that everything the documents refer to exists: links, anchors, files, tests, subcommands and names.
 
     references.py BUILD [--negative]
@@ -12,11 +11,11 @@ import re
 import subprocess
 import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "cmake"))
-from select_tests import read_tests  # noqa: E402
+from tools.select_tests import read_tests
 
-FOLDERS = ["base", "ring", "gossip", "quorum", "storage", "config", "redis", "node", "cli", "model", "tests", "cmake"]
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+FOLDERS = ["base", "ring", "gossip", "quorum", "storage", "config", "redis", "node", "cli", "model", "tests", "tools", "cmake"]
 PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
@@ -29,7 +28,7 @@ SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py"}
 
 
 def read_pages():
-    paths = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/**/*.md"), *ROOT.glob("packaging/*.md")]
+    paths = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/**/*.md"), *ROOT.glob("packaging/*.md"), *ROOT.glob("tools/*.md")]
     return {str(path.relative_to(ROOT)): path.read_text() for path in sorted(paths)}
 
 
@@ -65,7 +64,7 @@ class Checker:
         self.dev = (ROOT / "dev").read_text()
         profiles = next(text for name, text in self.sources.items() if re.fullmatch(r"tests/sim/.*profile\.c", name))
         self.profiles = set(re.findall(r'= {"(\w+)"', profiles))
-        self.scripts = set(re.findall(r'^@script\("([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
+        self.scripts = set(re.findall(r'^@script\(\s*"([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
 
     def missing_paths(self, text):
         return [f"{path}: no such file" for path in sorted(set(re.findall(PATH, text)))

@@ -7,11 +7,14 @@ import shutil
 import signal
 import time
 
-from dataset import DATABASES, QUORUM, keys_of
-from cluster import Failed, check, note_of, served, wait_until
-from reading import advice_in
-from recovery import MARKER, Operator
-from scene import COMMAND_S
+from tests.drill.dataset import DATABASES, QUORUM, keys_of
+from tests.drill.reading import advice_in
+from tests.drill.recovery import MARKER, Operator
+from tests.drill.scene import COMMAND_S
+from tests.support.checks import Failed, check
+from tests.support.node import note_of
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 FLUSHES = ("flushall", "flushdb")
 DISKS = ("lose-one-disk", "lose-several-disks", "lose-all-disks")

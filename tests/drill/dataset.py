@@ -7,12 +7,10 @@ The model follows the commands alone, so it owes nothing to the code that reads 
 import binascii
 import collections
 import hashlib
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Error, Failed, check, fields, served
+from tests.support.checks import Failed, check
+from tests.support.resp import Error, fields, served
 
 LIBRARIES, USERS = -1, -2
 QUORUM = 5                     # This database has `consistency = quorum`.

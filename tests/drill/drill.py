@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Plays accidents on real clusters, recovers as the manual and the program advise, and compares the result with a model.
 
 A round fails if a subcommand exits with 0 and the data differs, if it exits with 3 and does not name what is missing, if a refusal
@@ -13,9 +12,11 @@ import sys
 import time
 import traceback
 
-import accidents
-from cluster import Failed, check, count, main, read_text
-from scene import Scene
+from tests.drill import accidents
+from tests.drill.scene import Scene
+from tests.support.cases import main
+from tests.support.checks import Failed, check, count
+from tests.support.processes import read_text
 
 
 def play(given, seed):
@@ -26,7 +27,7 @@ def play(given, seed):
         try:
             accidents.Round(scene, names).run()
             check(scene.outcomes and scene.compared_count > 0, "the round has recovered nothing")
-        except Exception as problem:  # pylint: disable=broad-except
+        except Exception as problem:
             scene.note(traceback.format_exc())
             scene.expect(False, str(problem) if isinstance(problem, Failed) else repr(problem))
         if scene.findings and given.failures:

@@ -1,10 +1,10 @@
-#!/usr/bin/python3 -B
 """Checks that the drill can fail: each kind of false report must be noticed, and a true one must pass."""
 
-from dataset import FAR_MS, LIBRARIES, NEVER, USERS, Entry, slot_of
-from cluster import Failed, arguments, check, check_equal, count, main, run_claims
-from recovery import Operator
-from scene import Result, Scene
+from tests.drill.dataset import FAR_MS, LIBRARIES, NEVER, USERS, Entry, slot_of
+from tests.drill.recovery import Operator
+from tests.drill.scene import Result, Scene
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import Failed, check, check_equal, count
 
 
 def findings_after(scene, command, status=0, text="", database=0):
@@ -74,7 +74,7 @@ def body():
         scene.application.administer()
         for kind in ("string", "hash", "set", "zset", "list", "stream"):
             scene.application.change(0, kind, 3)
-        run_claims([each_difference_is_noticed, status_3_excuses_only_the_absence_of_what_it_names,
+        run_steps([each_difference_is_noticed, status_3_excuses_only_the_absence_of_what_it_names,
                     a_refusal_must_change_nothing_and_lead_somewhere], scene)
 
 

@@ -1,10 +1,7 @@
 # End-to-end tests with real processes and unmodified clients. Each script receives the built
-# binary, starts its own clusters on free ports and cleans up; see lib/cluster.py. A missing
+# binary, starts its own clusters on free ports and cleans up; see tests/support/. A missing
 # dependency fails the test.
 if(TARGET ringfort)
-  # python3-redis is installed for Debian's own python3.
-  find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
-
   add_executable(hiredis_client clients/hiredis_client.c)
   target_link_libraries(hiredis_client PRIVATE PkgConfig::HIREDIS)
   add_executable(store_dump lib/store_dump.c)
@@ -14,8 +11,7 @@ if(TARGET ringfort)
 
   # `does` is busy, long or waits, and `seconds` is the expected duration; see cmake/tests.cmake.
   function(end_to_end name does seconds script)
-    add_test(NAME e2e_${name}
-      COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/${script} $<TARGET_FILE:ringfort> ${ARGN})
+    python_test(e2e_${name} ${script} $<TARGET_FILE:ringfort> ${ARGN})
     set_tests_properties(e2e_${name} PROPERTIES TIMEOUT 420)
     cmake_language(CALL ${does} ${seconds} e2e_${name})
   endfunction()

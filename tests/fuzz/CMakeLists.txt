@@ -9,15 +9,13 @@ add_library(fuzz_node STATIC fuzz_node.c fuzz_replies.c)
 target_link_libraries(fuzz_node PUBLIC rf_testlib)
 add_library(fuzz_replay OBJECT replay_main.c)
 
-find_program(PYTHON3 python3)
-if(PYTHON3)
-  add_custom_command(OUTPUT ${SEEDS}/stamp
-    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/corpus.py ${SEEDS}
-    COMMAND ${CMAKE_COMMAND} -E touch ${SEEDS}/stamp
-    DEPENDS corpus.py ../compat/differential/rdb.py ../docs/peer_protocol.py
-            ${CMAKE_SOURCE_DIR}/quorum/record/message_table.h ${CMAKE_SOURCE_DIR}/node/peer/control_table.h)
-  add_custom_target(fuzz_seeds ALL DEPENDS ${SEEDS}/stamp)
-endif()
+add_custom_command(OUTPUT ${SEEDS}/stamp
+  COMMAND ${PYTHON} -B -m tests.fuzz.corpus ${SEEDS}
+  COMMAND ${CMAKE_COMMAND} -E touch ${SEEDS}/stamp
+  WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
+  DEPENDS corpus.py ../compat/differential/rdb.py ../docs/peer_protocol.py ../support/resp.py
+          ${CMAKE_SOURCE_DIR}/quorum/record/message_table.h ${CMAKE_SOURCE_DIR}/node/peer/control_table.h)
+add_custom_target(fuzz_seeds ALL DEPENDS ${SEEDS}/stamp)
 
 # fuzz_program(TARGET FILE LIBRARIES...) builds a fuzzer with this preset's driver.
 function(fuzz_program target file)
@@ -41,9 +39,7 @@ function(fuzz_inputs name out)
 endfunction()
 
 add_custom_target(fuzzers) # What `./dev fuzz` needs.
-if(PYTHON3)
-  add_dependencies(fuzzers fuzz_seeds)
-endif()
+add_dependencies(fuzzers fuzz_seeds)
 
 function(fuzzer name)
   fuzz_program(fuzz_${name} fuzz_${name}.c ${ARGN})

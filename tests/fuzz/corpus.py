@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """corpus.py DIRECTORY - writes the deterministic seeds of all fuzzers to DIRECTORY/fuzz_NAME/NNNN.
 
 Each seed is one valid form of a grammar or one way to violate it. The fuzzers compute checksums
@@ -9,12 +8,9 @@ import itertools
 import os
 import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "compat", "differential"))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "docs"))
-
-from peer_protocol import MESSAGES, STRUCTS  # pylint: disable=wrong-import-position
-import rdb  # pylint: disable=wrong-import-position
+from tests.compat.differential import rdb
+from tests.docs.peer_protocol import MESSAGES, STRUCTS
+from tests.support.resp import encode
 
 SEEDS = {}
 RUNS = 4  # Option bit of fuzz_resp: the input is run-length encoded.
@@ -41,15 +37,6 @@ def seed(fuzzer, *parts):
 
 
 # ---- Client requests ----
-
-def bulk(word):
-    return b"$%d\r\n%s\r\n" % (len(word), word)
-
-
-def request(*words):
-    words = [w.encode() if isinstance(w, str) else w for w in words]
-    return b"*%d\r\n" % len(words) + b"".join(map(bulk, words))
-
 
 LENGTHS = [b"-2147483649", b"-2147483648", b"-2", b"-1", b"-0", b"0", b"00", b"01", b"1", b"2", b"+1",
            b" 1", b"1 ", b"", b"x", b"0x10", b"1e3", b"1.0", b"10", b"11", b"16384", b"16385",
@@ -109,11 +96,11 @@ def seeds_resp():
         seed_resp(0, b"*2\r\n$4\r\nECHO\r\n$2" + end + end + b"\r\n")
     for line in INLINE:
         seed_resp(0, line, b"\r\n")
-        seed_resp(1, request("PING"), line, b"\n", request("PING"))
+        seed_resp(1, encode("PING"), line, b"\n", encode("PING"))
     for word in [b"", b"\x00", b"\r\n", b"*1\r\n$4\r\nPING\r\n", b"\xff" * 9, b"a" * 300]:
-        seed_resp(0, request(b"SET", word, word), request(word), request(b"GET", word))
+        seed_resp(0, encode(b"SET", word, word), encode(word), encode(b"GET", word))
     for count in range(0, 13):
-        seed_resp(count % 4, request(*[b"w%d" % i for i in range(count)]), b"PING\r\n")
+        seed_resp(count % 4, encode(*[b"w%d" % i for i in range(count)]), b"PING\r\n")
 
 
 # ---- Peer messages ----
@@ -250,7 +237,7 @@ def seeds_wire():
     seed("wire", 1, frame(4, b"a" * 4050), frame(4, b"a" * 4051), frame(4, b"a" * 4052))
     seed("wire", 0, frame(4, b"", checksum=b"\x01" * 8))
     seed("wire", 0, HTTP)
-    seed("wire", 0, request("PING"))
+    seed("wire", 0, encode("PING"))
 
 
 # ---- Contexts ----
@@ -472,41 +459,41 @@ def words_of(command):
 
 
 def seeds_session():
-    before = request("SET", "k", "old") + request("MSET", "a", "1", "{t}b", "2")
+    before = encode("SET", "k", "old") + encode("MSET", "a", "1", "{t}b", "2")
     for number, command in enumerate(COMMANDS):
-        seed("session", 0, before, request(*words_of(command)), request("GET", "k"))
+        seed("session", 0, before, encode(*words_of(command)), encode("GET", "k"))
         if number % 3 == 0:
-            seed("session", 1, before, request(*words_of(command)), request("GET", "k"))
+            seed("session", 1, before, encode(*words_of(command)), encode("GET", "k"))
         elif number % 3 == 1:
-            seed("session", 2, request(*words_of(command)), request("AUTH", "password"), request(*words_of(command)))
+            seed("session", 2, encode(*words_of(command)), encode("AUTH", "password"), encode(*words_of(command)))
         else:
-            seed("session", 0, request("HELLO", "3"), before, request(*words_of(command)) * 3, b"PING\r\n")
+            seed("session", 0, encode("HELLO", "3"), before, encode(*words_of(command)) * 3, b"PING\r\n")
     for shape in CVE_SHAPES:
-        seed("session", 4, compact(before + shape + request("GET", "k")))
+        seed("session", 4, compact(before + shape + encode("GET", "k")))
         seed("session", 6, compact(shape))
     for length in LENGTHS:
-        seed("session", 0, request("PING"), b"*2\r\n$3\r\nGET\r\n$" + length + b"\r\nkk\r\n", request("SET", "k", "x"))
+        seed("session", 0, encode("PING"), b"*2\r\n$3\r\nGET\r\n$" + length + b"\r\nkk\r\n", encode("SET", "k", "x"))
     for line in INLINE:
         seed("session", 4, compact(line + b"\r\nPING\r\n"))
-    user = request(*"ACL SETUSER u on nopass ~k* &c +@all".split()) + request("AUTH", "u", "x")
+    user = encode(*"ACL SETUSER u on nopass ~k* &c +@all".split()) + encode("AUTH", "u", "x")
     for change in ["-set", "resetkeys", "%W~a", "reset", "off", "resetchannels"]:
-        seed("session", 0, user, request("SET", "k", "1") * 3, request("SUBSCRIBE", "c") * (change == "resetchannels"),
-             request("ACL", "SETUSER", "u", change), request("SET", "k", "2") * 2, request("GET", "k"))
-    seed("session", 0, user, request("SET", "k", "1") * 3, request("ACL", "DELUSER", "u"), request("GET", "k"))
-    pipeline = b"".join(request("SET", "k%d" % (i % 5), "v%d" % i) + request("GET", "k%d" % (i % 7)) for i in range(30))
+        seed("session", 0, user, encode("SET", "k", "1") * 3, encode("SUBSCRIBE", "c") * (change == "resetchannels"),
+             encode("ACL", "SETUSER", "u", change), encode("SET", "k", "2") * 2, encode("GET", "k"))
+    seed("session", 0, user, encode("SET", "k", "1") * 3, encode("ACL", "DELUSER", "u"), encode("GET", "k"))
+    pipeline = b"".join(encode("SET", "k%d" % (i % 5), "v%d" % i) + encode("GET", "k%d" % (i % 7)) for i in range(30))
     seed("session", 0, pipeline)
-    seed("session", 0, pipeline, request("MGET", *["k%d" % i for i in range(7)]), request("DBSIZE"),
-         request("KEYS", "*"))
+    seed("session", 0, pipeline, encode("MGET", *["k%d" % i for i in range(7)]), encode("DBSIZE"),
+         encode("KEYS", "*"))
     for size in [0, 1, 1023, 61440, 61441, 65535, 65536, 65537, 131072]:
-        seed("session", 4, compact(request("SET", "k", b"v" * size) + request("STRLEN", "k") + request("GET", "k")))
-        seed("session", 4, compact(request("SET", b"k" * size, "v") + request("EXISTS", b"k" * size)))
-        seed("session", 4, compact(request("SET", "k", "v") * 3 + request("MSET", "a", b"v" * size, "b", b"w" * size)))
+        seed("session", 4, compact(encode("SET", "k", b"v" * size) + encode("STRLEN", "k") + encode("GET", "k")))
+        seed("session", 4, compact(encode("SET", b"k" * size, "v") + encode("EXISTS", b"k" * size)))
+        seed("session", 4, compact(encode("SET", "k", "v") * 3 + encode("MSET", "a", b"v" * size, "b", b"w" * size)))
     for value in [b"\x00", b"\r\n", b"-ERR x\r\n", b"\xff" * 8, b"1", b"-1", b"9223372036854775807", b"nan", b"1e400", b" 1"]:
-        seed("session", 0, request("SET", value, value), request("GET", value), request("RF.GET", value), request("RF.SET", value, value),
-             request("SCAN", "0"))
+        seed("session", 0, encode("SET", value, value), encode("GET", value), encode("RF.GET", value), encode("RF.SET", value, value),
+             encode("SCAN", "0"))
     for count in [1, 10, 100]:
-        seed("session", 0, *[request("RF.SET", "k", "v%d" % i) for i in range(count)], request("RF.GET", "k"), request("GET", "k"), request("RF.DEL", "k"),
-             request("GET", "k"))
+        seed("session", 0, *[encode("RF.SET", "k", "v%d" % i) for i in range(count)], encode("RF.GET", "k"), encode("GET", "k"), encode("RF.DEL", "k"),
+             encode("GET", "k"))
 
 
 def seeds_signed():
@@ -586,7 +573,7 @@ def seeds_peer():
     seed("peer", 1, GET, 0x80, b"\x00\x04", b"\xff\xff\xff\xff", GET)
     for body in body_samples(MESSAGES["HELLO"]):
         seed("peer", 0, frame(1, body), frame(2, body_samples(MESSAGES["ACCEPT"])[0]))
-    for stream in [b"", HTTP, request("PING"), frame(2, b"n" * 16), frame(4, b""), frame(18, b""), frame(3, b"words"), frame(1, b"a" * 2000), frame(1, b"a" * 3000), b"\xff" * 3000,
+    for stream in [b"", HTTP, encode("PING"), frame(2, b"n" * 16), frame(4, b""), frame(18, b""), frame(3, b"words"), frame(1, b"a" * 2000), frame(1, b"a" * 3000), b"\xff" * 3000,
                    b"\x00" * 3000, b"\x7f\xff\xff\xff" + b"\x01\x01" * 30, frame(1, b"", wire_version=1), b"\x00\x00\x07\xf0", frame(3, b"\x1b[31m\n" * 9)]:
         seed("peer", 0, stream)
 
@@ -661,8 +648,7 @@ def seeds_rdb():
                  "XADD s NOMKSTREAM MAXLEN = 1 LIMIT 5 1-1 f v;RESTORE k 7 x ABSTTL;RENAME k l;GETEX l EX 1",
                  "HSETEX h FIELDS 1 f v FNX PXAT 5;HPEXPIREAT h 9 FIELDS 1 f GT;XADD s IDMP p t * f v",
                  "SWAPDB 0 1;FUNCTION LOAD x;SELECT 99;EVAL x 1 k;FLUSHALL;MULTI;MULTI"):
-        seed("rdb", *(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
-                      for words in (command.encode().split() for command in text.split(";"))))
+        seed("rdb", *(encode(*command.split()) for command in text.split(";")))
     full = b"+FULLRESYNC " + b"a" * 40 + b" 17\r\n\n"
     for answer in (full + b"$3\r\nabc*1", full + b"$EOF:" + b"m" * 40 + b"\r\nabc" + b"m" * 40,
                    b"+CONTINUE " + b"b" * 40 + b"\r\n*1", b"-NOAUTH\r\n"):

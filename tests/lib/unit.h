@@ -14,6 +14,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -29,15 +30,21 @@
 /* The limit only ends a test that hangs, so it leaves room for a slow and busy machine. */
 enum { UNIT_TIMEOUT_S = 600 };
 
-/* Run `tests` and return the exit status of the program. */
+/* Run `tests` and return the exit status of the program. `./dev test FILE::CASE` sets the variable
+ * RINGFORT_CASE, and only the test of that name runs. */
 static inline int unit_run(const char *file, const TTest *const *tests, size_t count)
 {
     Suite *suite = suite_create(file);
     TCase *all = tcase_create("all");
+    const char *only = getenv("RINGFORT_CASE");
+    int added = 0;
 
     tcase_set_timeout(all, UNIT_TIMEOUT_S);
     for (size_t i = 0; i < count; i++) {
-        tcase_add_test(all, tests[i]);
+        if (only == NULL || strcmp(only, tests[i]->name) == 0) {
+            tcase_add_test(all, tests[i]);
+            added++;
+        }
     }
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
@@ -45,7 +52,7 @@ static inline int unit_run(const char *file, const TTest *const *tests, size_t c
     int run = srunner_ntests_run(runner), failed = srunner_ntests_failed(runner);
     srunner_free(runner);
     printf("COUNT unit_tests %d\n", run);
-    return failed == 0 && run == (int)count ? EXIT_SUCCESS : EXIT_FAILURE;
+    return failed == 0 && run == added && run > 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 #define UNIT_MAIN(...)                                                                             \

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Write a copy of a production file with the mutants of some patches in it.
 
     apply.py SOURCE OUTPUT PATCH...

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Test that apply.py follows code that has moved, and rejects a patch that does not fit."""
 
 import pathlib

@@ -4,17 +4,14 @@ import concurrent.futures
 import contextlib
 import os
 import re
-import sys
 
-from machines import ROOT
-from cluster import END_WITH_PARENT, check, check_equal, run, served
-
-sys.path.insert(0, str(ROOT / "tests/upgrade"))
-
-import stored_data  # noqa: E402
-from nodes import Cluster  # noqa: E402
-from runner import run_script  # noqa: E402
-from scripts import Script  # noqa: E402
+from tests.chaos.nodes import Cluster
+from tests.chaos.runner import run_script
+from tests.chaos.scripts import Script
+from tests.support.checks import check, check_equal
+from tests.support.processes import END_WITH_PARENT, run
+from tests.support.resp import served
+from tests.upgrade import stored_data
 
 SEEDS_PER_PROCESS = 10
 OPTIONS = {"partitions": 16, "cache-bytes": "16mb", "request-timeout-ms": 20000, "db.1.consistency": "quorum"}

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the Helm chart on a real control plane (control_plane.py), with a stand-in for the kubelet (kubelet.py): `./dev chart`.
 
 The groups run side by side. The claims of a group build on each other, so a failure ends it.
@@ -24,16 +23,18 @@ import traceback
 
 import yaml
 
-from machines import ROOT
-from cluster import LOG_ALARMS, Connection, Failed, check, check_equal, read_text, run, served, tail, wait_until
-from control_plane import ControlPlane
-from images import Image, build_image
-from kubelet import SWITCH, ZONE, Kubelet
-from lab import Lab
-from roots import bare_debian
-
-sys.path.append(str(ROOT / "tests/upgrade"))
-from programs import built  # noqa: E402
+from tests.chaos.lab import Lab
+from tests.packaging.control_plane import ControlPlane
+from tests.packaging.images import Image, build_image
+from tests.packaging.kubelet import SWITCH, ZONE, Kubelet
+from tests.packaging.machines import ROOT
+from tests.packaging.roots import bare_debian
+from tests.support.checks import Failed, check, check_equal
+from tests.support.node import LOG_ALARMS
+from tests.support.processes import read_text, run, tail
+from tests.support.resp import Connection, served
+from tests.support.waiting import wait_until
+from tests.upgrade.programs import built
 
 CHART = ROOT / "packaging/helm/ringfort"
 MACHINES = {f"machine-{number}": f"zone-{'abc'[number % 3]}" for number in range(9)}

@@ -15,9 +15,10 @@ import tempfile
 
 import yaml
 
-from machines import ROOT, Machine
-from cluster import check_equal, read_text, run
-from lab import Lab
+from tests.chaos.lab import Lab
+from tests.packaging.machines import ROOT, Machine
+from tests.support.checks import check_equal
+from tests.support.processes import read_text, run
 
 PASSWORD_FILE = "/etc/ringfort/secrets/password"
 

@@ -11,7 +11,9 @@ import subprocess
 import threading
 import time
 
-from cluster import check, run, spawn, tail, wait_until
+from tests.support.checks import check
+from tests.support.processes import run, spawn, tail
+from tests.support.waiting import wait_until
 
 TOKEN = "administrator"
 # The others look after machines and certificates, or have no object to work on here.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs the commands of docs/operating/deploy.md on four machines in network namespaces.
 
     guide.py BUILD
@@ -17,9 +16,12 @@ import subprocess
 import sys
 import tempfile
 
-from machines import HERE, ROOT, SYSTEM_PATH, staged_machine
-from cluster import LOG_ALARMS, check, count, main, read_text, run
-from lab import NETWORK, Lab, enter_user_namespace
+from tests.chaos.lab import NETWORK, Lab, enter_user_namespace
+from tests.packaging.machines import HERE, ROOT, SYSTEM_PATH, staged_machine
+from tests.support.cases import main
+from tests.support.checks import check, count
+from tests.support.node import LOG_ALARMS
+from tests.support.processes import read_text, run
 
 PAGE = (ROOT / "docs/operating/deploy.md").read_text().replace("10.0.0.", f"{NETWORK}.")
 MACHINES = 4

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks the hardening of the program in the Debian package. `./dev package` runs it.
 
     hardening.py PACKAGE BUILD
@@ -12,8 +11,9 @@ import re
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import check, main, run
+from tests.support.cases import main
+from tests.support.checks import check
+from tests.support.processes import run
 
 FLAGS = ["-O2", "-fPIE", "-fstack-protector-strong", "-fstack-clash-protection", "-D_FORTIFY_SOURCE=2"]
 

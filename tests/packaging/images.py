@@ -6,9 +6,10 @@ import shutil
 import subprocess
 import tempfile
 
-from machines import ISOLATED, ROOT, SYSTEM_PATH
-from cluster import check, run
-from roots import Root
+from tests.packaging.machines import ISOLATED, ROOT, SYSTEM_PATH
+from tests.packaging.roots import Root
+from tests.support.checks import check
+from tests.support.processes import run
 
 DOCKERFILE = ROOT / "packaging/docker/Dockerfile"
 OFFLINE = ["unshare", "--net", "sh", "-ec", 'ip link set lo up; exec "$0" "$@"']

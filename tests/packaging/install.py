@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the result of `cmake --install` in a staging directory.
 
     install.py BUILD
@@ -14,8 +13,13 @@ import socket
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Connection, check, check_equal, main, read_text, reserve_ports, run, run_claims, spawn, stop, wait_until
+from tests.support.cases import main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.node import Node
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, run, spawn, stop
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 CHART_HELPERS = pathlib.Path(__file__).resolve().parents[2] / "packaging/helm/ringfort/templates/_helpers.tpl"
 
@@ -53,11 +57,11 @@ def bash_completes_subcommands_flags_and_values(prefix):
 
 def chaos_scripts_need_no_source_tree(prefix):
     check("isolate-one" in run([prefix / "bin/ringfort-chaos", "--list"], cwd="/"), "the scripts are listed")
-    paths = run([sys.executable, "-Bc", "import base; print(base.RINGFORT, base.CHECKER)"], cwd=prefix / "libexec/ringfort/chaos")
+    paths = run([sys.executable, "-Bc", "from tests.chaos import base; print(base.RINGFORT, base.CHECKER)"], cwd=prefix / "libexec/ringfort/chaos")
     check(all(path.startswith(str(prefix)) and os.path.exists(path) for path in paths.split()), paths)
 
 
-class Service:
+class Service(Node):
     """A node that runs with the installed configuration, in which every commented default is enabled."""
 
     def __init__(self, prefix, name, *options):
@@ -67,13 +71,13 @@ class Service:
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(f"\0ringfort-notify-{self.port}")
         self.socket.settimeout(120)
-        self.log = prefix / f"{name}.log"
+        super().__init__(name, prefix / f"{name}.log")
         peer = f"127.0.0.1:{self.port + 1}"
-        self.process = spawn([prefix / "bin/ringfort", "server", "-c", prefix / "all.conf", "--data-dir", prefix / name,
+        self.launch([prefix / "bin/ringfort", "server", "-c", prefix / "all.conf", "--data-dir", prefix / name,
                               "--partitions", "16", "--disk-reserve", "0", "--node-name", "n1",
                               "--client-listen", f"127.0.0.1:{self.port}", "--peer-listen", peer,
                               *(option.format(peer=peer, port=self.port) for option in options)],
-                             self.log, env={**os.environ, "NOTIFY_SOCKET": f"@ringfort-notify-{self.port}"})
+                             env={**os.environ, "NOTIFY_SOCKET": f"@ringfort-notify-{self.port}"})
 
     def receive_until(self, text):
         """Return all notifications up to the first one that contains `text`."""
@@ -82,23 +86,20 @@ class Service:
             received += self.socket.recv(4096).decode()
         return received
 
-    def stop(self):
-        check_equal(stop(self.process), 0, f"the exit status; the log:\n{self.log.read_text()}")
-
 
 def node_serves_when_it_reports_readiness(prefix):
     service = Service(prefix, "single")
     check("STATUS=starting: opening the store" in service.receive_until("READY=1"), "the startup is reported")
     with Connection(service.port, 60) as connection:
         check_equal(connection.info()["serving"], "1", "serving in INFO")
-    service.stop()
+    service.terminate()
     service.receive_until("STOPPING=1")
 
 
 def node_without_its_peers_reports_why_it_is_not_ready(prefix):
     service = Service(prefix, "waiting", "--initial-members", "n1@{peer},n2@127.0.0.2:{port},n3@127.0.0.3:{port}")
     received = service.receive_until("STATUS=not ready: ")
-    service.stop()
+    service.terminate()
     received += service.receive_until("STOPPING=1")
     check("READY=1" not in received, received)
 
@@ -142,7 +143,7 @@ def backup_unit_works_with_the_documented_user(prefix):
             check("hunter2" not in arguments and ("--key-file" in arguments) == bool(key), arguments)
             check_equal(stop(process), 0, f"the exit status after SIGTERM: {read_text(log)}")
         check_equal(connection.call("ACL", "LOG"), [], "the commands that were refused to the backup")
-    service.stop()
+    service.terminate()
 
 
 def service_and_other_users_keep_their_access_to_backups(prefix):
@@ -165,7 +166,7 @@ def service_and_other_users_keep_their_access_to_backups(prefix):
         run([*with_users, prefix / "bin/ringfort", "backup", "--full", "-p", str(service.port), name], 120, cwd=prefix)
         check_equal(((prefix / name).stat().st_uid, {file.stat().st_uid for file in (prefix / name).iterdir()}), owners,
                     f"the owners of the directory '{name}' and of its files, after a backup by root")
-    service.stop()
+    service.terminate()
 
 
 def second_installation_keeps_the_configuration(prefix):
@@ -179,7 +180,7 @@ def second_installation_keeps_the_configuration(prefix):
 def body():
     with tempfile.TemporaryDirectory(prefix="ringfort-install-") as name:
         install(name)
-        run_claims([unit_names_the_installed_files, configuration_and_manual_list_every_option,
+        run_steps([unit_names_the_installed_files, configuration_and_manual_list_every_option,
                     bash_completes_subcommands_flags_and_values, chaos_scripts_need_no_source_tree,
                     node_serves_when_it_reports_readiness, node_without_its_peers_reports_why_it_is_not_ready,
                     node_reports_that_its_start_has_failed, backup_unit_is_valid_and_as_confined_as_the_node,

@@ -4,13 +4,13 @@ import os
 import pathlib
 import shlex
 import subprocess
-import sys
+
+from tests.support.checks import check
+from tests.support.processes import read_text
+from tests.support.waiting import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-sys.path[:0] = [str(ROOT / "tests/chaos"), str(ROOT / "tests/e2e/lib")]
-
-from cluster import check, read_text, wait_until  # noqa: E402
 
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 # The kernel kills all processes of a machine when its first process ends, and that one when the test ends.

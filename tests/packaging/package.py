@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the Debian package in bare Debian roots, and the container image: `./dev package --test`.
 
     package.py PACKAGE BARE_ROOT [TEST ...]
@@ -15,14 +14,17 @@ import shutil
 import sys
 import tempfile
 
-from machines import SYSTEM_PATH, Machine
-import containers
-from cluster import check, check_equal, main, run, run_claims, wait_until
-from guide import guide_completed
-from images import build_image
-from lab import Lab
-from nodes import FREEZERS
-from roots import Root, bare_debian
+from tests.chaos.lab import Lab
+from tests.chaos.nodes import FREEZERS
+from tests.packaging import containers
+from tests.packaging.guide import guide_completed
+from tests.packaging.images import build_image
+from tests.packaging.machines import SYSTEM_PATH, Machine
+from tests.packaging.roots import Root, bare_debian
+from tests.support.cases import main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.processes import run
+from tests.support.waiting import wait_until
 
 AS_RINGFORT = "setpriv --reuid=ringfort --regid=ringfort --clear-groups"
 EXPOSURE_MAX = 20  # On systemd-analyze's scale from 0 to 100.
@@ -199,7 +201,7 @@ def backup_unit_works_with_systemd(roots):
 
 
 def dockerfile_builds_a_working_image_from_the_source_tree(roots):
-    run_claims(containers.CLAIMS, build_image(roots.directory / "image", roots.bare.lower[0]), roots.directory)
+    run_steps(containers.CLAIMS, build_image(roots.directory / "image", roots.bare.lower[0]), roots.directory)
 
 
 CLAIMS = [package_installs_serves_upgrades_and_purges_in_a_bare_root, unit_manual_and_completion_pass_the_checks_of_their_tools,
@@ -213,7 +215,7 @@ def body():
     package, bare = (pathlib.Path(name).resolve() for name in sys.argv[1:3])
     bare_debian(bare)
     with tempfile.TemporaryDirectory(prefix="ringfort-package-", dir=bare.parent) as name:
-        run_claims([claim for claim in CLAIMS if claim.__name__ in sys.argv[3:] or not sys.argv[3:]],
+        run_steps([claim for claim in CLAIMS if claim.__name__ in sys.argv[3:] or not sys.argv[3:]],
                    Roots(package, bare, pathlib.Path(name)))
 
 

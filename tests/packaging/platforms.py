@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Builds and tests the program on another platform: `./dev platform NAME`.
 
 debian-13 is a bare root, into which every run installs the packages again. It needs root and a Debian mirror.
@@ -24,9 +23,13 @@ import shutil
 import subprocess
 import time
 
-from architectures import all_types_move, mixed_cluster_serves, simulators_agree
-from roots import KEPT, NATIVE, Builder, Root, copy_sources
-from cluster import END_WITH_PARENT, Cluster, Failed, check, check_equal, main, read_text, run, wait_until
+from tests.packaging.architectures import all_types_move, mixed_cluster_serves, simulators_agree
+from tests.packaging.roots import KEPT, NATIVE, Builder, Root, copy_sources
+from tests.support.cases import main
+from tests.support.checks import Failed, check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import END_WITH_PARENT, read_text, run
+from tests.support.waiting import wait_until
 
 FIRST_CLUSTER = """
     : >build/demo.log

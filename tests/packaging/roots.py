@@ -12,8 +12,10 @@ import shutil
 import subprocess
 import sys
 
-from machines import ISOLATED, ROOT, SYSTEM_PATH
-from cluster import check, main, run
+from tests.packaging.machines import ISOLATED, ROOT, SYSTEM_PATH
+from tests.support.cases import main
+from tests.support.checks import check
+from tests.support.processes import run
 
 KEPT = ROOT / "build/platform"
 NATIVE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())

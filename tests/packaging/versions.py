@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that the chart, the Compose file and the Debian package name the version of CMakeLists.txt.
 
     versions.py BUILD
@@ -11,9 +10,11 @@ import sys
 
 import yaml
 
-from machines import ROOT
-from cluster import check, check_equal, exit_of, main, run, run_claims
-from release import CHART, LOCAL_REPOSITORY, VERSION
+from tests.packaging.machines import ROOT
+from tests.support.cases import main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.processes import exit_of, module_command, run
+from tools.release import CHART, LOCAL_REPOSITORY, VERSION
 
 
 def chart_and_compose_file_name_this_version_of_a_local_image(_):
@@ -37,11 +38,11 @@ def package_is_older_than_its_release_and_than_that_of_the_next_system(build):
 def release_refuses_a_tag_of_another_version(_):
     number = VERSION.removesuffix("-dev")
     for tag in ["v1.0.0", number, f"v{number}-dev", *([f"v{number}"] if number != VERSION else [])]:
-        status, output = exit_of([sys.executable, "-B", ROOT / "tests/packaging/release.py", "helm", tag], 120)
+        status, output = exit_of(module_command("tools.release", "helm", tag), 120)
         check(status == 1 and f"CMakeLists.txt has the version {VERSION}" in output, f"{tag} is refused: {output}")
 
 
 if __name__ == "__main__":
-    main(lambda: run_claims([chart_and_compose_file_name_this_version_of_a_local_image,
+    main(lambda: run_cases([chart_and_compose_file_name_this_version_of_a_local_image,
                              package_is_older_than_its_release_and_than_that_of_the_next_system,
                              release_refuses_a_tag_of_another_version], pathlib.Path(sys.argv[1])))

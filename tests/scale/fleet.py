@@ -3,8 +3,11 @@
 import os
 import re
 
-from client import Link
-from cluster import Cluster, Node, check, cpu_seconds, read_text
+from tests.chaos.client import Link
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.node import Node
+from tests.support.processes import cpu_seconds, read_text
 
 RACKS = 10
 OPTIONS = {"memory-bytes": "512mb", "disk-reserve": "8mb"}

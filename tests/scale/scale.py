@@ -9,17 +9,16 @@ import argparse
 import binascii
 import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "chaos"))
-
-# pylint: disable=wrong-import-position
-from audit import Audit  # noqa: E402
-from client import ERRORS, OK, Link  # noqa: E402
-from cluster import Error, check, count, main, read_text, spawn  # noqa: E402
-from fleet import Fleet  # noqa: E402
-from workload import Load  # noqa: E402
+from tests.chaos.audit import Audit
+from tests.chaos.client import ERRORS, OK, Link
+from tests.chaos.workload import Load
+from tests.scale.fleet import Fleet
+from tests.support.cases import main
+from tests.support.checks import check, count
+from tests.support.processes import read_text, spawn
+from tests.support.resp import Error
 
 CLIENTS = 4       # Of each kind.
 PACE_S = 0.1

@@ -7,7 +7,7 @@ import os
 import threading
 import time
 
-from suite.svg import Axis, draw_timeline
+from tests.bench.suite.svg import Axis, draw_timeline
 
 KINDS = ("read", "write", "queue")
 MB, GB = 1 << 20, 1 << 30

@@ -5,7 +5,8 @@ import os
 import re
 import urllib.request
 
-from cluster import END_WITH_PARENT, Cluster, DemoNode, cpu_seconds, read_text
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.processes import END_WITH_PARENT, cpu_seconds, read_text
 
 # For each version of cgroups: the pattern in /proc/self/cgroup, the mount point and the file of the limit.
 HIERARCHIES = [(r"^\d+:memory:(.*)$", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"),

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Fills three nodes with more data than memory, runs clients through restarts and a join, and checks every key.
 
 1. `ringfort import` loads the keys. One in twenty has a TTL that ends during the run.
@@ -17,20 +16,20 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", name) for name in ("e2e/lib", "e2e/cluster", "bench")]
-
-import rdb_strings  # noqa: E402
-from clients import SESSION_MS, SESSIONS_DATABASE, Client  # noqa: E402
-from cluster import END_WITH_PARENT, check, check_equal, fields, main, served, shown, stop, wait_until  # noqa: E402
-from dataset import DELETED, Dataset  # noqa: E402
-from monitor import GB, MB, Monitor, plot  # noqa: E402
-from nodes import LimitedCluster  # noqa: E402
-from topology import status  # noqa: E402
+from tests.e2e.cluster.topology import status
+from tests.soak.clients import SESSION_MS, SESSIONS_DATABASE, Client
+from tests.soak.dataset import DELETED, Dataset
+from tests.soak.monitor import GB, MB, Monitor, plot
+from tests.soak.nodes import LimitedCluster
+from tests.support import rdb_strings
+from tests.support.cases import main
+from tests.support.checks import check, check_equal, shown
+from tests.support.processes import END_WITH_PARENT, stop
+from tests.support.resp import fields, served
+from tests.support.waiting import wait_until
 
 CLIENTS = 32
 SAMPLES = 270     # During the load, but at most one per second.
@@ -267,4 +266,5 @@ def body():
     print("The soak test passed.")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -13,7 +13,9 @@ import random
 import threading
 import time
 
-from cluster import Connection, Error, Failed, check, served, wait_until
+from tests.support.checks import Failed, check
+from tests.support.resp import Connection, Error, served
+from tests.support.waiting import wait_until
 
 THREADS_PER_NODE = 2
 HOT_KEYS = 40         # Keys per thread that are overwritten repeatedly.

@@ -15,8 +15,7 @@ set_tests_properties(transcript_negative PROPERTIES
 add_executable(transcripts-mutants ${RUNNER_FILES} runner/mutants.c)
 set_target_properties(transcripts-mutants PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_libraries(transcripts-mutants PRIVATE rf_mutants)
-add_test(NAME transcript_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/runner/mutants.py
-         $<TARGET_FILE:transcripts-mutants> ${CMAKE_CURRENT_SOURCE_DIR})
+python_test(transcript_mutants runner/mutants.py $<TARGET_FILE:transcripts-mutants> ${CMAKE_CURRENT_SOURCE_DIR})
 busy(20 transcript_mutants)
 
 # Random scripts check session guarantees and expiry. Each negative test enables a mutant that they must detect.

@@ -20,13 +20,11 @@ target_include_directories(ringfort-newer BEFORE PRIVATE ${CMAKE_CURRENT_BINARY_
 target_compile_options(ringfort-newer PRIVATE -fno-lto -include base/mutant.h)
 target_link_libraries(ringfort-newer PRIVATE rf_cli ${ALLOCATOR})
 
-set(python /usr/bin/python3 -B)
-add_test(NAME upgrade_rolling COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/rolling.py $<TARGET_FILE:ringfort>
-         $<TARGET_FILE:ringfort-newer> $<TARGET_FILE:check_history> $<TARGET_FILE:store_dump> --quick)
-add_test(NAME upgrade_stored_data COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/stored_data.py $<TARGET_FILE:ringfort>
-         $<TARGET_FILE:skew>)
-add_test(NAME upgrade_stores_of_1_0 COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/stores_of_1_0.py $<TARGET_FILE:ringfort>)
-add_test(NAME upgrade_releases COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/releases.py)
+python_test(upgrade_rolling rolling.py $<TARGET_FILE:ringfort>
+            $<TARGET_FILE:ringfort-newer> $<TARGET_FILE:check_history> $<TARGET_FILE:store_dump> --quick)
+python_test(upgrade_stored_data stored_data.py $<TARGET_FILE:ringfort> $<TARGET_FILE:skew>)
+python_test(upgrade_stores_of_1_0 stores_of_1_0.py $<TARGET_FILE:ringfort>)
+python_test(upgrade_releases releases.py)
 set_tests_properties(upgrade_rolling upgrade_stored_data upgrade_stores_of_1_0 PROPERTIES TIMEOUT 420)
 waits(50 upgrade_rolling)
 waits(25 upgrade_stored_data)

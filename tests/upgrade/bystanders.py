@@ -4,8 +4,8 @@ import itertools
 import random
 import threading
 
-from base import Failed, check, shown, wait_until
-from cluster import check_equal
+from tests.support.checks import Failed, check, check_equal, shown
+from tests.support.waiting import wait_until
 
 CACHE, SCANNED = 7, 8  # Databases. The chaos workloads use lower numbers.
 CACHE_KEYS, CACHED_SIZE = 60, 2000
@@ -35,7 +35,7 @@ class Bystander(threading.Thread):
             while not self.load.stopping.wait(PACE_S):
                 with self.lock:
                     self.steps += self.step() is not False
-        except Exception as failure:  # pylint: disable=broad-except
+        except Exception as failure:
             self.failure = Failed(f"{self.number}: {failure!r}")
         finally:
             for node in list(self.links):
@@ -158,9 +158,10 @@ class ConsumerGroup(Bystander):
         if entry == b"1-1":
             self.expect("OK", "XGROUP", "CREATE", "jobs", "workers", 0, "MKSTREAM")
         producer, consumer = self.random.sample(list(self.links), 2)
-        self.links[consumer].socket.sendall(b"XREADGROUP GROUP workers worker BLOCK 0 STREAMS jobs >\r\n")
+        blocked = self.links[consumer].connect()
+        blocked.send(b"XREADGROUP GROUP workers worker BLOCK 0 STREAMS jobs >\r\n")
         self.expect(entry, "XADD", "jobs", "MAXLEN", 300, entry, "job", entry, node=producer)
-        check_equal(self.links[consumer].read(), [[b"jobs", [[entry, [b"job", entry]]]]], f"the entry at {consumer.name}")
+        check_equal(blocked.read(), [[b"jobs", [[entry, [b"job", entry]]]]], f"the entry at {consumer.name}")
         self.expect(1, "XACK", "jobs", "workers", entry)
 
 

@@ -5,11 +5,13 @@ import os
 import re
 import tempfile
 
-from base import Error, check, read_text, wait_until
-from cluster import check_equal, exit_of
-from nodes import Cluster
-from scripts import Script
-from stored_data import call_all, figure
+from tests.chaos.nodes import Cluster
+from tests.chaos.scripts import Script
+from tests.support.checks import check, check_equal
+from tests.support.processes import exit_of, read_text
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
+from tests.upgrade.stored_data import call_all, figure
 
 NEEDS_LEVEL = "needs feature level"
 SCRIPT = ("EVAL", "return redis.call('QPUSH', KEYS[1], 'c')", 1, "queue")

@@ -8,15 +8,15 @@ import contextlib
 import signal
 import time
 
-import bystanders
-from base import check, count, wait_until
-from client import ERRORS, OK, UNCERTAIN
-from cluster import check_equal
-from finalize import check_logs, check_refused, expect, wait_ready
-from finding import Finding
-from runner import own_cluster
-from scripts import Script
-from stored_data import call_all, figure
+from tests.chaos.client import ERRORS, OK, UNCERTAIN
+from tests.chaos.finding import Finding
+from tests.chaos.runner import own_cluster
+from tests.chaos.scripts import Script
+from tests.support.checks import check, check_equal, count
+from tests.support.waiting import wait_until
+from tests.upgrade import bystanders
+from tests.upgrade.finalize import check_logs, check_refused, expect, wait_ready
+from tests.upgrade.stored_data import call_all, figure
 
 COUNTED = 9  # A database in which OBJECT FREQ counts each use.
 SLOWDOWN = 8  # The script is long, and the audit reads every snapshot. A busy machine must not cause a timeout either.

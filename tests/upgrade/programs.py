@@ -4,7 +4,8 @@ import pathlib
 import re
 import subprocess
 
-from cluster import check, run
+from tests.support.checks import check
+from tests.support.processes import run
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 

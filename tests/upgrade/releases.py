@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that the recordings of each release are unchanged, and that the peer protocol still has the numbers of
 this major version.
 
@@ -14,13 +13,12 @@ import re
 import shutil
 import sys
 
+from tests.docs import peer_protocol
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.processes import ROOT, module_command, run
+
 HERE = pathlib.Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
-sys.path[:0] = [str(ROOT / "tests/docs"), str(ROOT / "tests/e2e/lib")]
-
-import peer_protocol  # noqa: E402
-from cluster import check, check_equal, main, run  # noqa: E402
-
 RELEASES = HERE / "releases"
 ADVICE = "see docs/internals/format-changes.md"
 # A value for each kind of option that has no default, or whose values the reference does not list.
@@ -79,7 +77,7 @@ def record(ringfort, unit_test):
     write_lines(directory / "protocol.txt", protocol_lines())
     write_lines(directory / "ringfort.conf", configuration_lines())
     run([unit_test], cwd=ROOT, env={**os.environ, "RECORD_RELEASE": str(directory)})
-    run([sys.executable, "-B", HERE / "stored_data.py", ringfort, "--record", directory], 300)
+    run(module_command("tests.upgrade.stored_data", ringfort, "--record", directory), 300, cwd=ROOT)
     RELEASES.write_text(f"{RELEASES.read_text()}{release} {digest(directory)}\n")
     print(f"Recorded {directory.relative_to(ROOT)}. Commit it together with {RELEASES.relative_to(ROOT)}.")
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
 The part `release` goes from the older version to this build (from_release.py). The others go to this build with newer.patch. That adds
@@ -8,24 +7,20 @@ fields to messages and records, for the part `extensions`, and a data type, whos
 import argparse
 import contextlib
 import os
-import pathlib
 import random
 import re
-import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/chaos"))
-
-import finalize  # noqa: E402
-import from_release  # noqa: E402
-from base import check, count, read_text, wait_until  # noqa: E402
-from cluster import check_equal, main, run  # noqa: E402
-from lab import enter_user_namespace  # noqa: E402
-from nodes import Cluster  # noqa: E402
-from programs import built, earlier_releases, version_of  # noqa: E402
-from runner import run_script  # noqa: E402
-from scripts import Script  # noqa: E402
-from workload import PACE_S  # noqa: E402
+from tests.chaos.lab import enter_user_namespace
+from tests.chaos.nodes import Cluster
+from tests.chaos.runner import run_script
+from tests.chaos.scripts import Script
+from tests.chaos.workload import PACE_S
+from tests.support.cases import main
+from tests.support.checks import check, check_equal, count
+from tests.support.processes import read_text, run
+from tests.support.waiting import wait_until
+from tests.upgrade import finalize, from_release
+from tests.upgrade.programs import built, earlier_releases, version_of
 
 NODES = 3
 PARTS = ("release", "extensions", "finalize")

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Starts a cluster on the data directories that each release has recorded, reads everything, and restores its backup.
 
     stored_data.py RINGFORT SKEW_LIBRARY
@@ -19,13 +18,15 @@ import tarfile
 import threading
 import time
 
-GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
-sys.path.insert(0, str(GOLDEN.parents[1] / "chaos"))
+from tests.chaos.lab import enter_user_namespace
+from tests.chaos.nodes import Cluster
+from tests.support.cases import main
+from tests.support.checks import check, check_equal, count
+from tests.support.processes import read_text, run
+from tests.support.resp import Error, fields
+from tests.support.waiting import wait_until
 
-from base import Error, check, count, fields, read_text, wait_until  # noqa: E402
-from cluster import check_equal, main, run  # noqa: E402
-from lab import enter_user_namespace  # noqa: E402
-from nodes import Cluster  # noqa: E402
+GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 
 # Database 1 is a regional `quorum` database. One node in us is always a fallback, and so can store a hint.
 REGIONS = {"eu": 2, "us": 2}

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that the files of release 1.0 are refused unchanged, and that directories which 2.0.0 has upgraded still work.
 
     stores_of_1_0.py RINGFORT
@@ -18,14 +17,13 @@ import pathlib
 import sys
 import tarfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "chaos"))
-
-from base import check  # noqa: E402
-from cluster import check_equal, exit_of, main, run  # noqa: E402
-from finalize import check_logs, check_refused, start_all  # noqa: E402
-from lab import enter_user_namespace  # noqa: E402
-from nodes import Cluster  # noqa: E402
-from stored_data import GOLDEN, call_all  # noqa: E402
+from tests.chaos.lab import enter_user_namespace
+from tests.chaos.nodes import Cluster
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.processes import exit_of, run
+from tests.upgrade.finalize import check_logs, check_refused, start_all
+from tests.upgrade.stored_data import GOLDEN, call_all
 
 REMEDY = ("version 1.0", "First remove any maxmemory", "version 2.0.0")
 COUNTERS = 40

@@ -17,7 +17,7 @@ THREADED_TESTS = (THREADED_UNITS.replace(" ", "|") + "|e2e_kill9|e2e_large|e2e_c
                   "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced")
 TOTALS = r"^[1-9]\d* passed, .*failed$"
 APPS_TOTALS = r"^[1-9]\d* passed, .*skipped$"
-CASES = {"cases": r"^ok \w+ \("}  # As run_claims prints them.
+CASES = {"cases": r"^ok \w+ \("}  # As tests/support/cases.py prints them.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -54,8 +54,8 @@ def chaos(name, subject, words, minutes):
                 counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")})
 
 
-def long_cases(name, subject, script, counts):
-    return Step(name, subject, f"./dev build && tests/e2e/data/{script} build/release/ringfort --long", 1, counts=counts)
+def long_cases(name, subject, module, counts):
+    return Step(name, subject, f"./dev build && /usr/bin/python3 -B -m tests.e2e.data.{module} build/release/ringfort --long", 1, counts=counts)
 
 
 STEPS = [
@@ -93,8 +93,8 @@ STEPS = [
          "./dev upgrade", 7, counts={"operations": counted("upgrade_operations")}),
     Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 4, summary=APPS_TOTALS),
     Step("apps/calm", "Unmodified applications", "./dev apps", 3, summary=APPS_TOTALS),
-    long_cases("backup/long", "The long cases of backup and restore", "backup.py", {"restores": counted("backup_restores")}),
-    long_cases("import/long", "The long cases of import", "migrate.py", CASES),
+    long_cases("backup/long", "The long cases of backup and restore", "backup", {"restores": counted("backup_restores")}),
+    long_cases("import/long", "The long cases of import", "migrate", CASES),
     Step("tsan", "The tests with threads, under ThreadSanitizer",
          f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'", 6,
          summary=r"\d+ tests failed out of [1-9]\d*$", failure=r"^\s+\d+ - \w+ \(.*"),

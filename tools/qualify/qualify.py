@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs every campaign on one commit, and writes docs/internals/qualification.md.
 
 The same command resumes after an interruption, and a larger --minutes continues a finished run. After any change of the
@@ -18,9 +17,8 @@ import subprocess
 import sys
 import time
 
-import campaigns
-import report
-from record import Record
+from tools.qualify import campaigns, report
+from tools.qualify.record import Record
 
 PAGE = "docs/internals/qualification.md"
 # What the project's own measurements write is not code: these files, and these blocks of any page.

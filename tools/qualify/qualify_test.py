@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests `./dev qualify` in a scratch repository, with steps that end at once."""
 
 import pathlib
@@ -7,9 +6,9 @@ import tempfile
 import unittest
 from unittest import mock
 
-import qualify
-from campaigns import STEPS, Step
-from record import Record
+from tools.qualify import qualify
+from tools.qualify.campaigns import STEPS, Step
+from tools.qualify.record import Record
 
 GOOD = Step("good/one", "Passes", "echo ran >>build/good; echo 3 passed, 0 failed", 1, summary=r"^\d+ passed.*")
 FIXABLE = Step("fixable", "Needs a fix", "test -f fix || (echo FAILED: a; echo FAILED: b; exit 1)", 1)
@@ -100,7 +99,7 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual(self.qualify([leave, Step("lock", "", "flock -w 100 build/lock true", 1)]), 0)
 
     def test_a_step_that_runs_alone_waits_for_an_idle_machine(self):
-        with mock.patch("qualify.busy_seconds", side_effect=[0, 9, 9, 18, 18, 18]) as busy, mock.patch("qualify.IDLE_WINDOW_S", 0.01):
+        with mock.patch.object(qualify, "busy_seconds", side_effect=[0, 9, 9, 18, 18, 18]) as busy, mock.patch.object(qualify, "IDLE_WINDOW_S", 0.01):
             self.assertEqual(self.qualify([Step("alone", "", "true", 1, is_alone=True)]), 0)
         self.assertEqual(busy.call_count, 6)
 
@@ -116,7 +115,7 @@ class QualifyTest(unittest.TestCase):
         self.assertGreaterEqual(sum(step.minutes for step in STEPS if step.is_timed()), 30)
 
     def test_the_real_steps_have_commands(self):
-        help_text = subprocess.run([qualify.campaigns.ROOT / "dev", "help"], capture_output=True, text=True, check=True).stdout
+        help_text = subprocess.run([qualify.campaigns.ROOT / "dev", "help", "--all"], capture_output=True, text=True, check=True).stdout
         for step in STEPS:
             words = step.command_for(60, 1).split()
             self.assertTrue(f"\n  {words[1]} " in help_text if words[0] == "./dev" else (qualify.campaigns.ROOT / words[0]).exists())

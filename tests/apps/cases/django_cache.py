@@ -7,13 +7,23 @@ import django
 from django.conf import settings
 
 nodes = sys.argv[1:]
-backend = lambda i: {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": "redis://" + nodes[i % len(nodes)]}
+
+
+def backend(i):
+    return {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": "redis://" + nodes[i % len(nodes)]}
+
+
 settings.configure(SECRET_KEY="case", CACHES={"default": backend(0), **{f"c{i}": backend(i) for i in range(6)}})
 django.setup()
 from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import caches
 
-everywhere = lambda f: list(ThreadPoolExecutor(6).map(lambda i: f(caches[f"c{i}"], i), range(6)))
+
+
+def everywhere(f):
+    return list(ThreadPoolExecutor(6).map(lambda i: f(caches[f"c{i}"], i), range(6)))
+
+
 
 
 def add():

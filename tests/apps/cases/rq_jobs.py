@@ -29,7 +29,8 @@ def result(job):
     return job.return_value(refresh=True)
 
 if __name__ == "__main__" and "NODE" in os.environ:
-    import rq_jobs
+    import rq_jobs  # noqa: F401 (The worker forks for each job. This loads the jobs' module only once.)
+
     Worker(["default"], connection=Redis.from_url("redis://" + os.environ["NODE"])).work(
         with_scheduler=True, logging_level="CRITICAL")
 elif __name__ == "__main__":

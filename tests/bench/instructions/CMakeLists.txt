@@ -31,6 +31,5 @@ add_dependencies(instructions work)
 
 string(REGEX MATCH "^[0-9]+" compiler_major ${CMAKE_C_COMPILER_VERSION})
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/toolchain.txt "${CMAKE_SYSTEM_PROCESSOR} ${CMAKE_C_COMPILER_ID} ${compiler_major}\n")
-set(gate ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/gate.py $<TARGET_FILE:instructions> $<TARGET_FILE:ringfort>)
-add_test(NAME instructions COMMAND ${gate})
-add_test(NAME instructions_negative COMMAND ${gate} --negative)
+python_test(instructions gate.py $<TARGET_FILE:instructions> $<TARGET_FILE:ringfort>)
+python_test(instructions_negative gate.py $<TARGET_FILE:instructions> $<TARGET_FILE:ringfort> --negative)

@@ -4,13 +4,11 @@ The counts vary with the boundaries of RocksDB's blocks, so they have limits ins
 """
 
 import contextlib
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "e2e", "lib"))
-
-from cluster import Cluster, check, check_equal, run  # noqa: E402
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import run
 
 PAIRS, SIZE = 3, 1 << 20  # A pair is a string and a list, each of this size.
 SCANNED_SHARE_MAX = 0.25

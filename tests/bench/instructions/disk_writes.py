@@ -5,11 +5,11 @@ The counts vary with the order of compactions, so they have limits instead of re
 
 import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "e2e", "lib"))
-
-from cluster import Cluster, check, run, wait_until  # noqa: E402
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.processes import run
+from tests.support.waiting import wait_until
 
 KEYS, SIZE = 768, 32 << 10  # They fill 96 write buffers.
 ROUNDS = 3                  # Each writes half as many values as there are keys.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Fails if a request costs over 5 % more than recorded.json says.
 
 Callgrind counts the instructions of three node cores per request (main.c). The counts include
@@ -18,11 +17,7 @@ import re
 import subprocess
 import sys
 
-import bulk_commands
-import disk_reads
-import disk_writes
-import large_values
-import system_calls
+from tests.bench.instructions import bulk_commands, disk_reads, disk_writes, large_values, system_calls
 
 RECORDED = pathlib.Path(__file__).resolve().with_name("recorded.json")
 WORKLOADS = ["GET", "GET-uncached", "GET-absent", "SET", "HSET"]

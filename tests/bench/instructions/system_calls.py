@@ -8,11 +8,10 @@ are left out, because their number depends on the order in which the threads run
 import collections
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "e2e", "lib"))
-
-from cluster import Cluster, check, check_equal, run  # noqa: E402
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import run
 
 REQUESTS = 41
 SCRIPT = "return redis.call('SET', KEYS[1], ARGV[1])"

@@ -10,9 +10,12 @@ import signal
 import sys
 import time
 
-from cluster import Cluster, check, check_equal, cpu_seconds, encode, read_text, run, spawn, stop, wait_until
-
-from .sections import BASELINE, CONNECTIONS, RINGFORT, VALUE_SIZE
+from tests.bench.suite.sections import BASELINE, CONNECTIONS, RINGFORT, VALUE_SIZE
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import cpu_seconds, read_text, run, spawn, stop
+from tests.support.resp import encode
+from tests.support.waiting import wait_until
 
 RATE = 500
 NOTHING = "Nothing"

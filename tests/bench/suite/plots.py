@@ -1,8 +1,8 @@
 """Turns the results of a section into its plot."""
 
-from . import scaling, stored
-from .sections import COLD, REDIS, RINGFORT
-from .svg import Axis, choose_ticks, draw
+from tests.bench.suite import scaling, stored
+from tests.bench.suite.sections import COLD, REDIS, RINGFORT
+from tests.bench.suite.svg import Axis, choose_ticks, draw
 
 NAMES = {RINGFORT: "Ringfort, 3 replicas", REDIS: "redis-server, 1 node"}
 TITLES = {

@@ -5,10 +5,9 @@ The text between `<!-- bench:NAME -->` and `<!-- /bench -->` in a page belongs t
 
 import re
 
-from cluster import check
-
-from . import plots, results, sizing, tables
-from .sections import STORED_SIZES
+from tests.bench.suite import plots, results, sizing, tables
+from tests.bench.suite.sections import STORED_SIZES
+from tests.support.checks import check
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3

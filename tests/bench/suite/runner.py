@@ -18,12 +18,14 @@ import subprocess
 import sys
 import time
 
-from apps import measure_rate
-from cluster import END_WITH_PARENT, Connection, check, check_equal, encode, stop, wait_until
-from programs import HERE as APPS_HOME, Installation
-from systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, stored_bytes, wait_quiet
-
-from .sections import ABSENT, BASELINE, KEY_SIZE, KVROCKS, RINGFORT, SCRUB_RATE, SORTED_SET
+from tests.apps.apps import measure_rate
+from tests.apps.programs import HERE as APPS_HOME, Installation
+from tests.bench.suite.sections import ABSENT, BASELINE, KEY_SIZE, KVROCKS, RINGFORT, SCRUB_RATE, SORTED_SET
+from tests.bench.systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, stored_bytes, wait_quiet
+from tests.support.checks import check, check_equal
+from tests.support.processes import END_WITH_PARENT, stop
+from tests.support.resp import Connection, encode
+from tests.support.waiting import wait_until
 
 SETTLE_FACTOR = 10  # A system may take this many times the length of a round to become idle.
 BACKLOG_POLLS, BACKLOG_PERIOD_S = 120, 0.5  # Each poll costs the servers CPU time.
@@ -265,7 +267,10 @@ class Runner:
         system = self.systems[case.instance]
         is_ringfort = isinstance(system, Ringfort)
         watch = StoreWatch(system) if is_ringfort and case.writes else None
-        records_read = lambda: sum(system.figure("records_read")) if is_ringfort else 0
+
+        def records_read():
+            return sum(system.figure("records_read")) if is_ringfort else 0
+
         records_before, begin = records_read(), time.monotonic()
         cpu_before, io_before = self.unfinished.pop(case.instance, None) or (cpu_seconds(system), io_bytes(system))
         with cold_files(system) if case.cold else contextlib.nullcontext():

@@ -19,10 +19,14 @@ import sys
 import tempfile
 import time
 
-from cluster import Connection, check, encode, remove_data, reserve_ports, run, spawn, stop, wait_until
-from systems import ask, cpu_seconds, io_bytes
-
-from .sections import RINGFORT, VALUE_SIZE
+from tests.bench.suite.sections import RINGFORT, VALUE_SIZE
+from tests.bench.systems import ask, cpu_seconds, io_bytes
+from tests.support.checks import check
+from tests.support.node import Node, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import run, stop
+from tests.support.resp import Connection, encode
+from tests.support.waiting import wait_until
 
 SEPARATE, MODEL, MODEL_GROWN = "clusters of three", "model", "model, grown"  # The other systems in the results.
 CLIENTS = ("cluster mode", "ordinary")
@@ -45,30 +49,32 @@ class Side:
     """`count` nodes in clusters of `size`, with their clients. `stack` stops them."""
 
     def __init__(self, stack, program, count, size):
-        self.stack, self.program, self.processes = stack, program, []
+        self.stack, self.program, self.nodes = stack, program, []
         self.directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="ringfort-bench-"))
         self.keys = {clients: {} for clients in CLIENTS}  # For each socket, the keys that it uses.
         clusters = [[reserve_ports() for _ in range(size)] for _ in range(count // size)]
         for ports in clusters:
             self.start(ports)
-        stack.callback(lambda: [process.terminate() for process in self.processes])
+        stack.callback(lambda: [node.process.terminate() for node in self.nodes])
         for ports in clusters:
             self.connect(ports)
 
     def pids(self):
-        return [process.pid for process in self.processes]
+        return [node.pid for node in self.nodes]
 
     def start(self, ports):
         members = ",".join(f"n{number}@127.0.0.1:{port + PEER}" for number, port in enumerate(ports))
         for number, port in enumerate(ports):
             data = f"{self.directory}/{port}"
             self.stack.callback(remove_data, data)
-            self.processes.append(spawn(
+            node = Node(f"n{number}", f"{data}.log")
+            node.launch(
                 [self.program, "server", "--data-dir", data, "--node-name", f"n{number}", "--initial-members", members,
                  "--client-listen", f"127.0.0.1:{port}", "--peer-listen", f"127.0.0.1:{port + PEER}",
                  "--cluster-listen", f"127.0.0.1:{port + CLUSTER}", "--memory-bytes", "1gb", "--disk-reserve", "0",
-                 "--request-timeout-ms", "20000"], f"{data}.log"))
-            self.stack.callback(stop, self.processes[-1])
+                 "--request-timeout-ms", "20000"])
+            self.nodes.append(node)
+            self.stack.callback(stop, node.process)
 
     def connect(self, ports):
         for port in ports:

@@ -2,8 +2,8 @@
 
 import math
 
-from . import scaling, stored
-from .sections import COLD, RINGFORT
+from tests.bench.suite import scaling, stored
+from tests.bench.suite.sections import COLD, RINGFORT
 
 SECTIONS = ("cache", "nodes")
 # The assumptions, which the page states.

@@ -1,6 +1,6 @@
 """Derives the figures of the section cache, and the ratios that have targets."""
 
-from .sections import ABSENT, BASELINE, COLD, KEY_SIZE, KVROCKS, LARGE_SIZE, RINGFORT, VALUE_SIZE
+from tests.bench.suite.sections import ABSENT, BASELINE, COLD, KEY_SIZE, KVROCKS, LARGE_SIZE, RINGFORT, VALUE_SIZE
 
 # The limits of Ringfort's CPU time, as multiples of that of version 2.0.0.
 CACHED_TARGETS = {"GET -P 1": 1, "SET -P 1": 1, "ZINCRBY": 0.7}

@@ -1,8 +1,21 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
-from . import interference, scaling, stored
-from .sections import (ABSENT, APPLICATIONS, COLD, CONNECTIONS, KEY_SIZE, KVROCKS, LARGE_CONNECTIONS, LARGE_SIZE, REDIS,
-                       RINGFORT, SCANS, SCRUB_RATE, VALUE_SIZE)
+from tests.bench.suite import interference, scaling, stored
+from tests.bench.suite.sections import (
+    ABSENT,
+    APPLICATIONS,
+    COLD,
+    CONNECTIONS,
+    KEY_SIZE,
+    KVROCKS,
+    LARGE_CONNECTIONS,
+    LARGE_SIZE,
+    REDIS,
+    RINGFORT,
+    SCANS,
+    SCRUB_RATE,
+    VALUE_SIZE,
+)
 
 # The figure of the sections that are not about CPU time.
 FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate", "interference": "p99"}

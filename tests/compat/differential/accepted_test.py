@@ -1,25 +1,21 @@
-#!/usr/bin/python3 -B
 """Checks that the manual allows each difference in accepted.txt, and that no line hides another one."""
 
 import pathlib
 import re
-import sys
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(ROOT / "tests/e2e/lib"))
+from tests.compat.differential import grammar_stream, told
+from tests.compat.differential.accepted import Accepted, Line, read
+from tests.compat.differential.reference import BANNERS, REDIS_7
+from tests.support.resp import encode, parse
 
-import grammar_stream  # pylint: disable=wrong-import-position
-import told  # pylint: disable=wrong-import-position
-from accepted import Accepted, Line, read  # pylint: disable=wrong-import-position
-from reference import BANNERS, REDIS_7  # pylint: disable=wrong-import-position
-from resp import encode, parse  # pylint: disable=wrong-import-position
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 
 FAILURES = [b"-TRYAGAIN no quorum\r\n", b"-UNCERTAIN timeout\r\n", b"-the connection was closed\r\n", b"closed", b""]
 
 
 def array(text):
-    return encode(text.encode().split())
+    return encode(*text.encode().split())
 
 
 def fields(text):

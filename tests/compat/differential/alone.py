@@ -10,13 +10,10 @@ import re
 import socket
 import time
 
-import frames
-import silence
-import told
-import transactions
-from grammar import as_sent
-from reference import REDIS_7
-from resp import encode, quoted
+from tests.compat.differential import frames, silence, told, transactions
+from tests.compat.differential.grammar import as_sent
+from tests.compat.differential.reference import REDIS_7
+from tests.support.resp import encode, quoted
 
 COMMANDS_MAX = 12
 DAMAGED = 0.2  # Fraction of requests that are corrupted.
@@ -38,10 +35,10 @@ def mark(number):
 def ask(port, protocol, talk):
     """Return the raw reply to each command of a session, followed by "closed" if the server
     disconnected."""
-    data = encode([b"HELLO", b"%d" % protocol]) + encode([b"FLUSHALL"]) + encode([b"PING", mark(0)])
+    data = encode(b"HELLO", b"%d" % protocol) + encode(b"FLUSHALL") + encode(b"PING", mark(0))
     for number, (_, _, sent) in enumerate(talk, 1):
-        data += sent + (encode([b"CLIENT", b"REPLY", b"ON"]) if SILENT.search(sent) else b"")
-        data += encode([b"PING", mark(number)])
+        data += sent + (encode(b"CLIENT", b"REPLY", b"ON") if SILENT.search(sent) else b"")
+        data += encode(b"PING", mark(number))
     out = b""
 
     def what():

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Sends random commands to Ringfort and to a reference server, and requires byte-identical replies.
 
     differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode MODE] [--server PROGRAM]
@@ -23,22 +22,18 @@ import os
 import random
 import select
 import socket
-import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
-
-import alone  # pylint: disable=wrong-import-position
-import quorum  # pylint: disable=wrong-import-position
-import reference  # pylint: disable=wrong-import-position
-import scenarios  # pylint: disable=wrong-import-position
-from accepted import Accepted, read  # pylint: disable=wrong-import-position
-from cluster import (Cluster, Failed, check, count, main, run,  # pylint: disable=wrong-import-position
-                     start_redis, stop, wait_until)
-from grammar import KEYS, VALUES, Grammar, as_sent  # pylint: disable=wrong-import-position
-from resp import encode, quoted, split  # pylint: disable=wrong-import-position
+from tests.compat.differential import alone, quorum, reference, scenarios
+from tests.compat.differential.accepted import Accepted, read
+from tests.compat.differential.grammar import VALUES, Grammar, as_sent
+from tests.support.cases import main
+from tests.support.checks import Failed, check, count
+from tests.support.cluster import Cluster
+from tests.support.processes import run, start_redis, stop
+from tests.support.resp import Connection, encode, quoted, split
+from tests.support.waiting import wait_until
 
 LANES = 16            # Databases tested concurrently, each with its own connections.
 BATCH_MAX = 500       # Maximum commands per pipeline.
@@ -86,8 +81,8 @@ class Side:
         for one in self.sockets:
             one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             first = [[b"FLUSHDB"]] if one is self.sockets[1 % len(ports)] else []  # The next commands go there.
-            one.sendall(b"".join(map(encode, [[b"HELLO", b"%d" % protocol], [b"SELECT", b"%d" % database], *first,
-                                              [b"PING", b"begun"]])))
+            commands = [[b"HELLO", protocol], [b"SELECT", database], *first, [b"PING", b"begun"]]
+            one.sendall(b"".join(encode(*words) for words in commands))
         self.turn = 0
         self.marks = 0
         # Marks the end of the awaited replies; empty if idle.
@@ -109,7 +104,7 @@ class Side:
         mark = b"the end of part %d" % self.marks
         self.mark = b"$%d\r\n%s\r\n" % (len(mark), mark)
         self.part = b""
-        self.sockets[self.turn].sendall(self.rest.pop() + encode([b"PING", mark]))
+        self.sockets[self.turn].sendall(self.rest.pop() + encode(b"PING", mark))
 
     def take(self):
         """Wait for some bytes."""
@@ -215,7 +210,7 @@ class Lane:
         have touched."""
         keys = sorted({word for _, words, _ in rest for word in words[1:]})
         words = [b"DEL"] + (keys or [b"x"])
-        both = [("del", words, encode(words))]
+        both = [("del", words, encode(*words))]
         for side in self.sides:
             side.send([both[0][2]])
         for side in self.sides:
@@ -305,14 +300,10 @@ class World:
 
 def dumps(redis):
     """Return valid and invalid DUMP payloads."""
-    with socket.create_connection(("127.0.0.1", redis), 60) as one:
+    with Connection(redis, 60) as connection:
         out = [b"", b"damaged"]
         for value in VALUES:
-            one.sendall(encode([b"SET", b"dump", value]) + encode([b"DUMP", b"dump"]))
-            data = b""
-            while len(data) < 5 or not data.endswith(b"\r\n") or len(split(data)) < 2:
-                data += one.recv(1 << 16)
-            out.append(split(data)[1].split(b"\r\n", 1)[1][:-2])
+            out.append(connection.pipeline([("SET", "dump", value), ("DUMP", "dump")])[1])
         return out
 
 

@@ -10,8 +10,8 @@ import re
 import socket
 import time
 
-import silence
-from resp import encode, encode_inline, quoted
+from tests.compat.differential import silence
+from tests.support.resp import encode, encode_inline, quoted
 
 COMMANDS = [[b"PING"], [b"PING", b"x"], [b"ECHO", b"hello world"], [b"SET", b"d1", b"1"], [b"GET", b"d1"], [b"MGET", b"d1", b"d2"],
             [b"ECHO", b"'"], [b"ECHO", b'"\\x'], [b"nosuch", b"\r\n"], [b"ECHO", b""], [b"OBJECT", b"ENCODING", b"nosuch"], []]
@@ -25,7 +25,7 @@ PAUSED_S = 0.05
 
 def draw():
     """Return a few concatenated requests with some bytes changed, inserted or removed."""
-    data = b"".join(random.choice([encode, encode, encode_inline])(random.choice(COMMANDS))
+    data = b"".join(random.choice([encode, encode, encode_inline])(*random.choice(COMMANDS))
                     for _ in range(random.randint(1, 4)))
     for _ in range(random.randint(0, DAMAGES_MAX)):
         at = random.randrange(len(data) + 1)
@@ -62,7 +62,7 @@ def ask_once(port, data):
     out = b""
     with socket.create_connection(("127.0.0.1", port), WAIT_S) as one:
         # One key each, so that cluster mode executes them too, and a pause leaves the response empty.
-        one.sendall(encode([b"DEL", b"d1"]) + encode([b"DEL", b"d2"]) + data)
+        one.sendall(encode(b"DEL", b"d1") + encode(b"DEL", b"d2") + data)
         one.shutdown(socket.SHUT_WR)
         try:
             while part := one.recv(1 << 18):

@@ -7,7 +7,7 @@ arguments, repeated options, malformed numbers, and empty or binary keys.
 import random
 import re
 
-from resp import encode, encode_inline
+from tests.support.resp import encode, encode_inline
 
 TWICE = 0.2        # Probability of repeating an option, whether or not that is allowed.
 BROKEN = 0.12      # Fraction of commands that are mutated after generation.
@@ -215,4 +215,4 @@ class Grammar:
 
 def as_sent(words):
     """Encode a command, occasionally as an inline command."""
-    return encode_inline(words) if random.random() < INLINE else encode(words)
+    return encode_inline(*words) if random.random() < INLINE else encode(*words)

@@ -2,10 +2,10 @@
 
 import random
 
-import rdb
-from grammar_stream import OMITTED, without_fields
-from reference import REDIS_7, REDIS_8
-from scenarios import as_words, plain
+from tests.compat.differential import rdb
+from tests.compat.differential.grammar_stream import OMITTED, without_fields
+from tests.compat.differential.reference import REDIS_7, REDIS_8
+from tests.compat.differential.scenarios import as_words, plain
 
 ITEMS = as_words(rdb.INTEGERS + rdb.STRINGS)
 TRAILER_SIZE = 10  # The version of the format, and the checksum.

@@ -2,7 +2,7 @@
 
 import random
 
-from reference import VALKEY_9
+from tests.compat.differential.reference import VALKEY_9
 
 SIZES = [2, 40, 1500]
 STEPS = 100

@@ -2,9 +2,9 @@
 
 import random
 
-from grammar import FRACTIONS, NUMBERS
-from members import SIZES, check_random, check_scan, entries, unordered
-from reference import REDIS_7
+from tests.compat.differential.grammar import FRACTIONS, NUMBERS
+from tests.compat.differential.members import SIZES, check_random, check_scan, entries, unordered
+from tests.compat.differential.reference import REDIS_7
 
 STEPS = 30
 

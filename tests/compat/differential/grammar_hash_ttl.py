@@ -2,8 +2,8 @@
 
 import random
 
-from members import SIZES, unordered
-from reference import REDIS_7, VALKEY_9
+from tests.compat.differential.members import SIZES, unordered
+from tests.compat.differential.reference import REDIS_7, VALKEY_9
 
 STEPS = 40
 FAR_S = 4102444800

@@ -2,8 +2,8 @@
 
 import random
 
-from grammar_dump import contents, fill, keys_of_type
-from scenarios import plain
+from tests.compat.differential.grammar_dump import contents, fill, keys_of_type
+from tests.compat.differential.scenarios import plain
 
 FAR_MS = 4102444800000  # The year 2100.
 

@@ -2,8 +2,8 @@
 
 import random
 
-from members import SIZES, check_random, check_scan, entries, unordered
-from scenarios import plain
+from tests.compat.differential.members import SIZES, check_random, check_scan, entries, unordered
+from tests.compat.differential.scenarios import plain
 
 STEPS = 25
 KEYS = ["a", "b", "{other slot}c"]

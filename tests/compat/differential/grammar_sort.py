@@ -2,8 +2,8 @@
 
 import random
 
-from grammar import broken
-from reference import REDIS_7
+from tests.compat.differential.grammar import broken
+from tests.compat.differential.reference import REDIS_7
 
 SIZES = [0, 1, 6, 40, 1500]
 STEPS = 30

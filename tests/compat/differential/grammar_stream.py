@@ -6,9 +6,9 @@ comparison hides times.
 
 import random
 
-from grammar import broken
-from reference import REDIS_7, REDIS_8, VALKEY_9
-from scenarios import as_words, plain
+from tests.compat.differential.grammar import broken
+from tests.compat.differential.reference import REDIS_7, REDIS_8, VALKEY_9
+from tests.compat.differential.scenarios import as_words, plain
 
 COMMANDS = 400
 OLD_MS = 10**7  # An idle time that no entry reaches by waiting.

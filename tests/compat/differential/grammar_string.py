@@ -2,7 +2,7 @@
 
 import random
 
-from reference import REDIS_7, VALKEY_9
+from tests.compat.differential.reference import REDIS_7, VALKEY_9
 
 STEPS = 200
 KEYS = ["a", "b", "{other slot}c"]

@@ -2,8 +2,8 @@
 
 import random
 
-from members import check_scan
-from reference import REDIS_7, VALKEY_9
+from tests.compat.differential.members import check_scan
+from tests.compat.differential.reference import REDIS_7, VALKEY_9
 
 SIZES = [0, 3, 20, 300, 3000]
 STEPS = 150

@@ -2,7 +2,7 @@
 
 import random
 
-from scenarios import plain
+from tests.compat.differential.scenarios import plain
 
 # Sizes that are one record, that are small for Redis but have pages, and that have many pages.
 SIZES = [0, 3, 20, 500, 3000]

@@ -2,8 +2,8 @@
 
 import random
 
-import scenarios
-from scenarios import Connection, Pair, as_words
+from tests.compat.differential import scenarios
+from tests.compat.differential.scenarios import Pair, TypedConnection, as_words
 
 # Every other command of these types must be refused.
 COMMANDS = """hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hstrlen hvals httl
@@ -36,7 +36,7 @@ class QuorumPair(Pair):
     def __init__(self, world):
         self.nodes = []
         super().__init__(world)
-        self.nodes = [self.ours] + [Connection(port) for port in world.ours]
+        self.nodes = [self.ours] + [TypedConnection(port) for port in world.ours]
         for node in self.nodes[1:]:
             node("HELLO", self.protocol)
 

@@ -9,10 +9,9 @@ import glob
 import importlib
 import os
 import random
-import socket
 import time
 
-from resp import encode, parse, quoted
+from tests.support.resp import Connection, encode, quoted
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 WAIT_S = 300
@@ -32,31 +31,19 @@ def as_words(words):
     return [word if isinstance(word, bytes) else str(word).encode() for word in words]
 
 
-class Connection:
-    """A connection to one server."""
+class TypedConnection(Connection):
+    """A connection to one server, which is called like a function."""
 
     def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
-        self.file = self.socket.makefile("rb")
-
-    def read(self):
-        line = self.file.readline()
-        if not line:
-            raise Differs("a server closed the connection")
-        if line[:1] in b"+-:,#_(" or int(line[1:]) < 0:
-            return line
-        if line[:1] in b"$=!":
-            return line + self.file.read(int(line[1:]) + 2)
-        return line + b"".join(self.read() for _ in range(int(line[1:]) * (2 if line[:1] == b"%" else 1)))
+        super().__init__(port, WAIT_S)
 
     def __call__(self, *words):
         """Send a command, whose words may be text or numbers. Return the reply as (type, value)."""
-        self.socket.sendall(encode(as_words(words)))
-        return parse(self.read())[0]
-
-    def close(self):
-        self.file.close()
-        self.socket.close()
+        self.send(encode(*words))
+        try:
+            return self.read_typed()
+        except ConnectionError:
+            raise Differs("a server closed the connection") from None
 
 
 class Pair:
@@ -65,7 +52,7 @@ class Pair:
     has_transactions = True
 
     def __init__(self, world):
-        self.theirs, self.ours = Connection(world.theirs[0]), Connection(random.choice(world.ours))
+        self.theirs, self.ours = TypedConnection(world.theirs[0]), TypedConnection(random.choice(world.ours))
         self.accepted, self.server = world.accepted, world.server
         self.protocol = random.choice([2, 3])
         self.history = []
@@ -102,7 +89,7 @@ def compare(world, commands, seconds, pair_class=Pair):
         for name in names:
             pair = pair_class(world)
             try:
-                importlib.import_module(name).scenario(pair)
+                importlib.import_module(f"{__package__}.{name}").scenario(pair)
             except Differs as difference:
                 print(f"--- RESP{pair.protocol}, {name}.py:")
                 for words in pair.history[-SHOWN:]:

@@ -3,8 +3,8 @@
 import contextlib
 import socket
 
-from cluster import Failed
-from resp import encode
+from tests.support.checks import Failed
+from tests.support.resp import encode
 
 WAIT_S = 5
 
@@ -13,7 +13,7 @@ def look(port):
     """Return the client list as seen on a new connection, or report that this times out too."""
     said = b""
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), WAIT_S) as one:
-        one.sendall(encode([b"CLIENT", b"LIST"]) + encode([b"INFO", b"clients"]) + encode([b"QUIT"]))
+        one.sendall(encode(b"CLIENT", b"LIST") + encode(b"INFO", b"clients") + encode(b"QUIT"))
         while part := one.recv(1 << 18):
             said += part
     return said.decode(errors="replace") or "nothing"

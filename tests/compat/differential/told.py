@@ -2,11 +2,10 @@
 
 import random
 import re
-import socket
 
-import silence
-from accepted import as_text
-from resp import encode, quoted, split
+from tests.compat.differential import silence
+from tests.compat.differential.accepted import as_text
+from tests.support.resp import RawConnection, encode, quoted, split
 
 COMMANDS = 60   # Commands per session.
 SELECTS = 0.05
@@ -15,24 +14,11 @@ TIME_AND_PORT = re.compile(rb"\+[\d.]+ \[(\d+) [^\]]+\]")
 EVENT = re.compile(rb"\$\d+\r\n(__key.*?)\r\n\$\d+\r\n(.*?)\r\n(?=\*|$)", re.DOTALL)
 
 
-class Connection:
-    """A connection that reads up to a marker."""
-
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
-        self.data = b""
-
-    def until(self, mark):
-        while mark not in self.data:
-            part = self.socket.recv(1 << 18)
-            if not part:
-                raise ConnectionError("closed")
-            self.data += part
-        before, self.data = self.data.split(mark, 1)
-        return before
+class MarkedConnection(RawConnection):
+    """A connection whose requests name the marker that ends their reply."""
 
     def ask(self, words, mark):
-        self.socket.sendall(encode(words))
+        self.socket.sendall(encode(*words))
         return self.until(mark)
 
 
@@ -40,7 +26,7 @@ class Side:
     """One server with a command connection, a MONITOR connection and a subscriber."""
 
     def __init__(self, port):
-        self.asks, self.monitor, self.listener = (Connection(port) for _ in range(3))
+        self.asks, self.monitor, self.listener = (MarkedConnection(port, WAIT_S) for _ in range(3))
         self.asks.ask([b"FLUSHALL"], b"+OK\r\n")
         self.asks.ask([b"CONFIG", b"SET", b"notify-keyspace-events", b"KEg$mn"], b"+OK\r\n")
         self.monitor.ask([b"MONITOR"], b"+OK\r\n")
@@ -49,18 +35,18 @@ class Side:
     def told_of(self, words, number):
         """Return the reply, and then the lines of MONITOR and the notifications, in their order."""
         mark = b"the end %d" % number
-        self.asks.socket.sendall(encode(words) + encode([b"PUBLISH", b"end", mark]))
+        self.asks.socket.sendall(encode(*words) + encode(b"PUBLISH", b"end", mark))
         reply = split(self.asks.ask([b"PING", mark], b"$%d\r\n%s\r\n" % (len(mark), mark)))[0]
         lines = self.monitor.until(b'"PUBLISH" "end" "%s"\r\n' % mark)
         events = self.listener.until(mark + b"\r\n")
         return reply, (TIME_AND_PORT.sub(rb"\1", lines), EVENT.findall(events))
 
     def close(self):
-        self.asks.socket.sendall(encode([b"CONFIG", b"SET", b"notify-keyspace-events", b""]) + encode([b"QUIT"]))
+        self.asks.socket.sendall(encode(b"CONFIG", b"SET", b"notify-keyspace-events", b"") + encode(b"QUIT"))
         while self.asks.socket.recv(1 << 18):
             pass
         for one in (self.asks, self.monitor, self.listener):
-            one.socket.close()
+            one.close()
 
 
 def without_key_misses(told):

@@ -3,8 +3,8 @@
 import random
 import socket
 
-from reference import VALKEY_9
-from resp import encode, parse, quoted
+from tests.compat.differential.reference import VALKEY_9
+from tests.support.resp import encode, parse, quoted
 
 ROUNDS = 8       # Transactions in one session.
 QUEUED_MAX = 6
@@ -47,7 +47,7 @@ def draw_session(world, draw):
 
 def ask(connection, words):
     """Send one command, and return its reply."""
-    connection.sendall(encode(words))
+    connection.sendall(encode(*words))
     data = b""
     while True:
         part = connection.recv(1 << 18)
@@ -55,7 +55,7 @@ def ask(connection, words):
         try:
             if not part or (data.endswith(b"\r\n") and parse(data)[1] == len(data)):
                 return data
-        except (IndexError, ValueError):  # The reply is incomplete.
+        except ValueError:  # The reply is incomplete.
             pass
 
 

@@ -48,4 +48,5 @@ def main():
     os.execv(ringfort, [ringfort, "server"] + [word for key, value in options.items() for word in (f"--{key}", value)])
 
 
-main()
+if __name__ == "__main__":
+    main()

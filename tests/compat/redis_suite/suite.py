@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs Redis's test suite against Ringfort in the suite's external server mode.
 
     suite.py RINGFORT DIRECTORY [--again] [--cluster-mode] [UNIT ...]
@@ -23,10 +22,12 @@ import sys
 import tarfile
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
+from tests.support.cases import main
+from tests.support.checks import Failed, check
+from tests.support.cluster import Cluster
+from tests.support.processes import run
 
-from cluster import Cluster, Failed, check, main, run  # pylint: disable=wrong-import-position
+HERE = os.path.dirname(os.path.abspath(__file__))
 
 VERSION = "7.0.15"  # The Redis version that skipped.txt is based on.
 SKIPPED = os.path.join(HERE, "skipped.txt")

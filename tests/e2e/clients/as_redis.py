@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Compares server and connection commands with redis-server 7.0.15, byte for byte.
 
 Each line of as_redis_lines.txt is sent to both servers on a new connection, in RESP2 and RESP3. The
@@ -8,27 +7,27 @@ tools read.
 
 import os
 import re
-import socket
-import sys
 import time
 from random import Random
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal, count, encode, main,
-                     run, run_claims, spawn, start_redis, stop, wait_until)
-from exporter import Exporter
+from tests.e2e.clients.exporter import Exporter
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import run, spawn, start_redis, stop
+from tests.support.resp import LINES, Connection, RawConnection, encode, parse
+from tests.support.waiting import wait_until
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 MARK = b"$17\r\nthe end of a line\r\n"
 DATABASES = {3: ("1", "1", "quorum", "yes"), 5: ("3", "3", "default", "default")}
 
 
-class Raw:
-    """A connection whose replies are kept as bytes."""
+class Raw(RawConnection):
+    """A connection for inline commands."""
 
     def __init__(self, port, resp=2):
-        self.socket = socket.create_connection(("127.0.0.1", port), 20)
-        self.data = b""
+        super().__init__(port, 20)
         if resp == 3:
             self.ask(b"HELLO 3")
 
@@ -37,37 +36,18 @@ class Raw:
         self.socket.sendall(line + b"\r\nECHO \"the end of a line\"\r\n")
         return self.until(MARK)
 
-    def until(self, mark):
-        while mark not in self.data:
-            self.more()
-        reply, self.data = self.data.split(mark, 1)
-        return reply
 
-    def more(self):
-        data = self.socket.recv(1 << 16)
-        check(data, f"the connection was closed after {self.data[-200:]}")
-        self.data += data
-
-    def close(self):
-        self.socket.close()
-
-
-def parse(data, at=0):
-    """One RESP3 element as Python; maps are dictionaries, sets sorted lists. Return (value, end)."""
-    end = data.index(b"\r\n", at)
-    kind, rest, at = data[at:at + 1], data[at + 1:end], end + 2
-    if kind in b"+-:,#_(":
-        return (kind + rest).decode(), at
-    if kind in b"$=":
-        size = int(rest)
-        return (None, at) if size < 0 else (data[at:at + size].decode(), at + size + 2)
-    items = []
-    for _ in range(int(rest) * (2 if kind == b"%" else 1)):
-        item, at = parse(data, at)
-        items.append(item)
+def as_comparable(kind, value):
+    """Build a RESP3 element as text. Maps become dictionaries, and sets become sorted lists."""
+    if kind in LINES:
+        return (kind + value).decode()
+    if isinstance(value, bytes):
+        return value.decode()
     if kind == b"%":
-        return dict(zip(items[::2], items[1::2])), at
-    return (sorted(items, key=lambda item: repr(without_prose(item))) if kind == b"~" else items), at
+        return dict(zip(value[::2], value[1::2]))
+    if kind == b"~":
+        return sorted(value, key=lambda item: repr(without_prose(item)))
+    return value
 
 
 def ask3(port, *args):
@@ -75,7 +55,7 @@ def ask3(port, *args):
     raw = Raw(port, 3)
     reply = raw.ask(b" ".join(b'"' + word.encode() + b'"' for word in args))
     raw.close()
-    return parse(reply)[0]
+    return parse(reply, build=as_comparable)[0]
 
 
 def replies_match_redis(cluster, redis):
@@ -584,7 +564,7 @@ def subscribed_clients_are_notified_of_moved_slots(cluster, _):
                     "MAINT_NOTIFICATIONS ON")
     other = Raw(cluster[0].cluster_port, 3)
     victim = cluster[2]
-    slots = parse(other.ask(b"CLUSTER SLOTS"))[0]
+    slots = parse(other.ask(b"CLUSTER SLOTS"), build=as_comparable)[0]
     lost = sorted((int(item[0][1:]), int(item[1][1:])) for item in slots
                   if item[2][1] == f":{victim.cluster_port}")
     check(lost, "the node to be killed is primary of something")
@@ -594,7 +574,7 @@ def subscribed_clients_are_notified_of_moved_slots(cluster, _):
         while b"SMIGRATED" not in connection.data or not connection.data.endswith(b"\r\n"):
             connection.more()
     took = time.monotonic() - begin
-    push, end = parse(asked.data.replace(b">", b"*", 1))
+    push, end = parse(asked.data.replace(b">", b"*", 1), build=as_comparable)
     check_equal(end, len(asked.data), "one push and nothing else")
     if time.time() // 60 == minute: # The numbers change when a new minute starts.
         check_equal(elsewhere.data, asked.data, "the push of another node")
@@ -645,7 +625,7 @@ def body():
     with Cluster(given.ringfort, options=options) as cluster:
         process, port = start_redis(os.path.join(cluster.root, "redis"), "--enable-debug-command", "yes")
         try:
-            run_claims([
+            run_cases([
                 replies_match_redis,
                 seconds_idle_are_counted,
                 value_details_match_redis,
@@ -677,4 +657,5 @@ def body():
             stop(process)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks `ringfort bench` against redis-server, whose statistics show what was really sent."""
 
 import csv
@@ -6,14 +5,14 @@ import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-
-from cluster import (END_WITH_PARENT, Connection, arguments, check, check_equal, exit_of, main,  # noqa: E402
-                     run_claims, start_redis, stop, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.processes import END_WITH_PARENT, exit_of, start_redis, stop
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 
 def start(binary, port, *flags, **more):
@@ -105,7 +104,7 @@ def body():
         server, port = start_redis(directory, "--enable-debug-command", "yes")
         try:
             with Connection(port, 60) as redis:
-                run_claims([the_report_counts_what_the_server_received,
+                run_steps([the_report_counts_what_the_server_received,
                             an_open_loop_charges_a_stall_to_every_request_that_was_due, errors_are_counted_by_kind,
                             the_run_ends_when_all_connections_are_lost, the_log_has_a_line_for_each_request,
                             bad_usage_is_explained],
@@ -114,4 +113,5 @@ def body():
             stop(server)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Replays the exact bytes that client libraries and tools send when they connect, as one pipeline.
 
 The replies must match redis-server 7.0.15, both in standalone mode and in cluster mode. For a
@@ -10,17 +9,16 @@ Ringfort returns OK so that libraries log nothing.
 import os
 import re
 import socket
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
+from redis.cluster import RedisCluster
 
-from redis.cluster import RedisCluster  # pylint: disable=wrong-import-position
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal,  # pylint: disable=wrong-import-position
-                     count, fields, main, read_text, run, run_claims, start_redis, stop, wait_until)
-from resp import encode, split  # pylint: disable=wrong-import-position
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, run, start_redis, stop
+from tests.support.resp import Connection, encode, fields, split
+from tests.support.waiting import wait_until
 
 BOTH = {
     "redis-cli": "~COMMAND DOCS/HELLO 3/SELECT 0",
@@ -86,7 +84,7 @@ def ask(port, sequence):
     mark = b"$3\r\nend\r\n"
     commands = [line.lstrip("~+").encode().split(b" ") for line in sequence]
     with socket.create_connection(("127.0.0.1", port), 20) as one:
-        one.sendall(b"".join(map(encode, commands + [[b"PING", b"end"]])))
+        one.sendall(b"".join(encode(*words) for words in commands + [[b"PING", b"end"]]))
         data = b""
         while not data.endswith(mark) and (more := one.recv(1 << 18)):
             data += more
@@ -124,12 +122,12 @@ def the_end_of_a_pipe_is_understood(cluster, redis, clustered):
     """redis-cli --pipe sends an empty line, then waits for the echo of 20 random bytes."""
     mark = b"\r\n\0\xff$-1\r\n*3\r\n'\" end."
     check_equal(len(mark), 20, "bytes of the mark")
-    data = encode([b"SET", b"piped", b"1"]) + b"\r\n" + encode([b"ECHO", mark])
+    data = encode(b"SET", b"piped", b"1") + b"\r\n" + encode(b"ECHO", mark)
     for port in (redis, clustered, cluster[0].port, cluster[1].cluster_port):
         with socket.create_connection(("127.0.0.1", port), 20) as one:
             one.sendall(data)
             one.shutdown(socket.SHUT_WR)
-            check_equal(b"".join(iter(lambda: one.recv(1 << 16), b"")),  # pylint: disable=cell-var-from-loop
+            check_equal(b"".join(iter(lambda: one.recv(1 << 16), b"")),
                         b"+OK\r\n$20\r\n" + mark + b"\r\n", f"what port {port} answers")
 
 
@@ -184,7 +182,7 @@ def fragmented_requests_are_not_delayed(cluster, *_):
     """With Nagle's algorithm (as in Tcl), each fragment waits for the previous ACK, which Linux
     delays by 40 ms."""
     # The extra argument causes an immediate error.
-    request = encode([b"GET", b"key", b"x" * 10000])
+    request = encode(b"GET", b"key", b"x" * 10000)
     times = []
     with socket.create_connection(("127.0.0.1", cluster[0].port), 20) as client:
         for _ in range(60):
@@ -199,20 +197,20 @@ def fragmented_requests_are_not_delayed(cluster, *_):
 
 def a_half_closed_connection_is_answered(cluster, redis, _):
     """As with `printf '...' | nc -N`, the client still reads after closing its sending side."""
-    commands = b"".join(encode([word, b"last:%d" % i, *more]) for i in range(3000)
+    commands = b"".join(encode(word, b"last:%d" % i, *more) for i in range(3000)
                         for word, more in ((b"SET", [b"%d" % i]), (b"GET", [])))
     answers = []
     for port in (redis, cluster[0].port, cluster[1].port):
         with socket.create_connection(("127.0.0.1", port), 60) as client:
             client.sendall(commands)
             client.shutdown(socket.SHUT_WR)
-            answers.append(b"".join(iter(lambda: client.recv(1 << 16), b"")))  # pylint: disable=cell-var-from-loop
+            answers.append(b"".join(iter(lambda: client.recv(1 << 16), b"")))
     check(answers[0] == answers[1] == answers[2], f"bytes of answers: {[len(answer) for answer in answers]}")
 
 
 def a_client_may_send_everything_before_reading(cluster, redis, _):
     """Most libraries send a whole pipeline first, even if it exceeds the socket buffers."""
-    commands = b"".join(encode([b"ECHO", b"%010000d" % i]) for i in range(6000))
+    commands = b"".join(encode(b"ECHO", b"%010000d" % i) for i in range(6000))
     for port in (redis, cluster[0].port):
         with socket.create_connection(("127.0.0.1", port), 60) as client:
             client.sendall(commands)
@@ -229,7 +227,7 @@ def exceeding_the_input_limit_returns_an_error(binary):
     with Cluster(binary, 1, options) as cluster:
         with socket.create_connection(("127.0.0.1", cluster[0].port), 60) as client:
             try:
-                client.sendall(b"".join(encode([b"ECHO", b"%010000d" % i]) for i in range(6000)))
+                client.sendall(b"".join(encode(b"ECHO", b"%010000d" % i) for i in range(6000)))
                 ended = None
             except ConnectionError as problem:
                 ended = problem
@@ -246,7 +244,7 @@ def start_as_durable(cluster, name, *more):
 
 def body():
     given = arguments()
-    run_claims([exceeding_the_input_limit_returns_an_error], given.ringfort)
+    run_cases([exceeding_the_input_limit_returns_an_error], given.ringfort)
     with Cluster(given.ringfort) as cluster:
         plain, redis = start_as_durable(cluster, "plain")
         clustered, port = start_as_durable(cluster, "clustered", "--cluster-enabled", "yes")
@@ -254,7 +252,7 @@ def body():
             run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
             wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
                        "redis-server serves all slots")
-            run_claims([standalone_mode_matches_redis, cluster_mode_matches_redis_cluster,
+            run_cases([standalone_mode_matches_redis, cluster_mode_matches_redis_cluster,
                         the_end_of_a_pipe_is_understood, authentication_matches_redis,
                         announced_host_names_match_redis,
                         fragmented_requests_are_not_delayed, a_half_closed_connection_is_answered,
@@ -265,4 +263,5 @@ def body():
             stop(clustered)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

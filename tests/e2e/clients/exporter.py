@@ -1,11 +1,11 @@
 """Runs Debian's unmodified prometheus-redis-exporter against one server."""
 
 import os
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import reserve_ports, spawn, stop, wait_until
+from tests.support.ports import reserve_ports
+from tests.support.processes import spawn, stop
+from tests.support.waiting import wait_until
 
 
 class Exporter:

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Kills one of three nodes while many client libraries are connected: failover.py RINGFORT NPM_DIR.
 
 Clients of the other nodes must see no errors. versions_client.mjs covers several versions of
@@ -6,18 +5,18 @@ ioredis and node-redis, including cluster mode. redis-py, redis-cli, redis-bench
 redis_exporter run alongside.
 """
 
-import os
 import subprocess
-import sys
 import threading
 import time
 
 import redis
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import END_WITH_PARENT, Cluster, arguments, check, main
-from exporter import Exporter
-from npm_client import carry_out, converse, prepare, with_ports
+from tests.e2e.clients.exporter import Exporter
+from tests.e2e.clients.npm_client import carry_out, converse, prepare, with_ports
+from tests.support.cases import arguments, main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.processes import END_WITH_PARENT
 
 PAUSE_S = 0.005
 

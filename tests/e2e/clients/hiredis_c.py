@@ -1,11 +1,8 @@
-#!/usr/bin/python3 -B
 """Runs a hiredis client with long pipelines, binary keys and values, and large values."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, main, run, run_claims
+from tests.support.cases import arguments, main, run_steps
+from tests.support.cluster import Cluster
+from tests.support.processes import run
 
 
 def writes_through_one_node_are_read_through_another(cluster, client):
@@ -17,7 +14,8 @@ def writes_through_one_node_are_read_through_another(cluster, client):
 def body():
     given = arguments("client")
     with Cluster(given.ringfort, options={"request-timeout-ms": 10000}) as cluster:
-        run_claims([writes_through_one_node_are_read_through_another], cluster, given.client)
+        run_steps([writes_through_one_node_are_read_through_another], cluster, given.client)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

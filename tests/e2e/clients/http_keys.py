@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests /v1/keys. The examples in docs/clients/http.md cover the basic requests."""
 
 import base64
@@ -6,12 +5,12 @@ import concurrent.futures
 import contextlib
 import http.client
 import json
-import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 PASSWORD = "hunter2"
 
@@ -164,10 +163,11 @@ def a_node_without_a_password_refuses_foreign_host_names(node):
 
 def body():
     with Cluster(arguments().ringfort, 1, {"requirepass": PASSWORD, "request-timeout-ms": 30000}) as cluster:
-        run_claims([keys_and_values_are_binary_safe, invalid_requests_change_nothing, conditions_hold_for_small_and_large_values,
+        run_cases([keys_and_values_are_binary_safe, invalid_requests_change_nothing, conditions_hold_for_small_and_large_values,
                     concurrent_compare_and_set_loses_no_update, permissions_apply, waiting_requests_do_not_block_the_health_probe,
                     wrong_passwords_do_not_keep_other_clients_out, repeated_headers_do_not_multiply_memory,
                     an_unread_response_counts_with_its_escapes, a_node_without_a_password_refuses_foreign_host_names], cluster[0])
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

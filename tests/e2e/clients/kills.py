@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Kills nodes in turn under cluster-mode clients, and counts the failed requests by kind
 (kills_client.mjs).
 
@@ -11,12 +10,14 @@ shows the failures that the client library itself causes. --orderly uses SIGTERM
 import argparse
 import os
 import random
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import END_WITH_PARENT, Cluster, Connection, main, run, spawn, start_redis, stop, wait_until
-from npm_client import converse, prepare
+from tests.e2e.clients.npm_client import converse, prepare
+from tests.support.cases import main
+from tests.support.cluster import Cluster
+from tests.support.processes import END_WITH_PARENT, run, spawn, start_redis, stop
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 OPTIONS = ["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"]
 MASTERS = 3

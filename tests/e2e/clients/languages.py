@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests Debian's unmodified PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm) clients.
 
     languages.py RINGFORT
@@ -11,10 +10,12 @@ and print their results.
 import json
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import END_WITH_PARENT, Cluster, arguments, check, count, main, wait_until
+from tests.support.cases import arguments, main
+from tests.support.checks import check, count
+from tests.support.cluster import Cluster
+from tests.support.processes import END_WITH_PARENT
+from tests.support.waiting import wait_until
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "languages")
 PROGRAMS = [["php", "client.php"], ["ruby", "client.rb"], ["perl", "client.pl"]]

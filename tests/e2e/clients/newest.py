@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the latest client releases from npm, downloaded on each run: newest.py RINGFORT DIRECTORY.
 
 This test is not part of `./dev test --all`, which uses pinned versions.
@@ -6,11 +5,12 @@ This test is not part of `./dev test --all`, which uses pinned versions.
 
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, main, run
-from npm_client import HERE, INSTALL_S, converse, node_program, with_ports
+from tests.e2e.clients.npm_client import HERE, INSTALL_S, converse, node_program, with_ports
+from tests.support.cases import arguments, main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.processes import run
 
 PACKAGES = ["@valkey/valkey-glide", "iovalkey", "ioredis", "redis"]
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests unmodified npm clients, pinned by package-lock.json: npm_client.py RINGFORT INSTALL_DIR
 CLIENT.
 
@@ -11,11 +10,11 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (END_WITH_PARENT, Cluster, Failed, arguments, check, count, main, read_text,
-                     run)
+from tests.support.cases import arguments, main
+from tests.support.checks import Failed, check, count
+from tests.support.cluster import Cluster
+from tests.support.processes import END_WITH_PARENT, read_text, run
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 NODE_VERSION_MIN = 18  # Debian 12 has 18.20, and every client here works with it.

@@ -1,19 +1,17 @@
-#!/usr/bin/python3 -B
 """Tests Debian's unmodified python3-redis: Redis in standalone mode and RedisCluster in cluster
 mode.
 """
 
 import logging
-import os
-import sys
 import time
 
 import redis
 from redis.cluster import ClusterNode, RedisCluster
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Failed, arguments, check, check_equal, count, in_time, main,
-                     run_claims, wait_until)
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import Failed, check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.waiting import in_time, wait_until
 
 KEYS = 500
 TIMEOUT_S = 10
@@ -185,7 +183,7 @@ def the_cluster_client_survives_a_node_failure(cluster):
 def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
-        run_claims([
+        run_cases([
             replies_match_redis,
             a_key_expires_everywhere,
             pipelines_keep_their_order,
@@ -193,6 +191,8 @@ def body():
             binary_keys_and_databases_are_kept_apart,
             scans_see_every_key,
             a_connection_pool_survives_a_restart,
+        ], cluster)
+        run_steps([
             the_cluster_client_finds_every_key,
             the_cluster_client_pipelines,
             the_cluster_client_counts_keys_once,
@@ -200,4 +200,5 @@ def body():
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

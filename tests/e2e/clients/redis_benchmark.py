@@ -1,13 +1,12 @@
-#!/usr/bin/python3 -B
 """Checks that redis-benchmark completes without errors in both modes, with and without pipelining.
 """
 
 import csv
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, arguments, check, check_equal, count, main, run, run_claims)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import run
 
 REQUESTS = 1000
 TESTS = {"ping": ["PING_INLINE", "PING_MBULK"], "set": ["SET"], "get": ["GET"],
@@ -56,8 +55,9 @@ def body():
     # 50 clients with 16 MSETs of 10 keys each make 8,000 concurrent writes, which is slow on a busy
     # machine.
     with Cluster(given.ringfort, options={"request-timeout-ms": 20000}) as cluster:
-        run_claims([standalone_mode_works, cluster_mode_works, resp3_and_threads_work,
+        run_steps([standalone_mode_works, cluster_mode_works, resp3_and_threads_work,
                     the_written_keys_exist], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

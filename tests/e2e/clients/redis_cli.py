@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests redis-cli: the example session that the demo prints, standalone and cluster mode, and its
 built-in tools.
 """
@@ -12,12 +11,14 @@ import shlex
 import signal
 import struct
 import subprocess
-import sys
 import termios
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, arguments, check, check_equal, count, main, run, run_claims,
-                     wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import run
+from tests.support.resp import encode
+from tests.support.waiting import wait_until
 
 KEYS = 300
 # A row of --stat: keys, memory, clients, blocked clients, requests, connections.
@@ -185,8 +186,7 @@ def mistakes_get_clear_errors(cluster):
 
 
 def a_pipe_loads_many_commands(cluster):
-    commands = b"".join(b"*3\r\n$3\r\nSET\r\n$%d\r\npipe:%d\r\n$1\r\nv\r\n" % (len(f"pipe:{i}"), i)
-                        for i in range(2000))
+    commands = b"".join(encode("SET", f"pipe:{i}", "v") for i in range(2000))
     path = os.path.join(cluster.root, "pipe")
     with open(path, "wb") as file:
         file.write(commands)
@@ -236,7 +236,7 @@ def an_operator_can_connect_at_the_client_limit(cluster):
 def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
-        run_claims([
+        run_steps([
             the_first_session_works_as_printed,
             binary_values_round_trip,
             resp3_prints_what_resp2_prints,
@@ -256,4 +256,5 @@ def body():
         count("redis_cli_keys", keys_now(cluster))
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

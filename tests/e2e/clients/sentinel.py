@@ -1,18 +1,18 @@
-#!/usr/bin/python3 -B
 """Kills the node that the Sentinels name, under unmodified redis-py, ioredis and node-redis:
 sentinel.py RINGFORT NPM_DIR.
 """
 
-import os
 import socket
-import sys
 
 import redis
 from redis.sentinel import Sentinel
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check_equal, main, reserve_ports, run_claims, wait_until
-from npm_client import converse, prepare
+from tests.e2e.clients.npm_client import converse, prepare
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.waiting import wait_until
 
 PASSWORD = "secret"
 SENTINEL_BASE = reserve_ports()
@@ -109,7 +109,8 @@ def body():
             node.terminate()
         for node in cluster:
             start(node)
-        run_claims([redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over], cluster, given.directory)
+        run_steps([redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over], cluster, given.directory)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests TLS with unmodified clients, bad certificates and reloading: tls.py RINGFORT NPM_DIR."""
 
 import contextlib
@@ -9,17 +8,21 @@ import shutil
 import signal
 import socket
 import ssl
-import sys
 import time
 
 import redis
 from redis.sentinel import Sentinel
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import npm_client
-from certificates import Authority
-from cluster import (LOG_ALARMS, START_S, Cluster, Connection, arguments, check, check_equal, encode, exit_of, main,
-                     read_text, reserve_ports, run, run_claims, spawn, stop, tail, wait_until)
+from tests.e2e.clients import npm_client
+from tests.support.cases import arguments, main, run_steps
+from tests.support.certificates import Authority
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.node import LOG_ALARMS
+from tests.support.ports import reserve_ports
+from tests.support.processes import exit_of, read_text, run, spawn, stop, tail
+from tests.support.resp import Connection, encode
+from tests.support.waiting import START_S, wait_until
 
 HOST = "127.0.0.1"
 
@@ -318,7 +321,7 @@ def an_expired_node_warns_and_a_certificate_is_no_secret(cluster):
 
 def body():
     with TlsCluster(arguments("npm")) as cluster:
-        run_claims([
+        run_steps([
             unmodified_clients_work_on_both_listeners,
             sentinel_clients_use_tls_on_both_ports,
             a_slow_reader_gets_every_reply,
@@ -337,4 +340,5 @@ def body():
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,16 +1,15 @@
-#!/usr/bin/python3 -B
 """Tests membership and replication changes under load: weights, a new N, a pause that survives kill
 -9 of all nodes, cancellation, and ring diagrams. Every acknowledged write must survive.
 """
 
 import json
-import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run, run_claims
-from load import under_load
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.load import under_load
+from tests.support.processes import exit_of, read_text, run
 
 PARTITIONS = 64
 
@@ -153,7 +152,7 @@ def the_banner_of_the_next_start_names_the_new_n(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, "n": 3}, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_plan_reports_violated_constraints, a_heavier_node_gets_more_partitions,
+        return run_steps([a_plan_reports_violated_constraints, a_heavier_node_gets_more_partitions,
                            changing_n_keeps_every_acknowledged_write,
                            n_above_the_member_count_applies_when_nodes_join,
                            concurrent_change_requests_are_all_applied,
@@ -162,4 +161,5 @@ def run_all():
                            the_banner_of_the_next_start_names_the_new_n], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

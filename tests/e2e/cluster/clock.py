@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests clock skew detection: every node reports the skewed node, and no other node is reported."""
 
 import json
@@ -6,10 +5,11 @@ import os
 import re
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 YEAR_S = 366 * 24 * 3600
 KEYS, TURNS_MAX = 400, 1000000
@@ -97,9 +97,10 @@ def an_expired_value_is_gone_on_every_node(cluster, _skew):
 def body():
     given = arguments("skew")
     with Cluster(given.ringfort) as cluster:
-        run_claims([no_skew_is_reported_when_clocks_agree, a_skewed_clock_is_reported_until_corrected,
+        run_steps([no_skew_is_reported_when_clocks_agree, a_skewed_clock_is_reported_until_corrected,
                     an_expired_value_is_gone_on_every_node],
                    cluster, given.skew)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the requests, the login and the headers of the web console. `./dev console` tests the page in a browser."""
 
 import base64
@@ -6,11 +5,12 @@ import http.client
 import json
 import os
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 ADMIN, VIEWER = "default:hunter2", "viewer:secret"
 KEY = b"private\xff\0\""
@@ -186,7 +186,7 @@ def a_dead_node_makes_every_partition_under_replicated(cluster):
 
 def body():
     with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
-        run_claims([the_page_is_self_contained_and_has_a_policy, data_needs_a_login_and_permission, a_key_has_replicas_and_siblings,
+        run_steps([the_page_is_self_contained_and_has_a_policy, data_needs_a_login_and_permission, a_key_has_replicas_and_siblings,
                     browsing_only_reads_and_obeys_the_acl, only_the_time_of_a_transaction_is_approximate,
                     a_command_is_traced_with_the_permissions_of_the_user,
                     a_traced_write_whose_reply_cannot_be_shown_says_that_it_ran,
@@ -194,4 +194,5 @@ def body():
                     the_activity_of_one_node_is_visible_on_another, a_dead_node_makes_every_partition_under_replicated], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,17 +1,18 @@
-#!/usr/bin/python3 -B
 """Tests the link between the regions of a demo, with one node in each of two regions.
 
     demo_regions.py RINGFORT
 """
 
 import json
-import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run_claims, served, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 ROUND_TRIP_MS = 40
 
@@ -73,9 +74,10 @@ def mistakes_are_explained(cluster):
 
 def body():
     with Cluster(arguments().ringfort, 2, {"regions": 2, "round-trip-ms": ROUND_TRIP_MS, "partitions": 16}) as cluster:
-        run_claims([a_global_read_takes_a_round_trip, a_value_above_the_window_arrives_intact,
+        run_steps([a_global_read_takes_a_round_trip, a_value_above_the_window_arrives_intact,
                     a_cut_stops_connections_and_gossip_until_it_is_healed, a_restarted_node_is_behind_the_link_again,
                     mistakes_are_explained], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests deployment conditions: a low open-file limit, password files, connection floods and memory
 limits.
 """
@@ -8,12 +7,16 @@ import os
 import resource
 import socket
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal, main, read_text, remove_data, reserve_ports,
-                     run, run_claims, spawn, stop, wait_until)
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.node import remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, run, spawn, stop
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 FILES = 600
 FULL = "ERR max number of clients reached"
@@ -95,7 +98,7 @@ def status_fails_against_another_kind_of_server(binary):
 
 def body():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    run_claims([the_effective_client_limit_is_shown_and_enforced, idle_connections_block_neither_clients_nor_the_health_probe,
+    run_cases([the_effective_client_limit_is_shown_and_enforced, idle_connections_block_neither_clients_nor_the_health_probe,
                 a_demo_shares_the_cache_and_reads_a_password_file, a_password_on_the_command_line_is_not_echoed,
                 status_fails_against_another_kind_of_server],
                arguments().ringfort)

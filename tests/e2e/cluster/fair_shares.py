@@ -1,18 +1,18 @@
-#!/usr/bin/python3 -B
 """Tests the figures and the limits of users, and that one user's scripts do not keep another's from running."""
 
 import base64
 import contextlib
-import os
 import re
 import select
-import sys
 import time
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check, check_equal, encode, main, run_claims, served, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import Error, encode, served
+from tests.support.waiting import wait_until
 
 INTERPRETERS = 32
 
@@ -90,8 +90,9 @@ def endless_scripts_leave_interpreters_for_other_users(cluster):
 
 def body():
     with Cluster(arguments().ringfort) as cluster:
-        run_claims([every_node_shows_the_requests_of_all, limits_are_replicated_and_survive_a_restart,
+        run_steps([every_node_shows_the_requests_of_all, limits_are_replicated_and_survive_a_restart,
                     endless_scripts_leave_interpreters_for_other_users], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests forced reconfiguration after three of five members are lost.
 
 The two remaining nodes cannot change the membership until an operator forces it. They then serve
@@ -9,11 +8,13 @@ holds the only copy.
 
 import json
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, arguments, check, check_equal, exit_of, fields, main, run, run_claims, tail,
-                     wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, run, tail
+from tests.support.resp import Error, fields
+from tests.support.waiting import wait_until
 
 PARTITIONS = 64
 KEYS = 300
@@ -116,8 +117,9 @@ def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 5, {"partitions": PARTITIONS, "n": 3}) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_live_member_cannot_be_forced_out, two_of_five_continue_after_forced_reconfiguration,
+        return run_steps([a_live_member_cannot_be_forced_out, two_of_five_continue_after_forced_reconfiguration,
                            a_returning_member_is_rejected, the_last_node_knows_that_it_has_no_rebuild_source], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

@@ -1,18 +1,17 @@
-#!/usr/bin/python3 -B
 """Tests failure detection on five nodes, one of which is paused, resumed, shut down and moved to a
 new address. Also tests the HTTP view of the membership.
 """
 
 import json
-import os
 import re
-import sys
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, count, exit_of, main, run_claims, wait_until
-
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of
+from tests.support.waiting import wait_until
 
 
 def verdicts(node):
@@ -141,10 +140,11 @@ def body():
     given = arguments()
     with Cluster(given.ringfort, nodes=5) as cluster:
         cluster.wait_all_live()
-        run_claims([all_nodes_see_each_other, a_paused_node_is_declared_dead_after_several_reports,
+        run_steps([all_nodes_see_each_other, a_paused_node_is_declared_dead_after_several_reports,
                     a_resumed_node_refutes_its_death, a_graceful_shutdown_is_not_a_failure,
                     a_node_is_found_at_a_new_address, two_moved_nodes_find_each_other,
                     membership_is_served_over_http], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests sloppy quorums and hinted handoff with two of a key's three replicas down.
 
 A strict write fails, while a sloppy write succeeds and reports how many fallbacks it used. Hints
@@ -7,12 +6,12 @@ A fallback that has exhausted its hint budget rejects the write and does not cou
 quorum.
 """
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, arguments, check, check_equal, count, exit_of, main, read_text,
-                     run_claims, wait_until)
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
 
 KEYS = 40
 SLOPPY = ("RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes", "TIMEOUT", "1500")
@@ -211,12 +210,12 @@ def sloppy_quorum_requires_consistency_quorum(binary):
 
 def body():
     binary = arguments().ringfort
-    sloppy_quorum_requires_consistency_quorum(binary)
+    run_cases([sloppy_quorum_requires_consistency_quorum], binary)
     with Cluster(binary, nodes=5, options={"partitions": 64, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
-        run_claims([fallbacks_store_and_deliver_hints], cluster)
+        run_steps([fallbacks_store_and_deliver_hints], cluster)
     with Cluster(binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum",
                                            "db.3.sloppy-quorum": "yes"}) as cluster:
-        run_claims([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)
+        run_steps([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Hosts that run several members under one service: three hosts of two members, and a fourth that joins and leaves."""
 
 import contextlib
@@ -6,12 +5,15 @@ import json
 import os
 import signal
 import socket
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (START_S, Connection, Node, arguments, check, check_equal, exit_of, main, read_text, remove_data,
-                     reserve_ports, run, run_claims, served, tail, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.node import Node, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import exit_of, read_text, run, tail
+from tests.support.resp import Connection, served
+from tests.support.waiting import START_S, wait_until
 
 KEYS = [f"key:{i}" for i in range(200)]
 
@@ -220,7 +222,7 @@ def body():
         for host in hosts[:3]:
             host.options += ["--initial-members", ",".join(f"{it.name}@127.0.0.1:{it.port + 1000}" for it in hosts[:3])]
         try:
-            run_claims([the_shared_port_says_why_nobody_serves, a_node_keeps_its_data_when_it_gains_a_member,
+            run_steps([the_shared_port_says_why_nobody_serves, a_node_keeps_its_data_when_it_gains_a_member,
                         the_members_share_a_port_and_the_memory, status_has_a_line_per_host,
                         a_backup_through_the_shared_port_has_all_keys, repair_and_compact_cover_every_member_of_the_host,
                         a_killed_member_is_started_again,
@@ -231,7 +233,7 @@ def body():
                 host.terminate()
             for host in hosts:
                 host.check_log()
-        except BaseException:
+        except Exception:
             print(*(f"--- {host.name}\n{tail(host.log)}" for host in hosts), sep="\n")
             raise
         finally:

@@ -1,14 +1,12 @@
-#!/usr/bin/python3 -B
 """Tests that a node catches up from the dot logs that its peers have kept on disk.
 
 The peers are killed while the node is down, so nothing of their logs survives in memory.
 """
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 STORED = [f"stored:{i}" for i in range(2000)]
 MISSED = [f"missed:{i}" for i in range(3000)]
@@ -63,7 +61,8 @@ def the_node_fetches_only_what_it_missed(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([missed_writes_move_to_the_disk, the_node_fetches_only_what_it_missed], cluster)
+        return run_steps([missed_writes_move_to_the_disk, the_node_fetches_only_what_it_missed], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

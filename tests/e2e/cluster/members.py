@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests cluster identity and membership.
 
 * Two clusters on neighbouring ports never merge, even if a node is given a wrong address.
@@ -15,16 +14,20 @@ import logging
 import os
 import re
 import shutil
-import sys
 import tempfile
 
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Failed, Node, arguments, check, check_equal, count, exit_of, main, read_text,
-                     reserve_ports, run, run_claims, served, stop, tail, wait_until)
-from load import Load, StrictClient, audit
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import Failed, check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.load import Load, StrictClient, audit
+from tests.support.node import Node
+from tests.support.ports import reserve_ports
+from tests.support.processes import exit_of, read_text, run, stop, tail
+from tests.support.resp import Connection, served
+from tests.support.waiting import wait_until
 
 logging.getLogger("redis").addHandler(logging.NullHandler())  # Silence the retry messages.
 
@@ -498,7 +501,7 @@ def initial_members_keep_their_partitions_without_the_option(binary):
 
 def body():
     given = arguments()
-    run_claims([cluster_clients_see_no_errors_during_membership_changes,
+    run_cases([cluster_clients_see_no_errors_during_membership_changes,
                 a_wiped_first_node_is_found_by_its_cluster,
                 nodes_adopt_the_consistency_of_their_cluster,
                 initial_members_keep_their_partitions_without_the_option], given.ringfort)
@@ -506,11 +509,12 @@ def body():
         right = Cluster(given.ringfort, 4, OPTIONS)
         right.base = left.base + 4
         with right:
-            run_claims([two_clusters_on_neighbouring_ports_never_merge,
+            run_steps([two_clusters_on_neighbouring_ports_never_merge,
                         two_processes_with_one_id_are_refused_until_one_is_gone,
                         the_original_survives_a_copy_that_was_there_first,
                         a_duplicate_id_seen_by_one_member_is_refused_by_all,
                         a_node_removed_while_down_exits_on_restart], left, right)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests /metrics, the alerting rules, the Grafana dashboard, and the parts of SLOWLOG durations.
 
     metrics.py RINGFORT STALL_LIBRARY
@@ -13,15 +12,18 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import time
 import urllib.request
 
 import redis
 import yaml
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Failed, arguments, check, check_equal, encode, main, read_text, run, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import Failed, check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, run
+from tests.support.resp import encode
+from tests.support.waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 RULES = ROOT / "packaging/prometheus/alerts.yml"
@@ -344,14 +346,14 @@ def a_long_step_is_counted_and_logged_with_its_cause(cluster):
 def body():
     given = arguments("stall")
     with StallableCluster(given.ringfort, given.stall) as cluster:
-        run_claims([figures_follow_the_workload, promtool_accepts_the_page, rules_and_dashboard_name_existing_series],
+        run_steps([figures_follow_the_workload, promtool_accepts_the_page, rules_and_dashboard_name_existing_series],
                    cluster)
-        run_claims([slowlog_blames_a_slow_disk, slowlog_blames_paused_replicas, slowlog_blames_a_busy_script,
+        run_steps([slowlog_blames_a_slow_disk, slowlog_blames_paused_replicas, slowlog_blames_a_busy_script,
                     redis_py_parses_the_entries], cluster, keys_without(cluster[0], cluster[3]))
-        run_claims([partitions_reflect_frozen_nodes, partitions_reflect_a_dead_and_then_rebuilding_node], cluster)
+        run_steps([partitions_reflect_frozen_nodes, partitions_reflect_a_dead_and_then_rebuilding_node], cluster)
     # At this level, the limit on the rate of these lines hides none of them.
     with Cluster(given.ringfort, 1, {"log-level": "debug"}) as cluster:
-        run_claims([a_long_step_is_counted_and_logged_with_its_cause], cluster)
+        run_steps([a_long_step_is_counted_and_logged_with_its_cause], cluster)
 
 
 if __name__ == "__main__":

@@ -1,15 +1,17 @@
-#!/usr/bin/python3 -B
 """Tests that the mistakes of an operator change nothing, or can be undone: a subcommand for another cluster, a node with
 other options, and `ringfort recover` in a minority that was only cut off.
 """
 
 import json
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, DemoNode, arguments, check, check_equal, exit_of, main, note_of, read_text, run, run_claims,
-                     served, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.node import note_of
+from tests.support.processes import exit_of, read_text, run
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 OPTIONS = {"cluster-name": "prod", "partitions": 16, "db.1.consistency": "quorum", "db.1.scope": "region", "db.1.w": 3}
 
@@ -149,11 +151,12 @@ def run_all():
         cluster[0].terminate()
         cluster[0].start()
         cluster[0].wait_serving()
-        return run_claims([every_subcommand_refuses_another_cluster, a_member_with_another_option_raises_an_alert,
+        return run_steps([every_subcommand_refuses_another_cluster, a_member_with_another_option_raises_an_alert,
                            a_retired_option_causes_only_a_warning,
                            a_node_that_could_not_connect_is_not_admitted, a_joining_node_gets_the_options_of_the_cluster,
                            the_majority_keeps_serving_after_a_recovery_in_the_minority,
                            a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests scaling down and up as a StatefulSet does: a node goes, and later an empty node joins with
 the same name and the same addresses. The old data directory is refused whenever it comes back.
 """
@@ -6,10 +5,12 @@ the same name and the same addresses. The old data directory is refused whenever
 import json
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, run, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, run
+from tests.support.waiting import wait_until
 
 PARTITIONS = 8
 KEYS = 40
@@ -110,7 +111,7 @@ def a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place(cluste
 def run_all():
     with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS}, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_removed_initial_member_is_succeeded_by_an_empty_node,
+        return run_steps([a_removed_initial_member_is_succeeded_by_an_empty_node,
                            a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place], cluster)
 
 

@@ -1,13 +1,13 @@
-#!/usr/bin/python3 -B
 """Tests guarantees 18 and 19 on four storage nodes and a router: no errors when another node fails, and messages in commit order."""
 
-import os
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check, check_equal, count, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
 
 # A slow machine must not look like a second failure.
 OPTIONS = {"partitions": 16, "request-timeout-ms": 20000}
@@ -149,10 +149,11 @@ def counts_cover_the_cluster(cluster):
 def body():
     with Cluster(arguments().ringfort, 4, OPTIONS) as cluster:
         cluster.add_router()
-        run_claims([counts_cover_the_cluster, the_last_message_is_the_stored_value, the_last_event_agrees_with_the_key], cluster)
+        run_steps([counts_cover_the_cluster, the_last_message_is_the_stored_value, the_last_event_agrees_with_the_key], cluster)
         with cluster[0].connect(60) as operator:
             succeed(operator, "CONFIG", "SET", "notify-keyspace-events", "")
-        run_claims([a_killed_node_fails_no_command_elsewhere, a_paused_node_fails_no_command_elsewhere], cluster)
+        run_steps([a_killed_node_fails_no_command_elsewhere, a_paused_node_fails_no_command_elsewhere], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,17 +1,17 @@
-#!/usr/bin/python3 -B
 """Tests what an operator sees: readiness, alerts, refusals to drop a replica, and the change log.
 """
 
 import json
-import os
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, arguments, check, check_equal, exit_of, main, read_text, remove_data, run, run_claims,
-                     wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.node import remove_data
+from tests.support.processes import exit_of, read_text, run
+from tests.support.waiting import wait_until
 
 KEYS = 2000  # More than the dot logs keep in memory.
 
@@ -131,10 +131,11 @@ def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-max-bytes": 0}) as cluster:
         cluster.wait_all_live()
-        return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready,
+        return run_steps([the_next_node_can_stop_once_a_restarted_node_is_ready,
                            a_resumed_node_is_not_ready_before_anti_entropy, a_lost_quorum_shows_everywhere,
                            changes_are_logged_without_passwords, a_replica_is_dropped_only_by_force,
                            a_wiped_node_that_was_leaving_can_start_as_advised], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests nodes as an orchestrator runs them: all have the same options, from the environment, and keep their directories."""
 
 import contextlib
@@ -9,12 +8,15 @@ import re
 import shutil
 import signal
 import socket
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (END_WITH_PARENT, Connection, Node, arguments, check, check_equal, exit_of, main, read_text, remove_data,
-                     reserve_ports, run, run_claims, served, stop, tail, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.node import Node, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import END_WITH_PARENT, exit_of, read_text, run, stop, tail
+from tests.support.resp import Connection, served
+from tests.support.waiting import wait_until
 
 CHANGE_S = 120
 
@@ -240,7 +242,7 @@ def a_cluster_works_over_ipv6(first):
 def body():
     with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as name, \
             contextlib.closing(Nodes(arguments().ringfort, pathlib.Path(name))) as nodes:
-        run_claims([a_secret_is_created_once, a_bad_or_misspelled_variable_is_named,
+        run_steps([a_secret_is_created_once, a_bad_or_misspelled_variable_is_named,
                     the_first_process_of_a_container_stops_while_it_waits_to_join, the_initial_members_create_the_cluster,
                     an_initial_member_can_return_by_a_join_to_the_first_configuration,
                     an_initial_member_with_a_lost_directory_finds_the_cluster, the_first_configuration_restores_one_of_two_members,

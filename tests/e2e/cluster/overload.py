@@ -11,13 +11,15 @@ import random
 import re
 import selectors
 import socket
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, encode, main, read_text,
-                     wait_until)
+from tests.support.cases import arguments, main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text
+from tests.support.resp import Connection, Error, encode
+from tests.support.waiting import wait_until
 
 CONNECTIONS = 2000
 PIPELINE = 64        # Commands that a connection sends before reading any reply.

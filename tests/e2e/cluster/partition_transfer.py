@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests partition transfer to a node that was down for longer than its peers' logs cover.
 
 Both sender and receiver are killed during the transfer. Overwritten, deleted and expired values
@@ -7,11 +6,13 @@ flight.
 """
 
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, arguments, check, check_equal, count, main, run, run_claims, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import run
+from tests.support.waiting import wait_until
 
 KEYS = 4000
 SAMPLE = 13        # Every 13th key is compared across replicas.
@@ -154,15 +155,16 @@ def body():
     given = arguments("store_dump")
     begin = time.monotonic()
     with Cluster(given.ringfort, options=OPTIONS, long_timeout=True) as cluster:
-        run_claims([
+        run_steps([
             everything_is_written,
             keys_change_while_a_node_is_down,
             a_transfer_survives_kills_of_receiver_and_senders,
             no_old_value_reappears,
             all_replicas_converge,
         ], cluster)
-        run_claims([deleted_data_leaves_the_disk], cluster, given)
+        run_steps([deleted_data_leaves_the_disk], cluster, given)
     print(f"   {time.monotonic() - begin:.1f} s", flush=True)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests that a rebuild restores no replaced or deleted sibling, although each source has missed one of the two writes.
 
 The first source catches up in the middle of its copy, and the second still holds the old values when it is asked.
@@ -6,10 +5,12 @@ The first source catches up in the middle of its copy, and the second still hold
 
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check_equal, fields, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import Error, fields
+from tests.support.waiting import wait_until
 
 KEYS = [f"cart:{i}".ljust(150, ".") for i in range(600)]  # The names do not fit in the log.
 DELETED = set(KEYS[::3])
@@ -68,7 +69,8 @@ def the_rebuilt_replica_has_only_the_new_values(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([two_replicas_miss_one_write_each, the_rebuilt_replica_has_only_the_new_values], cluster)
+        return run_steps([two_replicas_miss_one_write_each, the_rebuilt_replica_has_only_the_new_values], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

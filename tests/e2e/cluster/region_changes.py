@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the procedures of docs/operating/scale.md that add regions to a cluster and remove them, under load. Every
 acknowledged write must survive.
 """
@@ -7,11 +6,13 @@ import collections
 import contextlib
 import json
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, DemoNode, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, wait_until
-from load import Load, audit
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.load import Load, audit
+from tests.support.processes import exit_of, read_text, run
+from tests.support.waiting import wait_until
 
 REGIONS = {"n1": "default", "n2": "default", "n3": "default", "n4": "us", "n5": "us", "n6": "tie"}
 
@@ -105,9 +106,10 @@ def run_all():
     options = {"partitions": 8, "db.15.consistency": "quorum"}
     with Cluster(arguments().ringfort, 3, options, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([the_nodes_of_a_new_region_store_nothing_until_it_gets_a_count, regions_are_added_under_load,
+        return run_steps([the_nodes_of_a_new_region_store_nothing_until_it_gets_a_count, regions_are_added_under_load,
                            the_counts_survive_a_restart_and_the_loss_of_a_region, regions_are_removed_under_load],
                           cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

@@ -1,15 +1,17 @@
-#!/usr/bin/python3 -B
 """Tests routers (weight 0), and users across kill -9."""
 
 import json
 import os
 import re
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, arguments, check, check_equal, encode, main, remove_data, run, run_claims,
-                     wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.node import remove_data
+from tests.support.processes import run
+from tests.support.resp import Error, encode
+from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 16, "request-timeout-ms": 20000}
 
@@ -96,9 +98,10 @@ def a_router_returns_with_an_empty_directory(cluster):
 
 def body():
     with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
-        run_claims([a_router_joins_with_the_users_and_serves_every_kind_of_command,
+        run_steps([a_router_joins_with_the_users_and_serves_every_kind_of_command,
                     a_backup_dials_no_router_and_its_time_reaches_every_node, dead_routers_block_nothing,
                     a_router_returns_with_an_empty_directory], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the cluster secret: nodes that share it form a cluster, and others are rejected with an
 explanation.
 """
@@ -7,12 +6,16 @@ import os
 import re
 import select
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text,
-                     remove_data, reserve_ports, run_claims, spawn, stop, tail, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.node import remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import exit_of, read_text, spawn, stop, tail
+from tests.support.resp import Connection, Error
+from tests.support.waiting import wait_until
 
 REFUSES_S = 30
 KEYS = 200
@@ -237,7 +240,7 @@ def body():
     cluster.secret = write_file(cluster, "secret", "what only members know 0123456789\n")
     cluster.options["secret-file"] = cluster.secret
     with cluster:
-        run_claims([
+        run_steps([
             nodes_with_one_secret_serve,
             another_secret_is_refused,
             a_secret_with_the_same_prefix_is_refused,
@@ -251,4 +254,5 @@ def body():
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests handoff to a joining node whose disk is too small for its partitions, while another node
 leaves.
 
@@ -10,14 +9,15 @@ resumes when space is available, or can be cancelled.
 import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "disk"))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import END_WITH_PARENT, Cluster, DemoNode, Error, arguments, check, check_equal, count, main, read_text, \
-    run, run_claims, wait_until
-from disk_full import OPTIONS, SmallDisk, value_of
-from topology import join_command, status
+from tests.e2e.cluster.topology import join_command, status
+from tests.e2e.disk.disk_full import OPTIONS, SmallDisk, value_of
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.processes import END_WITH_PARENT, read_text, run
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
 
 PARTITIONS = 16
 KEYS = 300            # Keys with 64 KB values, stored on each of the three nodes.
@@ -160,7 +160,7 @@ def body():
     given = arguments()
     with SmallJoinerCluster(given.ringfort) as cluster:
         cluster.wait_all_live()
-        run_claims([the_plan_names_the_disk,
+        run_steps([the_plan_names_the_disk,
                     the_node_serves_the_partitions_that_fit,
                     handoff_resumes_when_space_is_available,
                     a_blocked_change_is_reported_and_can_be_cancelled], cluster)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests joining, leaving, replacing and removing nodes under load, with kills and disk loss during
 the changes.
 
@@ -10,12 +9,13 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, DemoNode, arguments, check, check_equal, count, exit_of, main, read_text, run,
-                     run_claims, spawn, wait_until)
-from load import audit, under_load
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.load import audit, under_load
+from tests.support.processes import exit_of, read_text, run, spawn
+from tests.support.waiting import wait_until
 
 PARTITIONS = 64
 CHANGE_S = 120
@@ -280,7 +280,7 @@ def run_all():
     given = arguments()
     with Cluster(given.ringfort, 3, {"partitions": PARTITIONS}) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_joining_node_without_enough_disk_space_leaves_again,
+        return run_steps([a_joining_node_without_enough_disk_space_leaves_again,
                            a_fourth_node_joins_under_load_and_takes_its_share,
                            a_name_that_is_alive_elsewhere_is_refused,
                            a_node_waiting_to_join_logs_why_and_exits_on_sigterm,

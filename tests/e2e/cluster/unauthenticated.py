@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that unauthenticated traffic changes nothing: arbitrary bytes on peer ports, and peer
 frames on client ports.
 """
@@ -9,13 +8,16 @@ import select
 import socket
 import ssl
 import struct
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal, count, encode, main,
-                     read_text, reserve_ports, run_claims, spawn, stop, tail, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, spawn, stop, tail
+from tests.support.resp import Connection, encode
+from tests.support.waiting import wait_until
 
 KEYS = 200
 CROWD = 60            # Concurrent unauthenticated connections.
@@ -338,14 +340,14 @@ def client_ports_survive_garbage(cluster, given):
 def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
-        run_claims([
+        run_steps([
             a_hello_of_another_protocol_version_is_refused_with_a_reason,
             nothing_sent_to_a_peer_port_changes_anything,
             a_connection_flood_uses_bounded_memory,
             idle_connections_do_not_block_a_member,
             reconnecting_attackers_do_not_block_a_member,
         ], cluster)
-        run_claims([
+        run_steps([
             a_hello_from_another_cluster_is_refused_with_a_reason,
             refused_peers_hold_no_connection_slots,
             peer_frames_on_client_ports_are_refused,
@@ -353,4 +355,5 @@ def body():
         ], cluster, given)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """The keep-alives for systemd's watchdog: a node sends them while it starts, runs and stops, but not while its event loop
 hangs."""
 
@@ -6,12 +5,14 @@ import contextlib
 import ctypes
 import os
 import socket
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (LOG_ALARMS, START_S, arguments, check, check_equal, main, read_text, remove_data, reserve_ports,
-                     run_claims, spawn, stop)
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.node import LOG_ALARMS, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, spawn, stop
+from tests.support.waiting import START_S
 
 KEEP_ALIVE = "WATCHDOG=1"
 PTRACE_ATTACH, PTRACE_DETACH = 16, 17
@@ -81,8 +82,9 @@ def closing_the_store_is_kept_alive():
         expect(inbox, "STOPPING=1", KEEP_ALIVE)
 
 
-main(lambda: run_claims([
-    a_start_that_blocks_is_kept_alive,
-    a_hanging_event_loop_is_not_kept_alive,
-    closing_the_store_is_kept_alive,
-]))
+if __name__ == "__main__":
+    main(lambda: run_cases([
+        a_start_that_blocks_is_kept_alive,
+        a_hanging_event_loop_is_not_kept_alive,
+        closing_the_store_is_kept_alive,
+    ]))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Online backup, verification, restore and export.
 
 A cluster of three with every kind of data is backed up under a bank workload. A proxy between the subcommand and one
@@ -16,9 +15,12 @@ import socket
 import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, check, check_equal, count, encode, exit_of, fields, main, read_text, run, served,
-                     spawn, start_redis, stop, wait_until)
+from tests.support.cases import main
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from tests.support.resp import Connection, Error, encode, fields, served
+from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 32, "request-timeout-ms": 8000}
 ACCOUNTS, TELLERS = 12, 3

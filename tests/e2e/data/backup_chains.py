@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Damaged chains and retention, the snapshots of accidents, wrong clocks, and the holds of backups."""
 
 import fcntl
@@ -8,12 +7,14 @@ import random
 import re
 import shutil
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from backup import check_fails
-from backup_increments import refuse_writes, tool, write
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, spawn, wait_until
+from tests.e2e.data.backup import check_fails
+from tests.e2e.data.backup_increments import refuse_writes, tool, write
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, spawn
+from tests.support.waiting import wait_until
 
 
 def fill(cluster, database, count):
@@ -258,7 +259,7 @@ def a_jump_of_all_clocks_deletes_and_misdates_nothing(cluster, root):
 
 def body():
     with Cluster(arguments("skew").ringfort, 1, {"partitions": 4, "request-timeout-ms": 8000}) as cluster:
-        run_claims([no_snapshot_builds_on_a_file_of_another_size, a_damaged_chain_replaces_no_other, damage_in_the_only_chain_is_found,
+        run_steps([no_snapshot_builds_on_a_file_of_another_size, a_damaged_chain_replaces_no_other, damage_in_the_only_chain_is_found,
                     chains_that_latest_hides_can_be_read, a_failed_verification_reaches_the_next_snapshot, a_full_snapshot_waits_for_the_lock,
                     the_copy_of_a_manifest_outlasts_later_snapshots, an_older_snapshot_does_not_pass_for_a_lost_one, a_drained_queue_hides_no_flush,
                     the_snapshot_of_an_accident_is_refused, ever_new_locations_leave_holds_for_others,

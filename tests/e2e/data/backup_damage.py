@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Backups whose files are damaged or planted, and locations with credentials."""
 
 import binascii
@@ -7,12 +6,13 @@ import os
 import random
 import re
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from backup import check_fails
-from backup_increments import tool, write
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run, run_claims
+from tests.e2e.data.backup import check_fails
+from tests.e2e.data.backup_increments import tool, write
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run
 
 PARTITIONS, KEYS = 16, [f"key:{i}" for i in range(400)]
 ITEMS = [random.Random(i).randbytes(200) for i in range(200)]
@@ -221,7 +221,7 @@ def body():
     with Cluster(arguments().ringfort, 1, {"partitions": PARTITIONS, "request-timeout-ms": 8000}) as cluster:
         directory = os.path.join(cluster.root, "backup")
         random.seed(1)
-        run_claims([a_salvage_restores_no_old_value_and_its_advice_fills_the_gap, a_key_without_its_pages_is_named_and_left_out,
+        run_cases([a_salvage_restores_no_old_value_and_its_advice_fills_the_gap, a_key_without_its_pages_is_named_and_left_out,
                     a_manifest_has_a_copy, damage_that_a_flush_has_replaced_costs_nothing,
                     a_named_key_costs_its_partitions, only_the_holder_of_the_key_can_add_snapshots,
                     links_and_names_in_a_directory_do_no_harm, no_credentials_are_printed], cluster, directory, *fill(cluster, directory))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Increments, points in time, restores of a part, verification, interruptions and retention."""
 
 import glob
@@ -9,13 +8,15 @@ import re
 import resource
 import shutil
 import signal
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from backup import check_fails, proxy
-from cluster import (Cluster, Connection, arguments, check, check_equal, exit_of, fields, main, read_text, run, run_claims, served,
-                     spawn, start_redis, stop, wait_until)
+from tests.e2e.data.backup import check_fails, proxy
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from tests.support.resp import Connection, fields, served
+from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 512, "request-timeout-ms": 8000, "db.9.consistency": "quorum"}
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
@@ -286,7 +287,7 @@ def another_cluster_is_refused(cluster, directory):
 
 def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster:
-        run_claims([each_snapshot_equals_its_export, the_loss_or_damage_of_any_file_is_found, a_part_is_restored_into_a_live_cluster,
+        run_steps([each_snapshot_equals_its_export, the_loss_or_damage_of_any_file_is_found, a_part_is_restored_into_a_live_cluster,
                     an_interrupted_backup_is_resumed, a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
                     siblings_do_not_hide_a_write_during_the_restore, retention_frees_a_full_disk,
                     a_snapshot_from_the_future_is_reported, an_increment_notices_that_the_volumes_have_gone_back,

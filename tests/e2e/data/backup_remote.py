@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Encrypted backups through rclone, to a store that fails halfway.
 
 The remote is a directory behind rclone, and a wrapper of rclone makes it fail. If SeaweedFS's program `weed` is on the PATH,
@@ -10,12 +9,16 @@ import os
 import random
 import shutil
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from backup import check_fails
-from cluster import Cluster, arguments, check, check_equal, main, read_text, reserve_ports, run, run_claims, served, spawn, wait_until
+from tests.e2e.data.backup import check_fails
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, run, spawn
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 VALUES = [random.Random(i).randbytes(500_000) for i in range(24)]  # They need two files.
 WRAPPER = """#!/bin/sh
@@ -175,14 +178,14 @@ def body():
     with Cluster(arguments().ringfort, 1, {"partitions": 16, "request-timeout-ms": 8000}) as cluster, cluster[0].connect(60) as connection:
         for key in "key", "other":
             run(["age-keygen", "-o", f"{cluster.root}/{key}"])
-        run_claims([a_bundle_of_certificates_is_accepted], cluster)
+        run_steps([a_bundle_of_certificates_is_accepted], cluster)
         for kind in [Directory] + [Seaweed] * bool(shutil.which("weed")):
             store = kind(cluster.root)
             try:
-                run_claims([a_backup_is_encrypted, a_store_that_fails_damages_no_snapshot, expired_files_are_deleted],
+                run_steps([a_backup_is_encrypted, a_store_that_fails_damages_no_snapshot, expired_files_are_deleted],
                            cluster, connection, store)
                 if kind is Directory:
-                    run_claims([an_empty_read_is_repeated, an_incomplete_listing_deletes_nothing,
+                    run_steps([an_empty_read_is_repeated, an_incomplete_listing_deletes_nothing,
                                 a_chain_that_expires_during_verification_is_no_damage, a_signal_ends_the_wait_for_a_silent_store],
                                cluster, connection, store)
             finally:

@@ -1,11 +1,11 @@
-#!/usr/bin/python3 -B
 """Blocking commands on four nodes: wake-ups across nodes, order, and the death of other nodes."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, encode, main, read_text, run_claims, wait_until
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text
+from tests.support.resp import encode
+from tests.support.waiting import wait_until
 
 KEYS = [f"queue:{number}".encode() for number in range(12)]  # Each node is no replica of some.
 
@@ -108,7 +108,7 @@ def a_shutdown_ends_the_wait(cluster):
 def body():
     with Cluster(arguments().ringfort, nodes=4, options={"txn-max-time-ms": 60000, "request-timeout-ms": 10000}) as cluster:
         cluster.wait_all_live()
-        run_claims([
+        run_cases([
             waiters_of_one_node_are_served_in_order,
             each_element_goes_to_one_client,
             streams_and_sorted_sets_wake_waiters_on_all_nodes,
@@ -119,4 +119,5 @@ def body():
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

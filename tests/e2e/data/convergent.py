@@ -1,13 +1,14 @@
-#!/usr/bin/python3 -B
 """Hashes, sets and sorted sets in a `quorum` database: concurrent writers, backup, restore, export and import."""
 
 import os
-import sys
 from copy import copy
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, encode, exit_of, main, read_text, run, run_claims,
-                     served, spawn, start_redis, stop, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from tests.support.resp import Connection, Error, encode, served
+from tests.support.waiting import wait_until
 
 FAR_MS = 4102444800000  # The year 2100.
 READERS = {"string": ("GET",), "hash": ("HGETALL",), "set": ("SMEMBERS",), "zset": ("ZRANGE", 0, -1, "WITHSCORES")}
@@ -105,7 +106,7 @@ def redis_loads_an_export_and_is_followed(cluster):
 def body():
     with Cluster(arguments().ringfort, options=OPTIONS) as cluster:
         cluster.wait_all_live()
-        run_claims([writes_through_all_nodes_at_once_are_all_kept, a_backup_is_restored_even_above_the_limit,
+        run_steps([writes_through_all_nodes_at_once_are_all_kept, a_backup_is_restored_even_above_the_limit,
                     redis_loads_an_export_and_is_followed], cluster)
 
 

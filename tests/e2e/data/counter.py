@@ -1,17 +1,17 @@
-#!/usr/bin/python3 -B
 """Tests INCR and related commands: replies match Redis on every node, and each increment counts
 exactly once despite kill -9.
 """
 
-import os
 import random
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, count, fields, in_time,
-                     main, run_claims, start_redis, stop, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import start_redis, stop
+from tests.support.resp import Connection, Error, fields
+from tests.support.waiting import in_time, wait_until
 
 COMMANDS = 600
 KILLS = 4
@@ -201,10 +201,10 @@ def body():
     binary = arguments().ringfort
     with Cluster(binary) as cluster:
         cluster.wait_all_live()
-        run_claims([replies_match_redis, a_rate_limiter_works, no_increment_is_lost_or_counted_twice], cluster)
+        run_steps([replies_match_redis, a_rate_limiter_works, no_increment_is_lost_or_counted_twice], cluster)
     with Cluster(binary, options={"consistency": "quorum"}) as cluster:  # Convergent counters.
         cluster.wait_all_live()
-        run_claims([
+        run_steps([
             incr_keeps_the_ttl_and_the_whole_counter_expires,
             scan_and_rf_get_show_one_value,
             a_rate_limiter_works,
@@ -212,4 +212,5 @@ def body():
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,14 +1,13 @@
-#!/usr/bin/python3 -B
 """Writes a data set of 100,000 words and a few large values, and reads it back through every node.
 """
 
 import hashlib
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 WORDS = "/usr/share/dict/words"  # Package wamerican.
 WORDS_COUNT = 100000
@@ -113,7 +112,7 @@ def body():
     given = arguments()
     words = read_words()
     with Cluster(given.ringfort, options={"request-timeout-ms": 10000}) as cluster:
-        run_claims([
+        run_steps([
             every_word_is_accepted,
             every_word_is_read_through_another_node,
             every_node_counts_every_word,
@@ -123,4 +122,5 @@ def body():
         ], cluster, words)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,13 +1,13 @@
-#!/usr/bin/python3 -B
 """Runs a cache beside a job queue on four nodes, with writers that outrun eviction, and kills a node."""
 
-import os
 import random
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, served, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 LIMIT = 4 << 20
 CACHE, QUORUM_CACHE = 1, 2
@@ -147,9 +147,10 @@ def a_script_uses_the_keys_that_it_reads(cluster):
 def body():
     with Cluster(arguments().ringfort, 4, OPTIONS) as cluster:
         cluster.wait_all_live()
-        run_claims([writers_are_slowed_and_the_queue_is_kept, eviction_continues_without_a_node,
+        run_steps([writers_are_slowed_and_the_queue_is_kept, eviction_continues_without_a_node,
                     rare_keys_are_found_with_few_reads, the_size_is_the_sum_of_the_keys,
                     a_script_uses_the_keys_that_it_reads], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,14 +1,13 @@
-#!/usr/bin/python3 -B
 """Checks that FLUSHALL and FLUSHDB are fast for any number of keys, and that a node that was down
 does not resurrect keys.
 """
 
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 KEYS = 20000
 BATCH = 500
@@ -123,7 +122,7 @@ def body():
     # Each GET through the node that was down needs two syncs for its read repair, which can take over a second on a busy machine.
     # The transcript a_returning_node_reads_flushed_keys_at_once measures that latency in virtual time.
     with Cluster(given.ringfort, 3, {"request-timeout-ms": 20000}) as cluster:
-        run_claims([
+        run_steps([
             many_keys_are_flushed_at_once,
             flushdb_leaves_other_databases,
             nothing_returns_from_a_node_that_was_down,

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """The consumers of the change stream: `ringfort changes`, and `ringfort import --follow` from Ringfort."""
 
 import base64
@@ -9,13 +8,15 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served,
-                     spawn, start_redis, stop, wait_until)
-from migrate import FAR_MS, LIBRARY, World, contents, fill
+from tests.e2e.data.migrate import FAR_MS, LIBRARY, World, contents, fill
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from tests.support.resp import Connection, Error, served
+from tests.support.waiting import wait_until
 
 QUORUM_DATABASE = 5
 RULES = "~* +@read +select +rf.changes +rf.snapshot +rf.status +rf.with +config|get +function|dump"  # As in the manual.
@@ -500,7 +501,7 @@ def body():
     with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"},
                  long_timeout=True) as source, \
             Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}, long_timeout=True) as target:
-        run_claims([every_type_is_printed, a_value_that_is_too_large_is_reported,
+        run_steps([every_type_is_printed, a_value_that_is_too_large_is_reported,
                     nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
                     a_flush_is_a_reset, a_consumer_outlives_its_node, a_saved_position_raises_no_false_alarm,
                     only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
@@ -513,7 +514,7 @@ def body():
                     redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed,
                     a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged,
                     consumers_notice_that_all_volumes_have_gone_back], source, target)
-    run_claims([a_consumer_outlives_all_nodes_that_it_began_with], binary)
+    run_cases([a_consumer_outlives_all_nodes_that_it_began_with], binary)
 
 
 if __name__ == "__main__":

@@ -1,15 +1,15 @@
-#!/usr/bin/python3 -B
 """Checks that subcommands exit with status 3 if keys may be missing from what they have delivered.
 
 Anti-entropy is too slow to take part, so a replica learns of the writes that it has missed only through read repair.
 """
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, run_claims, served, wait_until
-from follow import RULES, Follower, write
+from tests.e2e.data.follow import RULES, Follower, write
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 1, "request-timeout-ms": 8000}
 NO_ANTI_ENTROPY = ("--anti-entropy-interval-ms", "60000")
@@ -65,7 +65,7 @@ def an_undo_reports_a_restore_that_had_not_finished(binary):
 
 
 def body():
-    run_claims([consumers_report_a_readable_key_that_no_log_has, an_undo_reports_a_flush_that_a_write_has_overtaken,
+    run_cases([consumers_report_a_readable_key_that_no_log_has, an_undo_reports_a_flush_that_a_write_has_overtaken,
                 an_undo_reports_a_restore_that_had_not_finished], arguments().ringfort)
 
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests values up to max-value-bytes: writing, reading, overwriting, deleting and reclaiming their
 disk space.
 """
@@ -6,13 +5,14 @@ disk space.
 import os
 import random
 import socket
-import sys
 import threading
-import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, count, encode, fields, main,
-                     read_text, run, run_claims, served, wait_until)
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, run
+from tests.support.resp import Connection, Error, encode, fields, served
+from tests.support.waiting import wait_until
 
 LARGE = 256 * 1024       # large-value-bytes
 SEPARATE_MIN, SEPARATE_MAX = 64 * 1024, 4 * 1024 * 1024
@@ -252,7 +252,7 @@ def body():
     given = arguments("store_dump")
     options = {"max-value-bytes": MAX, "client-output-max-bytes": 2 * MAX, "request-timeout-ms": 5000}
     with Cluster(given.ringfort, options=options) as cluster:
-        run_claims([
+        run_steps([
             sizes_around_the_limits_round_trip,
             string_commands_work_on_large_values,
             an_oversized_reply_is_an_error,
@@ -260,10 +260,11 @@ def body():
             acknowledged_values_survive_kill_9,
             a_stalled_reader_does_not_delay_shutdown,
         ], cluster)
-    run_claims([a_deleted_value_leaves_no_record], given)
-    run_claims([a_pipeline_reads_more_than_the_output_limit, a_client_that_does_not_read_holds_few_values,
+    run_cases([a_deleted_value_leaves_no_record], given)
+    run_cases([a_pipeline_reads_more_than_the_output_limit, a_client_that_does_not_read_holds_few_values,
                 reads_without_transactions_fetch_one_large_value_at_a_time, restored_and_imported_strings_are_ordinary_strings,
                 records_of_any_size_reach_a_replica_that_was_down], given.ringfort)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,13 +1,12 @@
-#!/usr/bin/python3 -B
 """Tests values of max-value-bytes, and elements of many megabytes, on default settings."""
 
-import os
 import random
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check, check_equal, main, run_claims
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import Error
 
 MB = 1 << 20
 
@@ -54,11 +53,12 @@ def large_replies_wait_for_memory_and_for_their_client(cluster):
 
 def body():
     with Cluster(arguments().ringfort, long_timeout=True) as cluster:
-        run_claims([
+        run_steps([
             the_largest_value_passes_through_multi_and_a_script,
             several_clients_write_large_elements_at_once,
             large_replies_wait_for_memory_and_for_their_client,
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """`ringfort import` from a real redis-server: RDB files, snapshots over PSYNC, and --follow.
 
 The files in recorded/ stand in for newer servers. --long adds a case that suspends a node."""
@@ -9,11 +8,13 @@ import signal
 import socket
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
-import rdb
-from cluster import (Cluster, Connection, Error, Reader, arguments, check, check_equal, encode, exit_of, fields, main, read_text,
-                     run, run_claims, served, spawn, start_redis, stop, wait_until)
+from tests.compat.differential import rdb
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from tests.support.resp import Connection, Error, Reader, encode, fields, served
+from tests.support.waiting import wait_until
 
 FAR_MS = 4102444800000  # The year 2100.
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"
@@ -298,8 +299,7 @@ def a_stream_that_cannot_be_followed_stops_the_import(world):
 def answer_dump(listener, payload, offset):
     """Accept the import's second connection, and answer its request for the copy of one key."""
     with listener.accept()[0] as link:
-        reader = Reader()
-        reader.file = link.makefile("rb")
+        reader = Reader(link.makefile("rb"))
         while reader.read()[0] != b"EXEC":
             link.sendall(b"+OK\r\n")
         info = b"# Replication\r\nmaster_replid:%s\r\nmaster_repl_offset:%d\r\n" % (b"a" * 40, offset)
@@ -315,8 +315,7 @@ def acknowledged_by_import(world, snapshot, commands, dump=None, hangs_up=False)
         process = spawn(world.command("--follow", f"redis://127.0.0.1:{listener.getsockname()[1]}"), world.log)
         listener.settimeout(60)
         link = listener.accept()[0]
-        reader = Reader()
-        reader.file = link.makefile("rb")
+        reader = Reader(link.makefile("rb"))
         while reader.read()[0] != b"PSYNC":
             link.sendall(b"+OK\r\n")
         stream = b"".join(encode(*command) for command in [*commands, ("SET", "last", 1)])
@@ -461,7 +460,7 @@ def body():
         redis, port = start_redis(os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0",
                                   "--enable-debug-command", "yes")
         try:
-            run_claims([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
+            run_steps([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
                         unsupported_keys_are_reported_by_name, a_node_that_is_killed_between_batches_catches_up,
                         keys_are_imported_while_too_few_replicas_are_up_for_a_batch,
                         a_batch_writes_only_the_keys_of_its_user, a_server_is_imported_with_a_password_from_disk,

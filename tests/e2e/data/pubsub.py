@@ -1,17 +1,16 @@
-#!/usr/bin/python3 -B
 """Tests publish/subscribe across three nodes, with python3-redis and with raw connections."""
 
-import os
 import select
 import socket
-import sys
 import time
 
 import redis
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, arguments, check, check_equal, count, encode, main, run_claims,
-                     wait_until)
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.resp import encode
+from tests.support.waiting import wait_until
 
 MESSAGES = 120
 MANY = 2000
@@ -269,7 +268,7 @@ def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
         limit_output(cluster, OUTPUT_MAX)
-        run_claims([messages_reach_all_nodes_in_order, pipelines_mix_messages_with_other_commands,
+        run_cases([messages_reach_all_nodes_in_order, pipelines_mix_messages_with_other_commands,
                     a_burst_reaches_all_nodes,
                     an_idle_subscriber_receives_a_message_of_any_size, python_redis_listens,
                     a_stalled_subscriber_is_disconnected, keyspace_events_are_published_once,
@@ -278,4 +277,5 @@ def body():
                     a_message_that_cannot_be_sent_is_counted], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

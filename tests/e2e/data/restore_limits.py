@@ -1,11 +1,12 @@
-#!/usr/bin/python3 -B
 """Whatever a cluster has stored can be restored and imported under the same limits, which are small here."""
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, fields, main, run, run_claims, served
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, run
+from tests.support.resp import fields, served
 
 VALUE_MAX, SIBLINGS_MAX = 16384, 2
 OPTIONS = {"partitions": 8, "max-value-bytes": VALUE_MAX, "max-request-bytes": VALUE_MAX, "txn-max-bytes": "1mb",
@@ -103,8 +104,9 @@ def a_smaller_limit_is_named(cluster, connection, directory):
 def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster, cluster[0].connect(60) as connection:
         fill(cluster)
-        run_claims([a_backup_is_restored, its_export_is_imported, a_smaller_limit_is_named],
+        run_steps([a_backup_is_restored, its_export_is_imported, a_smaller_limit_is_named],
                    cluster, connection, os.path.join(cluster.root, "backup"))
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

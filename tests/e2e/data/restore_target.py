@@ -1,17 +1,17 @@
-#!/usr/bin/python3 -B
 """A restore or an import notices what the target loses, and destroys nothing in it unasked."""
 
 import os
 import re
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
-import rdb
-from backup import MARKER, proxy
-from cluster import (Cluster, Connection, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served, spawn,
-                     start_redis, stop, wait_until)
+from tests.compat.differential import rdb
+from tests.e2e.data.backup import MARKER, proxy
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from tests.support.resp import Connection, served
+from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 8, "request-timeout-ms": 8000}
 JOBS = 200
@@ -318,7 +318,7 @@ def revoked_users_and_old_code_stay_away(world):
 
 def body():
     with Cluster(arguments("skew").ringfort, 1, OPTIONS) as source, Cluster(arguments("skew").ringfort, 1, OPTIONS) as target:
-        run_claims([eviction_is_reported_and_the_advice_works, eviction_is_found_without_info, eviction_in_another_database_is_no_loss,
+        run_steps([eviction_is_reported_and_the_advice_works, eviction_is_found_without_info, eviction_in_another_database_is_no_loss,
                     a_cache_may_evict_other_keys, clients_may_change_and_delete_what_was_loaded, keys_that_the_options_leave_out_are_named,
                     an_edit_that_keeps_the_length_of_a_large_value_is_found,
                     a_flush_during_the_load_is_reported, copies_of_an_unfinished_restore_are_incomplete,
@@ -329,4 +329,5 @@ def body():
                     a_follower_notices_eviction_and_a_flush_in_redis, revoked_users_and_old_code_stay_away], World(source, target))
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

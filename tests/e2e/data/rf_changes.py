@@ -1,14 +1,14 @@
-#!/usr/bin/python3 -B
 """Tests RF.CHANGES, and the commands with which a backup holds and reads the dot log."""
 
 import binascii
 import collections
-import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check, check_equal, main, run_claims, served, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import Error, served
+from tests.support.waiting import wait_until
 
 PARTITIONS = 8
 OPTIONS = {"partitions": PARTITIONS, "anti-entropy-interval-ms": 50}
@@ -186,11 +186,12 @@ def a_backup_holds_and_lists_the_log(cluster, _):
 def run_all():
     with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_new_consumer_gets_every_key, changes_are_repeated_until_they_are_acknowledged,
+        return run_steps([a_new_consumer_gets_every_key, changes_are_repeated_until_they_are_acknowledged,
                            a_blocked_read_returns_the_next_change, the_log_is_held_across_the_death_of_all_nodes,
                            a_flush_resets_only_its_database, a_consumer_whose_log_is_gone_gets_partitions_whole,
                            now_skips_the_existing_keys, a_user_needs_access_to_all_keys, another_user_cannot_use_a_consumer,
                            a_backup_holds_and_lists_the_log], cluster, Consumer("c"))
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

@@ -1,11 +1,8 @@
-#!/usr/bin/python3 -B
 """SCAN and KEYS list every key once when keys collide, and when a page of keys exceeds a frame."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
 
 # XXH3 multiplies bytes 8..15 of a 32-byte input by zero if bytes 0..7 equal its default secret.
 ZERO_FACTOR = bytes.fromhex("b8fe6c3923a44bbe")
@@ -49,7 +46,7 @@ def body():
     options = {"max-value-bytes": "1kb", "client-output-max-bytes": "64kb", "client-pause-bytes": "16kb",
                "request-timeout-ms": 10000}
     with Cluster(arguments().ringfort, options=options) as cluster:
-        run_claims([colliding_keys_are_listed_once, long_keys_fit_the_smallest_frame], cluster)
+        run_cases([colliding_keys_are_listed_once, long_keys_fit_the_smallest_frame], cluster)
 
 
 if __name__ == "__main__":

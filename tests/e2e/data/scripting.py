@@ -1,11 +1,10 @@
-#!/usr/bin/python3 -B
 """Lua scripts and functions on three nodes: atomicity, replication of code, limits and ACLs."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, encode, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import encode
+from tests.support.waiting import wait_until
 
 ROUNDS = 50
 # The script computes the name of its second key.
@@ -99,7 +98,7 @@ def code_works_on_all_nodes_after_a_restart(cluster):
 def body():
     with Cluster(arguments().ringfort, options={"txn-max-time-ms": 60000}, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        run_claims([
+        run_cases([
             contending_scripts_are_atomic,
             a_script_runs_inside_multi,
             a_killed_script_fails_no_other_command_of_its_pipeline,
@@ -109,4 +108,5 @@ def body():
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,12 +1,12 @@
-#!/usr/bin/python3 -B
 """Tests guarantee 16 under kill -9: writes that only one node stores do not undo later writes."""
 
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
 
 GAP_S = 2  # A transaction ranks at most this far behind the clock.
 LATER = {  # key: (the later write, the value that must remain)
@@ -59,7 +59,8 @@ def later_writes_stay_when_the_node_returns(cluster):
 def body():
     with Cluster(arguments().ringfort) as cluster:
         cluster.wait_all_live()
-        run_claims([later_writes_stay_when_the_node_returns], cluster)
+        run_steps([later_writes_stay_when_the_node_returns], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,15 +1,16 @@
-#!/usr/bin/python3 -B
 """SYNC returns an RDB file of the whole cluster, to redis-cli and to clients that need its size."""
 
 import os
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal, encode, exit_of, main, read_text, run, run_claims,
-                     served, start_redis, stop, wait_until)
-from migrate import World, contents, fill
+from tests.e2e.data.migrate import World, contents, fill
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, start_redis, stop
+from tests.support.resp import Connection, encode, served
+from tests.support.waiting import wait_until
 
 ACCOUNTS = 20
 BALLAST_COUNT, BALLAST_SIZE = 300, 200000
@@ -217,7 +218,7 @@ def an_import_copies_a_cluster_once(cluster):
 
 def body():
     with Cluster(arguments().ringfort, long_timeout=True) as cluster:
-        run_claims([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
+        run_steps([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
                     the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export,
                     a_replica_is_refused, transfers_balance_in_the_file, a_client_that_leaves_frees_the_snapshots,
                     a_slow_client_holds_the_transfer_back_and_a_member_may_fail, a_transfer_without_a_quorum_is_cut_off,

@@ -1,14 +1,14 @@
-#!/usr/bin/python3 -B
 """Client-side caching on four nodes: no stale entry stays while a node is killed under writes."""
 
-import os
 import random
 import select
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check, check_equal, main, run_claims, served, wait_until
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import Error, served
+from tests.support.waiting import wait_until
 
 KEYS = [f"item:{number}".encode() for number in range(100)]  # Each node is no replica of some.
 
@@ -114,7 +114,8 @@ def body():
     options = {"request-timeout-ms": 2000, "peer-alive-ms": 20000}
     with Cluster(arguments().ringfort, nodes=4, options=options) as cluster:
         cluster.wait_all_live()
-        run_claims([no_stale_entry_stays, the_loss_of_the_target_closes_the_connection], cluster)
+        run_cases([no_stale_entry_stays, the_loss_of_the_target_closes_the_connection], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,12 +1,9 @@
-#!/usr/bin/python3 -B
 """Collections under the commands that Redis does not have or cannot compare: causal commands,
 one-round reads, `quorum` databases, and the reports of OBJECT, MEMORY USAGE and DEBUG."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
 
 WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value"
 ONE_ROUND = ("RF.WITH", "CONSISTENCY", "quorum", "R", 3)
@@ -77,7 +74,7 @@ def body():
                "db.1.consistency": "quorum"}
     with Cluster(arguments().ringfort, options=options) as cluster:
         cluster.wait_all_live()
-        run_claims([
+        run_cases([
             string_commands_refuse_a_collection_on_every_node,
             a_large_collection_is_described_in_every_context,
             a_collection_expires_with_an_event,

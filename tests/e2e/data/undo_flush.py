@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that `ringfort undo-flush` restores what a flush has deleted and nothing else, through failures and
 joins, and that the nodes keep a bounded amount.
 """
@@ -8,12 +7,16 @@ import os
 import random
 import re
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, DemoNode, Error, Node, arguments, check, check_equal, count, exit_of, main,
-                     reserve_ports, run, run_claims, served, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.node import Node
+from tests.support.ports import reserve_ports
+from tests.support.processes import exit_of, run
+from tests.support.resp import Connection, Error, served
+from tests.support.waiting import wait_until
 
 PARTITIONS = 16
 QUORUM_DATABASE = 1
@@ -340,7 +343,7 @@ def a_node_that_waits_for_its_peers_is_named_and_survives(cluster):
 def body():
     with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, f"db.{QUORUM_DATABASE}.consistency": "quorum"},
                  long_timeout=True) as cluster:
-        run_claims([
+        run_steps([
             a_node_that_was_down_revives_nothing,
             every_type_returns_after_a_crash_of_all_nodes,
             keys_that_exist_again_are_named_and_go_into_another_database,

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that background work costs the same with little and with much stored data.
 
 Two clusters, of which one holds eight times as much data, do the same things. The test counts the bytes that their
@@ -9,11 +8,14 @@ holds half of it, would be counted. Scrubbing, which reads everything by design,
 import os
 import random
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import rdb_strings
-from cluster import Cluster, arguments, check, check_equal, main, read_text, run, served, stop, wait_until
+from tests.support import rdb_strings
+from tests.support.cases import arguments, main
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, run, stop
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 SMALL, LARGE = 5000, 40000  # Keys.
 VALUE_SIZE = 1000
@@ -156,4 +158,5 @@ def body():
         check(all(much <= little + EXCESS_MAX for little, much in zip(small, large)), f"{task.__name__} costs more with more data")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

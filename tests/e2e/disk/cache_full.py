@@ -1,14 +1,12 @@
-#!/usr/bin/python3 -B
 """Writes more than three small disks hold into a cache without maxmemory. Old keys make room."""
 
-import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import arguments, check, check_equal, count, main, run_claims, served
-from disk_full import SmallDisksCluster
+from tests.e2e.disk.disk_full import SmallDisksCluster
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.resp import served
 
 IMAGE_MB = 64
 OPTIONS = {"disk-reserve": "24mb", "write-buffer-bytes": "256kb", "partitions": 16, "maxmemory-policy": "allkeys-lru",
@@ -38,7 +36,8 @@ def the_disks_evict_before_they_refuse(cluster):
 def body():
     with SmallDisksCluster(arguments().ringfort, IMAGE_MB, OPTIONS) as cluster:
         cluster.wait_all_live()
-        run_claims([the_disks_evict_before_they_refuse], cluster)
+        run_steps([the_disks_evict_before_they_refuse], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

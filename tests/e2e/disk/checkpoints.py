@@ -1,12 +1,10 @@
-#!/usr/bin/python3 -B
 """Checks that a start reads checkpoints instead of the data, and that a scrub continues where it stopped.
 """
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 KEYS = 20000
 PARTITIONS = 16
@@ -57,7 +55,8 @@ def a_scrub_continues_after_a_kill(cluster):
 def body():
     with Cluster(arguments().ringfort, 1, {"partitions": PARTITIONS, "write-buffer-bytes": "512kb"},
                  long_timeout=True) as cluster:
-        run_claims([dbsize_is_exact_at_once_after_a_kill, a_scrub_continues_after_a_kill], cluster)
+        run_cases([dbsize_is_exact_at_once_after_a_kill, a_scrub_continues_after_a_kill], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,14 +1,15 @@
-#!/usr/bin/python3 -B
 """Checks `ringfort compact`, and that mass deletions free their space without it."""
 
 import contextlib
 import glob
 import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, run, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, run
+from tests.support.waiting import wait_until
 
 KEYS = 400
 # They cannot be compressed, and every tenth goes to a blob file.
@@ -100,7 +101,7 @@ def flushall_frees_the_space_by_itself(cluster, _):
 def body():
     given = arguments()
     with Cluster(given.ringfort, options={"partitions": 16, "flush-undo-s": 0}, long_timeout=True) as cluster:
-        run_claims([
+        run_steps([
             compact_removes_deleted_values,
             compact_removes_the_name_of_a_deleted_key,
             compact_can_be_cancelled_and_does_not_delay_a_stop,
@@ -109,4 +110,5 @@ def body():
         ], cluster, given)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

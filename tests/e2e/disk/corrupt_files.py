@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that a changed bit in a table file costs only the damaged records, on any number of nodes."""
 
 import glob
@@ -7,12 +6,14 @@ import pathlib
 import random
 import re
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import data_loss
-from cluster import (Cluster, Error, Failed, arguments, check, check_equal, exit_of, main, read_text, run,
-                     run_claims, served, wait_until)
+from tests.e2e.disk import data_loss
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import Failed, check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run
+from tests.support.resp import Error, served
+from tests.support.waiting import wait_until
 
 HEALED_S = 120
 OPTIONS = {"partitions": 16}
@@ -166,5 +167,6 @@ def corrupt_hints_cost_no_record(binary):
         wait_healed(cluster, [damaged])
 
 
-main(lambda: run_claims([joined_nodes_and_their_founder_heal_in_turn, a_rebuild_that_could_lose_a_write_names_its_partition,
-                         corrupt_logs_cost_no_record, corrupt_hints_cost_no_record], arguments().ringfort))
+if __name__ == "__main__":
+    main(lambda: run_cases([joined_nodes_and_their_founder_heal_in_turn, a_rebuild_that_could_lose_a_write_names_its_partition,
+                             corrupt_logs_cost_no_record, corrupt_hints_cost_no_record], arguments().ringfort))

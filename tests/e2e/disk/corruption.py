@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """./dev damage [--seed S] [--seconds T] [--nodes N]: corrupts one disk at a time while other faults
 occur.
 
@@ -21,13 +20,16 @@ import os
 import pathlib
 import random
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import data_loss
-from cluster import Cluster, Failed, check, count, fields, main, read_text, run, tail, wait_until
-from load import CLOCK_S, NEVER, PADDING, Client, CounterTruth, KeyTruth, Load, audit
+from tests.e2e.disk import data_loss
+from tests.support.cases import main
+from tests.support.checks import Failed, check, count
+from tests.support.cluster import Cluster
+from tests.support.load import CLOCK_S, NEVER, PADDING, Client, CounterTruth, KeyTruth, Load, audit
+from tests.support.processes import read_text, run, tail
+from tests.support.resp import fields
+from tests.support.waiting import wait_until
 
 KEYS = 60          # Per client.
 PACE_S = 0.03      # Pause between a client's commands. This test is not about load.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests data loss on one node under load: each kind of damage is detected, reported and repaired,
 and no acknowledged write is lost.
 
@@ -14,10 +13,14 @@ import shutil
 import struct
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, count, exit_of, main, read_text,
-                     reserve_ports, run, run_claims, served, spawn, stop, tail, wait_until)
-from load import Load, audit
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.load import Load, audit
+from tests.support.ports import reserve_ports
+from tests.support.processes import exit_of, read_text, run, spawn, stop, tail
+from tests.support.resp import Connection, Error, served
+from tests.support.waiting import wait_until
 
 LOAD_WRITES = 30  # Writes that each client of a live node must complete between two faults.
 LOAD_REST_S = 0.1
@@ -437,7 +440,7 @@ def body():
     sys.setswitchinterval(0.001)
     with Cluster(given.ringfort, options={"partitions": 64}) as cluster:
         load = Load(cluster, rest_s=LOAD_REST_S)
-        run_claims([
+        run_steps([
             all_damage_is_detected_reported_and_repaired,
             a_missing_blob_file_is_detected_and_repaired,
             peers_detect_a_restored_old_copy,

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that a node with a full disk forwards writes to other replicas and recovers without a
 restart.
 
@@ -9,13 +8,16 @@ import os
 import random
 import re
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, Failed, arguments, check, check_equal, count, main, read_text,
-                     reserve_ports, run_claims, served, spawn, stop, wait_until)
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import Failed, check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, spawn, stop
+from tests.support.resp import Connection, Error, served
+from tests.support.waiting import wait_until
 
 IMAGE_MB = 112
 RESERVE_MB = 24
@@ -350,9 +352,9 @@ def a_start_with_too_little_space_blocks_no_client(binary):
 
 def body():
     given = arguments()
-    run_claims([a_start_with_too_little_space_blocks_no_client], given.ringfort)
+    run_cases([a_start_with_too_little_space_blocks_no_client], given.ringfort)
     with SmallDiskCluster(given.ringfort) as cluster:
-        run_claims([
+        run_steps([
             a_full_node_forwards_writes,
             reads_and_forwarded_writes_continue,
             deletes_continue_within_the_reserve,

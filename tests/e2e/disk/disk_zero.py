@@ -1,14 +1,14 @@
-#!/usr/bin/python3 -B
 """Checks that a deleted or expired key eventually leaves no bytes on any node's disk."""
 
 import contextlib
 import glob
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, arguments, check, check_equal, count, main, run, run_claims,
-                     wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import run
+from tests.support.waiting import wait_until
 
 GONE = "gone-without-trace"  # Marks the keys and values that must disappear.
 STAY = "stays-on-disk"       # Marks the keys and values that must remain.
@@ -141,7 +141,7 @@ def no_store_contains_the_removed_keys(cluster, given):
 def body():
     given = arguments("store_dump")
     with Cluster(given.ringfort, options={"deleted-data-max-age-s": 4}, long_timeout=True) as cluster:
-        run_claims([
+        run_steps([
             keys_are_written_and_removed,
             one_key_is_deleted_while_a_node_is_down,
             no_replica_holds_a_version,
@@ -149,7 +149,8 @@ def body():
             every_node_counts_the_remaining_keys,
             idle_nodes_compact,
         ], cluster)
-        run_claims([no_store_contains_the_removed_keys], cluster, given)
+        run_steps([no_store_contains_the_removed_keys], cluster, given)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Fills the disks of all three nodes under load, first through clients and then completely with
 other files.
 
@@ -8,14 +7,15 @@ The nodes run on small disks with default options, and must recover without a re
 import os
 import random
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Error, Failed, arguments, check, check_equal, count, main, run_claims, tail,
-                     wait_until)
-from disk_full import SmallDisksCluster, starts
-import load
+from tests.e2e.disk.disk_full import SmallDisksCluster, starts
+from tests.support import load
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import Failed, check, check_equal, count
+from tests.support.processes import tail
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
 
 IMAGE_MB = 80
 QUIET_S = 5       # The disks count as full when no write succeeds for this long.
@@ -188,10 +188,10 @@ def body():
     given = arguments()
     with SmallDisksCluster(given.ringfort, IMAGE_MB) as cluster:
         cluster.wait_all_live()
-        run_claims([small_disks_take_writes, clients_fill_the_disks_and_no_node_exits], cluster)
+        run_steps([small_disks_take_writes, clients_fill_the_disks_and_no_node_exits], cluster)
         writers = load.Load(cluster, Writer)
-        run_claims([full_nodes_serve_reads_and_recover], cluster, writers)
-        run_claims([nodes_started_on_full_disks_serve_reads], cluster)
+        run_steps([full_nodes_serve_reads_and_recover], cluster, writers)
+        run_steps([nodes_started_on_full_disks_serve_reads], cluster)
         answers_count, late = wait_until(lambda: audited(cluster, writers), "all keys can be read")
         count("audited_answers", answers_count)
         count("restarts_on_full_disks", sum(tail(node.log, 10000).count("it restarts automatically")
@@ -199,4 +199,5 @@ def body():
         print(f"   {answers_count} answers agree, {late} of them with writes of unknown outcome", flush=True)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests that an idle node notices a disk that hangs, gives up its clients, and returns.
 
     hung_disk.py RINGFORT STALL_LIBRARY
@@ -10,10 +9,13 @@ import json
 import os
 import pathlib
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check_equal, main, read_text, run, run_claims, served, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, run
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 
 def status(node):
@@ -70,7 +72,7 @@ def body():
                      *wait_until(node.start_command, "the demo prints the command of n1")])
         node.wait_serving()
         wait_healthy(cluster)
-        run_claims([an_idle_node_notices_the_hang, only_that_node_may_restart, the_node_passes_its_requests_on,
+        run_steps([an_idle_node_notices_the_hang, only_that_node_may_restart, the_node_passes_its_requests_on,
                     large_writes_do_not_block_the_node, the_node_returns_by_itself], cluster, stall_file)
 
 

@@ -1,15 +1,15 @@
-#!/usr/bin/python3 -B
 """Kills the nodes in turn under load, twenty times, and checks that no acknowledged write is lost.
 """
 
-import os
 import random
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, wait_until
-from load import KeyTruth, Load, audit
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.load import KeyTruth, Load, audit
+from tests.support.waiting import wait_until
 
 ROUNDS = 20
 OUTAGE_WRITES = 200   # Writes that the other nodes must complete while a node is down.
@@ -124,7 +124,7 @@ def body():
     sys.setswitchinterval(0.001)
     with Cluster(given.ringfort) as cluster:
         load = Load(cluster, rest_s=LOAD_REST_S)
-        run_claims([
+        run_steps([
             the_audit_detects_injected_violations,
             every_outage_is_survived,
             a_blackout_is_survived,
@@ -135,4 +135,5 @@ def body():
         ], cluster, load)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,15 +1,14 @@
-#!/usr/bin/python3 -B
 """Checks the peak memory of a coordinator and of its replicas while many clients use keys with large siblings.
 
 Each load follows a restart, when nothing is cached and no read has yet shown how large the records are.
 """
 
-import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check, encode, main
+from tests.support.cases import arguments, main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.resp import Error, encode
 
 KEYS = 100
 VALUE = b"v" * 600_000  # The records have 114 MB together, and little on the disk.

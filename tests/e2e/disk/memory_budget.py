@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks the peak resident size of a node while many clients run large commands at once.
 
 Each load would take several times maxmemory-clients if all its commands ran together. Every client
@@ -7,11 +6,14 @@ little more than the budget.
 """
 
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, DemoNode, Error, arguments, check, check_equal, encode, main, read_text, wait_until
+from tests.support.cases import arguments, main
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster, DemoNode
+from tests.support.processes import read_text
+from tests.support.resp import Error, encode
+from tests.support.waiting import wait_until
 
 MB = 1 << 20
 BUDGET_MB = 32

@@ -1,16 +1,18 @@
-#!/usr/bin/python3 -B
 """Tests shutdown and startup: what persists, what prevents a start, and the error messages."""
 
 import os
 import re
 import shutil
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal, count, encode, exit_of, main, note_of,
-                     read_text, remove_data, run, run_claims, spawn, stop, tail, wait_until)
-from load import Load, audit
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.load import Load, audit
+from tests.support.node import note_of, remove_data
+from tests.support.processes import exit_of, read_text, run, spawn, stop, tail
+from tests.support.resp import Connection, encode
+from tests.support.waiting import wait_until
 
 KEYS = 500
 REFUSES_S = 30
@@ -437,9 +439,9 @@ def a_broken_demo_explains_how_to_start_from_scratch(cluster):
 
 def body():
     given = arguments()
-    run_claims([a_rolling_restart_fails_no_client_of_the_others], given.ringfort)
+    run_cases([a_rolling_restart_fails_no_client_of_the_others], given.ringfort)
     with Cluster(given.ringfort) as cluster:
-        run_claims([
+        run_steps([
             a_graceful_restart_keeps_data_and_actor,
             a_lone_node_reports_that_it_is_waiting,
             one_node_restarts_while_the_others_serve,
@@ -461,4 +463,5 @@ def body():
         ], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,15 +1,16 @@
-#!/usr/bin/python3 -B
 """Checks that scrubbing finds and repairs records that were silently lost, corrupted or reverted.
 """
 
 import glob
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import data_loss
-from cluster import (Cluster, arguments, check, check_equal, count, exit_of, fields, main, read_text, run,
-                     run_claims, wait_until)
+from tests.e2e.disk import data_loss
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run
+from tests.support.resp import fields
+from tests.support.waiting import wait_until
 
 KEYS = 20
 HEALED_S = 90
@@ -301,7 +302,7 @@ def a_single_node_has_no_replica_to_compare_with(binary):
 def body():
     given = arguments("store_corrupt")
     with Cluster(given.ringfort, options={"partitions": PARTITIONS}, long_timeout=True) as cluster:
-        run_claims([
+        run_steps([
             healthy_copies_are_identical,
             words_and_limits,
             silently_lost_records_are_found_and_repaired,
@@ -316,7 +317,8 @@ def body():
             a_store_with_corrupt_metadata_is_set_aside,
             a_store_of_another_format_is_left_alone,
         ], cluster, given)
-    run_claims([a_single_node_has_no_replica_to_compare_with], given.ringfort)
+    run_cases([a_single_node_has_no_replica_to_compare_with], given.ringfort)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

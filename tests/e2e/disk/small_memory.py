@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that a node stays within a container's memory limit under heavy concurrent load.
 
 The test mounts fake cgroup files (version 1, version 2, and a limit on a parent group). The kernel
@@ -7,12 +6,15 @@ therefore enforces nothing, and the test checks the memory use that INFO reports
 
 import os
 import re
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Connection, arguments, check, check_equal, encode, main, read_text, remove_data,
-                     reserve_ports, spawn, stop, wait_until)
+from tests.support.cases import arguments, main
+from tests.support.checks import check, check_equal
+from tests.support.node import Node, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, stop
+from tests.support.resp import Connection, encode
+from tests.support.waiting import wait_until
 
 MB = 1 << 20
 VALUE_SIZE = 100_000
@@ -26,7 +28,7 @@ GROUPS = {  # /proc/self/cgroup, and the limits below /sys/fs/cgroup.
 }
 
 
-class Contained:
+class Contained(Node):
     """One node that sees these limits; a context manager."""
 
     def __init__(self, binary, root, groups, limits):
@@ -38,17 +40,17 @@ class Contained:
             with open(path, "w", encoding="ascii") as file:
                 file.write(f"{limit}\n")
         self.port = reserve_ports()
-        self.log = os.path.join(root, "log")
+        super().__init__("n1", os.path.join(root, "log"))
         self.data = os.path.join(root, "data")
         mounts = f"mount --bind {root}/limits /sys/fs/cgroup && mount --bind {root}/groups /proc/$$/cgroup"
-        self.process = spawn(["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$0" "$@"', binary, "server",
+        self.launch(["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$0" "$@"', binary, "server",
                               "--data-dir", self.data, "--client-listen", f"127.0.0.1:{self.port}",
                               "--peer-listen", f"127.0.0.1:{self.port + 1000}",
-                              "--request-timeout-ms", "10000"], self.log)  # This machine may be busy.
+                              "--request-timeout-ms", "10000"])  # This machine may be busy.
 
     def __enter__(self):
         def serves():
-            check(self.process.poll() is None, f"the node runs:\n{read_text(self.log)}")
+            check(self.is_running(), f"the node runs:\n{read_text(self.log)}")
             return "serving" in read_text(self.log)
         wait_until(serves, "the node serves")
         return self

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests `sync = interval` and `sync = os`: a node that may have lost unsynced commits merges before it serves.
 
 A power failure is imitated by kill -9, the removal of the shared memory that a reboot discards, and
@@ -8,11 +7,14 @@ for some nodes a copy of the data directory from before the last writes.
 import contextlib
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, arguments, check, check_equal, exit_of, main, note_of, read_text, remove_data,
-                     run, run_claims, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.node import note_of, remove_data
+from tests.support.processes import exit_of, read_text, run
+from tests.support.resp import Error
+from tests.support.waiting import wait_until
 
 DETECTED = "stopped while sync was interval or os"
 STUCK = "too many nodes have lost data"
@@ -169,10 +171,10 @@ def a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted(cluster, sto
 def body():
     given = arguments("store_corrupt")
     with Cluster(given.ringfort, 1, {"partitions": 16, "sync": "os"}) as cluster:
-        run_claims([a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted], cluster, given.store_corrupt)
-        run_claims([a_single_node_goes_on], cluster)
+        run_steps([a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted], cluster, given.store_corrupt)
+        run_steps([a_single_node_goes_on], cluster)
     with Cluster(given.ringfort, options={"partitions": 16, "sync": "interval", "sync-interval-ms": 60000}) as cluster:
-        run_claims([
+        run_steps([
             a_killed_or_stopped_process_has_lost_nothing,
             one_node_that_loses_power_rebuilds,
             a_power_failure_of_all_nodes_does_not_fork_the_history,

@@ -1,18 +1,17 @@
-#!/usr/bin/python3 -B
 """Fills three small disks with a backlog, and checks the ways out.
 
 The commands that are refused are those that redis-server refuses when it is out of memory. Scripts cannot use up the
 reserve, an administrator can act, and the space returns when the backlog has been worked off.
 """
 
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Connection, Error, arguments, check, check_equal, count, main, run, run_claims, start_redis, stop,
-                     wait_until)
-from disk_full import SmallDisksCluster, starts
+from tests.e2e.disk.disk_full import SmallDisksCluster, starts
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.processes import run, start_redis, stop
+from tests.support.resp import Connection, Error
+from tests.support.waiting import wait_until
 
 IMAGE_MB = 64
 RESERVE_MB = 24
@@ -126,8 +125,9 @@ def the_space_returns_when_the_backlog_is_worked_off(cluster):
 def body():
     with WatchedCluster(arguments().ringfort, IMAGE_MB, OPTIONS) as cluster:
         cluster.wait_all_live()
-        run_claims([the_same_commands_are_refused_as_by_redis, no_node_is_advised_to_leave_while_all_are_full,
+        run_steps([the_same_commands_are_refused_as_by_redis, no_node_is_advised_to_leave_while_all_are_full,
                     exempt_scripts_leave_space_for_an_administrator, the_space_returns_when_the_backlog_is_worked_off], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

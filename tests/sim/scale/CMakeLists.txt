@@ -26,7 +26,7 @@ add_executable(growth growth.c ${sizing_files} ../../lib/fakes/memory.c ../../li
                       ../../lib/harnesses/cluster.c ../../lib/harnesses/resp_client.c)
 if(CMAKE_C_FLAGS MATCHES "-fsanitize=address")
   target_link_libraries(growth PRIVATE unsanitized_core) # See tests/bench/instructions.
-  add_test(NAME instructions_growth COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/growth.py $<TARGET_FILE:growth>)
+  python_test(instructions_growth growth.py $<TARGET_FILE:growth>)
   set_tests_properties(instructions_growth PROPERTIES TIMEOUT 900)
 else()
   target_link_libraries(growth PRIVATE rf_node)

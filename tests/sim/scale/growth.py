@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Fails if the work of a node grows faster than its cluster.
 
 Usage: growth.py PROGRAM

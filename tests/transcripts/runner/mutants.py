@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that the transcripts kill mutants (tests/mutants/list.h).
 
     mutants.py TRANSCRIPTS-MUTANTS DIRECTORY [NAME ...]
@@ -288,4 +287,5 @@ def main():
     return 0 if killed == len(transcripts) else 1
 
 
-sys.exit(main())
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Record what a newer server sends to a replica, so that ../migrate.py needs no such server.
 
 Usage: record.py PORT NAME     The server at PORT is emptied. NAME begins with redis or valkey.
@@ -10,8 +9,9 @@ import pprint
 import socket
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from migrate import FAR_MS, Connection, Error, Reader, check, contents, encode
+from tests.e2e.data.migrate import FAR_MS, contents
+from tests.support.checks import check
+from tests.support.resp import Connection, Error, Reader, encode
 
 
 def writes(prefix, is_redis):
@@ -62,8 +62,7 @@ def main(port, name):
     path = os.path.join(os.path.dirname(os.path.abspath(__file__)), name)
     with Connection(port) as client, socket.create_connection(("127.0.0.1", port)) as link:
         write([("FLUSHALL",), *writes("saved:", name.startswith("redis"))])
-        reader = Reader()
-        reader.file = link.makefile("rb")
+        reader = Reader(link.makefile("rb"))
         link.sendall(encode("REPLCONF", "version", "9.0.0"))
         reader.read()
         link.sendall(encode("SYNC"))
@@ -76,4 +75,5 @@ def main(port, name):
         pprint.pprint((commands, contents(port)), file, width=125, compact=True)
 
 
-main(int(sys.argv[1]), sys.argv[2])
+if __name__ == "__main__":
+    main(int(sys.argv[1]), sys.argv[2])

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Check that an incomplete data type does not compile.
 
     incomplete_type.py BUILD_DIRECTORY
@@ -6,6 +5,7 @@
 Each case changes a copy of a real source file, and compiles it with the flags of the build.
 """
 
+import functools
 import json
 import pathlib
 import re
@@ -18,12 +18,16 @@ ROOT = pathlib.Path(__file__).resolve().parents[4]
 HEADER = "redis/types/data_type.h"
 ROW = "redis/types/set/set_type.c"
 TABLE = "redis/types/generic/type_table.c"
-ENTRIES = json.loads((pathlib.Path(sys.argv[1]) / "compile_commands.json").read_text())
+
+
+@functools.cache
+def compile_commands():
+    return json.loads((pathlib.Path(sys.argv[1]) / "compile_commands.json").read_text())
 
 
 def errors(source, changed, text):
     """Compile `source` with `text` in place of the file `changed`, and return the errors."""
-    command = shlex.split(next(entry["command"] for entry in ENTRIES if entry["file"].endswith("/" + source)))
+    command = shlex.split(next(entry["command"] for entry in compile_commands() if entry["file"].endswith("/" + source)))
     with tempfile.TemporaryDirectory() as directory:
         copy = pathlib.Path(directory, changed)
         copy.parent.mkdir(parents=True)

@@ -1,0 +1,1 @@
+"""The tests. docs/internals/testing.md describes each kind."""

@@ -1,0 +1,1 @@
+"""The regression gate on the cost of a request."""

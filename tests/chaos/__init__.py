@@ -1,0 +1,1 @@
+"""Real nodes under network partitions, pauses and crashes."""

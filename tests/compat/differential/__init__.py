@@ -1,0 +1,1 @@
+"""Random commands, whose replies are compared with those of Redis and Valkey."""

@@ -1,0 +1,1 @@
+"""Runs Redis's own tests."""

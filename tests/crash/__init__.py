@@ -1,0 +1,1 @@
+"""Power failures and failing system calls under one node."""

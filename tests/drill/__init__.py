@@ -1,0 +1,1 @@
+"""Accidents, and recoveries by the manual."""

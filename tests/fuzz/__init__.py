@@ -1,0 +1,1 @@
+"""The seeds and the runner of the fuzzers."""

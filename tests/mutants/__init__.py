@@ -1,0 +1,1 @@
+"""Applies the patches of mutants."""

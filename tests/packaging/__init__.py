@@ -1,0 +1,1 @@
+"""Tests of the installation, the package, the image and the chart."""

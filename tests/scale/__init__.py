@@ -1,0 +1,1 @@
+"""A hundred real nodes under load."""

@@ -1,0 +1,1 @@
+"""A long load on more data than memory."""

@@ -1,0 +1,1 @@
+"""Programs that maintain the project; see README.md."""

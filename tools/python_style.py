@@ -1,0 +1,68 @@
+"""Check the Python files with black and flake8. The exit status is 1 if either has a complaint.
+
+Each yearly version of black lays out some lines differently. The tree has the layout of Debian 12's, so any other version
+is not run. flake8 runs in either case.
+"""
+
+import argparse
+import pathlib
+import re
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+FOLDERS = ("docs", "model", "packaging", "tests", "tools")
+WITHOUT_SUFFIX = ("packaging/ringfort-chaos", "tests/packaging/machine/systemctl")
+BLACK_VERSION = "23"
+
+
+def all_files():
+    paths = [path.relative_to(ROOT) for folder in FOLDERS for path in (ROOT / folder).rglob("*.py")]
+    return sorted(map(str, paths)) + list(WITHOUT_SUFFIX)
+
+
+def changed_files():
+    """Return the Python files that differ from the last commit. A tree without Git has none."""
+    if not (ROOT / ".git").exists():
+        return []
+    changed = set()
+    for query in (["diff", "--name-only", "HEAD"], ["ls-files", "--others", "--exclude-standard"]):
+        changed.update(subprocess.check_output(["git", *query], cwd=ROOT, text=True).splitlines())
+    return [path for path in all_files() if path in changed]
+
+
+def passes(tool, *arguments):
+    return subprocess.run([sys.executable, "-m", tool, *arguments], cwd=ROOT).returncode == 0
+
+
+def has_layout(files, fix):
+    """Return whether black would leave the files alone. With `fix`, format them instead."""
+    banner = subprocess.check_output([sys.executable, "-m", "black", "--version"], text=True)
+    version = re.search(r"(\d+)\.\d+", banner)[1]
+    if version != BLACK_VERSION:
+        print(f"The layout was skipped, because it needs black {BLACK_VERSION} and this is black {version}.")
+        return True
+    mode = [] if fix else ["--check", "--diff"]
+    return passes("black", "--quiet", "--config", "pyproject.toml", *mode, *files)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("files", nargs="*", help="relative to the root of the tree (default: all)")
+    parser.add_argument("--changed", action="store_true", help="only the files that differ from the last commit")
+    parser.add_argument("--fix", action="store_true", help="format the files, instead of showing the differences")
+    given = parser.parse_args()
+    files = changed_files() if given.changed else given.files or all_files()
+    if not given.fix:
+        print(f"COUNT python_files_checked {len(files)}", flush=True)
+    if not files:
+        return 0
+    is_formatted = has_layout(files, given.fix)
+    if not is_formatted:
+        print("`./dev format` corrects the layout.", flush=True)
+    is_clean = passes("flake8", *files)
+    return 0 if is_formatted and is_clean else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
