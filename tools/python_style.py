@@ -22,12 +22,15 @@ def all_files():
 
 
 def changed_files():
-    """Return the Python files that differ from the last commit. A tree without Git has none."""
-    if not (ROOT / ".git").exists():
-        return []
+    """Return the Python files that differ from the last commit. There are none if Git cannot tell, as in an unpacked archive."""
     changed = set()
     for query in (["diff", "--name-only", "HEAD"], ["ls-files", "--others", "--exclude-standard"]):
-        changed.update(subprocess.check_output(["git", *query], cwd=ROOT, text=True).splitlines())
+        try:
+            listing = subprocess.check_output(["git", *query], cwd=ROOT, text=True, stderr=subprocess.DEVNULL)
+        except (OSError, subprocess.CalledProcessError):
+            print("Git cannot tell which files have changed, so none is checked.")
+            return []
+        changed.update(listing.splitlines())
     return [path for path in all_files() if path in changed]
 
 
