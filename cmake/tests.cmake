@@ -131,6 +131,8 @@ model_test(txn_model txn_world 100 1)
 model_test(txn_model_mutants txn_world --mutants)
 model_test(txn_model_scenarios txn_scenarios)
 busy(6 hint_model topology_model range_tombstone_model partition_model silent_loss_model)
+busy(15 changes_model convergent_model_mutants)
+busy(25 changes_model_mutants txn_model)
 
 # Set `out` to the files that contain `pattern`. The search runs at configure time, and a change to
 # tests/mutants/list.h triggers a new one.
