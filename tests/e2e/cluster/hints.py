@@ -6,7 +6,7 @@ A fallback that has exhausted its hint budget rejects the write and does not cou
 quorum.
 """
 
-from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.cases import arguments, main, run_cases
 from tests.support.checks import check, check_equal, count
 from tests.support.cluster import Cluster
 from tests.support.processes import exit_of, read_text
@@ -212,10 +212,10 @@ def body():
     binary = arguments().ringfort
     run_cases([sloppy_quorum_requires_consistency_quorum], binary)
     with Cluster(binary, nodes=5, options={"partitions": 64, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
-        run_steps([fallbacks_store_and_deliver_hints], cluster)
+        run_cases([fallbacks_store_and_deliver_hints], cluster)
     with Cluster(binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum",
                                            "db.3.sloppy-quorum": "yes"}) as cluster:
-        run_steps([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)
+        run_cases([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import random
 import threading
 import time
 
-from tests.support.cases import arguments, main, run_steps
+from tests.support.cases import arguments, main, run_cases
 from tests.support.checks import check, check_equal, count
 from tests.support.cluster import Cluster
 from tests.support.processes import start_redis, stop
@@ -201,10 +201,10 @@ def body():
     binary = arguments().ringfort
     with Cluster(binary) as cluster:
         cluster.wait_all_live()
-        run_steps([replies_match_redis, a_rate_limiter_works, no_increment_is_lost_or_counted_twice], cluster)
+        run_cases([replies_match_redis, a_rate_limiter_works, no_increment_is_lost_or_counted_twice], cluster)
     with Cluster(binary, options={"consistency": "quorum"}) as cluster:  # Convergent counters.
         cluster.wait_all_live()
-        run_steps([
+        run_cases([
             incr_keeps_the_ttl_and_the_whole_counter_expires,
             scan_and_rf_get_show_one_value,
             a_rate_limiter_works,
