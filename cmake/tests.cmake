@@ -121,6 +121,7 @@ model(snapshot_model 200 1)
 model(stale_store_model)
 model(topology_model 600 1)
 model(tracking_model)
+model(upload_model)
 model(user_replication_model)
 
 model_test(quorum_model_n4_mutants quorum_model --mutants)

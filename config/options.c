@@ -34,12 +34,14 @@ enum kind {
     KIND_NAME,        /* 1 to 63 letters, digits, '.', '_' and '-'. */
     KIND_RACK,        /* A KIND_NAME that may contain '/' or be empty. */
     KIND_LISTEN,      /* host:port, or off. */
+    KIND_LISTEN_AUTO, /* host:port, off, or auto. */
     KIND_ADDRESS,     /* host:port, or empty. */
     KIND_ADDRESSES,   /* Comma-separated host:port, or empty. */
     KIND_ADDRESS_MAP, /* Comma-separated host:port=host:port, or empty. */
     KIND_MEMBERS,
     KIND_EVENTS, /* Letters of notify-keyspace-events. */
     KIND_PERCENTILES,
+    KIND_VERSION, /* major.minor.patch with one byte for each part, or "auto", stored as 0. */
 };
 
 struct option {
@@ -208,6 +210,17 @@ static enum err set_memory(const struct option *option, uint64_t *field, const c
     return OK;
 }
 
+static enum err set_version(const struct option *option, uint32_t *field, const char *value,
+                            struct buf *error)
+{
+    if (strcmp(value, "auto") == 0) {
+        *field = 0;
+    } else if (!parse_version(value, field)) {
+        return refuse(error, option->name, "auto, or a version from 1.0.0 to 255.255.255", value);
+    }
+    return OK;
+}
+
 static enum err set_choice(const struct option *option, void *field, const char *value,
                            struct buf *error)
 {
@@ -246,9 +259,13 @@ static enum err set_text(const struct option *option, char *field, const char *v
     char host[128], mapped[OPTIONS_TEXT_MAX];
     uint16_t port;
     size_t size = strlen(value);
-    if (option->kind == KIND_LISTEN && strcmp(value, "off") == 0) {
+    bool is_listener = option->kind == KIND_LISTEN || option->kind == KIND_LISTEN_AUTO;
+    if (is_listener && strcmp(value, "off") == 0) {
         value = "";
         size = 0;
+    } else if (option->kind == KIND_LISTEN_AUTO && strcmp(value, "auto") != 0 &&
+               !address_parse(value, host, &port)) {
+        return refuse(error, option->name, "host:port, off or auto", value);
     } else if (option->kind == KIND_LISTEN && !address_parse(value, host, &port)) {
         return refuse(error, option->name, "host:port or off", value);
     } else if (option->kind == KIND_ADDRESS && size > 0 && !address_parse(value, host, &port)) {
@@ -366,6 +383,8 @@ static enum err set(struct options *options, const struct option *option, const 
             return ERR_INVALID;
         }
         return OK;
+    case KIND_VERSION:
+        return set_version(option, field, value, error);
     case KIND_PERCENTILES:
         if (!parse_percentiles(value, text, sizeof(text))) {
             return refuse(error, option->name, "a list of numbers from 0 to 100", value);
@@ -377,6 +396,7 @@ static enum err set(struct options *options, const struct option *option, const 
     case KIND_NAME:
     case KIND_RACK:
     case KIND_LISTEN:
+    case KIND_LISTEN_AUTO:
     case KIND_ADDRESS:
     case KIND_ADDRESSES:
     case KIND_ADDRESS_MAP:
@@ -523,9 +543,15 @@ const char *options_get(const struct options *options, const char *key, struct a
         return parse_format_members(options, arena);
     case KIND_EVENTS:
         return parse_format_notify_events(number, arena);
+    case KIND_VERSION:
+        if (number == 0) {
+            return "auto";
+        }
+        return arena_printf(arena, "%u.%u.%u", number >> 16, number >> 8 & 0xff, number & 0xff);
     case KIND_SECRET:
         return *(const char *)field == '\0' ? "" : "(set)";
     case KIND_LISTEN:
+    case KIND_LISTEN_AUTO:
         return *(const char *)field == '\0' ? "off" : field;
     case KIND_PERCENTILES:
     case KIND_TEXT:
@@ -594,11 +620,13 @@ void options_put_allowed(unsigned index, struct buf *out)
         [KIND_NAME] = "name",
         [KIND_RACK] = "name",
         [KIND_LISTEN] = "host:port, or off",
+        [KIND_LISTEN_AUTO] = "host:port, off, or auto",
         [KIND_ADDRESS] = "host:port",
         [KIND_ADDRESSES] = "list of host:port",
         [KIND_ADDRESS_MAP] = "list of host:port=host:port",
         [KIND_MEMBERS] = "list of name@host:port",
         [KIND_EVENTS] = "event class letters",
+        [KIND_VERSION] = "major.minor.patch, or auto",
         [KIND_PERCENTILES] = "list of percentiles",
     };
     char min[32], max[32];
@@ -938,6 +966,8 @@ enum err options_check(const struct options *options, struct buf *error)
          password, has_password},
         {"sentinel-listen", options->sentinel_listen, "advertise-sentinel",
          options->advertise_sentinel, password, has_password},
+        {"replica-listen", options->replica_listen, "advertise-replica", options->advertise_replica,
+         password, has_password},
         {"peer-listen", options->peer_listen, "advertise-peer", options->advertise_peer,
          "secret-file", options->secret_file[0] != '\0'},
         {"http-listen", options->http_listen, "", "any" /* The address is never advertised. */,

@@ -30,6 +30,11 @@ OPTION("sentinel-listen", char[OPTIONS_TEXT_MAX], sentinel_listen, FORM(LISTEN),
     SET_AT_RESTART,
     "Address for Redis Sentinel clients that cannot use client-listen. It needs no password, and "
     "reveals only the addresses of the nodes.")
+OPTION("replica-listen", char[OPTIONS_TEXT_MAX], replica_listen, FORM(LISTEN_AUTO), "auto",
+    SET_AT_RESTART,
+    "Address that Sentinel names to clients which ask for replicas. It serves what client-listen "
+    "does, but reports the role of a replica. With auto, it is 1000 above the port of "
+    "sentinel-listen, and off without that port.")
 OPTION("sentinel-master-names", char[OPTIONS_TEXT_MAX], sentinel_master_names, FORM(TEXT),
     "mymaster", SET_FOR_CLUSTER,
     "Names that SENTINEL MASTERS lists, separated by commas. The other queries accept any name. If "
@@ -48,6 +53,9 @@ OPTION("advertise-cluster", char[OPTIONS_TEXT_MAX], advertise_cluster, FORM(ADDR
 OPTION("advertise-sentinel", char[OPTIONS_TEXT_MAX], advertise_sentinel, FORM(ADDRESS), "",
     SET_AT_RESTART,
     "Address at which others reach sentinel-listen, if it differs.")
+OPTION("advertise-replica", char[OPTIONS_TEXT_MAX], advertise_replica, FORM(ADDRESS), "",
+    SET_AT_RESTART,
+    "Address at which others reach replica-listen, if it differs.")
 OPTION("advertise-peer", char[OPTIONS_TEXT_MAX], advertise_peer, FORM(ADDRESS), "", SET_AT_RESTART,
     "Address at which other nodes reach peer-listen, if it differs.")
 OPTION("peer-address-map", char[OPTIONS_TEXT_MAX], peer_address_map, FORM(ADDRESS_MAP), "",
@@ -129,6 +137,9 @@ OPTION("sync", enum sync_mode, sync, CHOICE("always", "interval", "os"), "always
 OPTION("sync-interval-ms", uint32_t, sync_interval_ms, RANGE(NUMBER, 10, 60000), "1000",
     SET_AT_RESTART,
     "Time between syncs if sync is interval.")
+OPTION("wal-zero-fill", bool, wal_zero_fill, FORM(SWITCH), "yes", SET_AT_RESTART,
+    "Write zeros ahead of the write-ahead log, so that a sync need not wait for the file system's "
+    "journal. It applies if sync is always, on ext4 and XFS.")
 OPTION("commit-marker-sync-ms", uint32_t, commit_marker_sync_ms, RANGE(NUMBER, 0, 60000), "1000",
     SET_AT_RESTART,
     "Longest delay before the commit marker, which detects lost writes at startup, is synced to "
@@ -210,6 +221,9 @@ OPTION("latency-tracking-info-percentiles", char[128], latency_percentiles, FORM
 OPTION("notify-keyspace-events", uint32_t, notify_events, FORM(EVENTS), "", SET_FOR_CLUSTER,
     "Classes of keyspace events to publish, with the letters of Redis. KEA selects the usual "
     "ones.")
+OPTION("redis-version", uint32_t, redis_version, FORM(VERSION), "auto", SET_FOR_CLUSTER,
+    "Version of Redis that clients are told. It changes no command. auto is 8.4.0, or 7.4.0 until "
+    "the cluster has adopted feature level 2.")
 OPTION("enable-debug-command", enum debug_command_option, enable_debug_command,
     CHOICE("no", "yes", "local"), "no", SET_AT_RESTART,
     "Clients that may use DEBUG: none (no), all (yes), or those on this host (local).")
@@ -305,7 +319,11 @@ OPTION("script-max-memory-bytes", uint64_t, script_max_memory_bytes, RANGE(SIZE,
     "A Lua script or function that needs more memory is aborted, and writes nothing.")
 OPTION("stream-node-max-entries", uint32_t, stream_node_max_entries, RANGE(NUMBER, 1, 1000000),
     "100", SET_FOR_CLUSTER,
-    "Approximate trimming of a stream removes entries in blocks of this size.")
+    "Approximate trimming of a stream removes blocks of at most this many entries.")
+OPTION("stream-node-max-bytes", uint64_t, stream_node_max_bytes, RANGE(MEMORY, 0, INT64_MAX),
+    "4096", SET_FOR_CLUSTER,
+    "Approximate trimming of a stream removes blocks of at most about this size, or single entries "
+    "if they are larger. 0 sets no limit.")
 OPTION("txn-max-keys", uint32_t, txn_keys_max, RANGE(NUMBER, 1, 100000000), "1000000",
     SET_FOR_CLUSTER,
     "Maximum number of keys that one transaction reads or writes.")
@@ -314,7 +332,7 @@ OPTION("txn-max-bytes", uint64_t, txn_bytes_max, RANGE(SIZE, KB, 16 * GB), "256m
 OPTION("txn-max-time-ms", uint32_t, txn_time_max_ms, RANGE(NUMBER, 10, 3600000), "10000",
     SET_FOR_CLUSTER,
     "Time in which a transaction must reach its commit, including queueing and retries. Each "
-    "further declared key adds 1 ms.")
+    "further key adds 1 ms. Waiting for records or for a large transaction does not count.")
 OPTION("txn-token-ttl-s", uint32_t, txn_token_ttl_s, RANGE(NUMBER, 1, 2592000), "600",
     SET_FOR_CLUSTER,
     "Time for which RF.WITH TOKEN remembers a token and its reply.")

@@ -1001,21 +1001,46 @@ static void on_member(struct pending_request *pending, struct member_change chan
 
 static void on_timeout(struct pending_request *pending)
 {
+    struct key_scans *scans = pending->context;
     struct scan_request *request = request_of(pending);
 
     if (request->position > request->query.position) {
-        finish(pending->context, request, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
-    } else {
-        const struct scan_part *part = first_part(request);
-        bool is_refused = part->awaits_retry || part->refusers_count > 0;
-        finish(pending->context, request, is_refused ? OUTCOME_NO_QUORUM : OUTCOME_SLOW_QUORUM,
-               MAX(part->needed, 1U), 0);
+        finish(scans, request, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
+        return;
     }
+    struct scan_part *part = first_part(request);
+    bool is_refused = part->awaits_retry || part->refusers_count > 0;
+    if (!is_refused && !part->is_complete &&
+        coordinator_awaits_transaction(scans->coordinator, (struct bytes){0})) {
+        pending_set_deadline(scans->env, pending,
+                             scans->env->now.ns + request->query.timeout_ms * NS_PER_MS);
+        page_restart(scans, part); /* A replica keeps a waiting request only for some time. */
+        return;
+    }
+    finish(scans, request, is_refused ? OUTCOME_NO_QUORUM : OUTCOME_SLOW_QUORUM,
+           MAX(part->needed, 1U), 0);
 }
 
 static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 {
     request_of(pending)->enough_ns += paused_ns;
+}
+
+/* The table has moved the deadline, and only a client waits for the request. */
+static void on_request_transit(struct pending_request *pending)
+{
+    (void)pending;
+}
+
+/* A target whose page waits for the link is not late, and the request gets more time. */
+static void on_part_transit(struct pending_request *pending)
+{
+    struct key_scans *scans = pending->context;
+    struct scan_part *part = part_of(pending);
+    struct env *env = scans->env;
+
+    pending_on_transit(env, part->request->pending.id);
+    part->late_ns = MAX(part->late_ns, env->now.ns + time_left_ns(env, part->request) / 2);
 }
 
 /* -- The events of a batch. */
@@ -1076,12 +1101,14 @@ static const struct pending_kind BATCH = {
     .on_response = on_batch_page,
     .on_wake = on_batch_wake,
     .on_member = on_batch_member,
+    .on_transit = on_part_transit,
 };
 
 static const struct pending_kind REQUEST = {
     .holds_trace = true,
     .on_timeout = on_timeout,
     .on_resume = on_resume,
+    .on_transit = on_request_transit,
 };
 
 static const struct pending_kind PART = {
@@ -1089,4 +1116,5 @@ static const struct pending_kind PART = {
     .on_response = on_page,
     .on_wake = on_wake,
     .on_member = on_member,
+    .on_transit = on_part_transit,
 };

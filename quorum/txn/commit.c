@@ -17,7 +17,7 @@
  * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
  * without items.
  *
- * A long commit passes from DECIDING through APPLYING, in which it waits for its locks to go. */
+ * A long commit passes through APPLYING before it ends, and waits there for its locks to go. */
 #include "quorum/txn/commit.h"
 
 #include "base/mutant.h"
@@ -33,6 +33,7 @@
 #include "quorum/txn/plan.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/feature_level.h"
 
 enum {
     PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
@@ -52,7 +53,8 @@ enum phase { UPLOADING, SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, APPLY
 /* An attempt with direct writes or a time is two-round, so it is aborted without DECIDING. */
 static const unsigned TRANSITIONS[] = {
     [UPLOADING] = TO(SENDING) | TO(ENDED),
-    [SENDING] = TO(VOTING) | TO(WRITING) | TO(AWAITING_TIME) | TO(DECIDING) | TO(ENDED),
+    [SENDING] =
+        TO(VOTING) | TO(WRITING) | TO(AWAITING_TIME) | TO(DECIDING) | TO(APPLYING) | TO(ENDED),
     [VOTING] = TO(SENDING) | TO(DECIDING) | TO(ENDED),
     [WRITING] = TO(SENDING) | TO(ENDED),
     [AWAITING_TIME] = TO(SENDING) | TO(ENDED),
@@ -83,6 +85,7 @@ struct transaction {
     struct bytes encoded;
     struct txn_decision *decision; /* NULL if the attempt only reads, or has been decided. */
     bool needs_recheck, awaits_time;
+    bool rechecks_alone; /* The other voters are asked only once: see may_recheck_alone. */
 
     enum phase phase;
     bool is_advancing; /* A response that arrives now is left to the running call of `advance`. */
@@ -203,14 +206,26 @@ static enum outcome outcome_of_failure(const struct transaction *txn)
 }
 
 /* The waiter of a long commit is called only when the voters have applied it. The client's next
- * command, and the writers that have waited, would otherwise time out at its locks. */
-static void on_decided(void *context, enum txn_verdict outcome)
+ * command, and the writers that have waited, would otherwise time out at its locks. A waiter can
+ * ask for the same if the voters apply the commit in slices. */
+static bool must_await_applied(const struct transaction *txn)
 {
-    struct transaction *txn = context;
+    if (txn->phase != SENDING && txn->phase != DECIDING) {
+        return false;
+    }
+    return txn->accesses.count >= TXN_LONG_COMMIT_KEYS ||
+           (txn->waiter.awaits_applied &&
+            (txn->is_split || txn_is_bulk(txn_cost(txn->accesses.count, 0))));
+}
+
+static void on_decided(void *context, enum txn_verdict outcome);
+
+/* End an attempt whose outcome is known, or begin to wait until its commit has been applied. */
+static void end_decided(struct transaction *txn, enum txn_verdict outcome)
+{
     struct env *env = txn->protocol->env;
 
-    if (outcome == TXN_COMMIT && txn->phase == DECIDING &&
-        txn->accesses.count >= TXN_LONG_COMMIT_KEYS) {
+    if (outcome == TXN_COMMIT && must_await_applied(txn)) {
         txn->decision = txn_decisions_await_applied(&txn->protocol->decisions, txn->header.id,
                                                     (struct txn_decision_waiter){on_decided, txn});
         if (txn->decision != NULL) {
@@ -222,7 +237,12 @@ static void on_decided(void *context, enum txn_verdict outcome)
         }
     }
     end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
-    advance(txn);
+}
+
+static void on_decided(void *context, enum txn_verdict outcome)
+{
+    end_decided(context, outcome);
+    advance(context);
 }
 
 static void conclude(struct transaction *txn, enum txn_verdict outcome)
@@ -243,7 +263,7 @@ static void conclude(struct transaction *txn, enum txn_verdict outcome)
          i++) {
         txn_decisions_note_done(decisions, txn->header.voters[i].member, txn->header.id);
     }
-    end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
+    end_decided(txn, outcome);
 }
 
 static void propose(struct transaction *txn, enum txn_verdict proposal)
@@ -482,6 +502,37 @@ static struct part encode_part(struct transaction *txn, uint32_t last)
     return part;
 }
 
+/* Return true if the other voters can make both checks of rule 16 at once. `self` is this node's
+ * voter, which has just been given the first part.
+ *
+ * The rule needs an instant at which a quorum watches all keys. If this node watches them already,
+ * and is a quorum with any one other voter, that is the instant of the other one's vote. Below
+ * feature level 2, a voter would ignore the items of a part that rechecks. */
+static bool may_recheck_alone(const struct transaction *txn, unsigned self)
+{
+    const struct attempt_header *header = &txn->header;
+    const struct quorum_io *io = &txn->protocol->env->options.io;
+
+    if (!txn->needs_recheck || txn->awaits_time || txn->parts_count > 0 ||
+        txn->next < txn->accesses.count || txn->votes[self] != SAID_YES) {
+        return false;
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_set *sets = header->groups[i].sets;
+        if (sets[0].count != header->voters_count || sets[0].quorum != 2 || sets[1].count > 0) {
+            return false;
+        }
+    }
+    return io->feature_level != NULL && io->feature_level(io->context) >= FEATURE_LEVEL_2_2;
+}
+
+/* Return true if a voter has made its last check, although this node's voter has not. */
+static bool is_finished(const struct transaction *txn, unsigned voter)
+{
+    return txn->rechecks_alone && txn->parts_count > 0 &&
+           txn->header.voters[voter].member != txn->protocol->env->options.self;
+}
+
 /* Send a part to the voters that are asked, this node first. If its own voter meets a rival's lock
  * in the first part, the others probably have that lock too, and the attempt ends without them. */
 static void send_to_voters(struct transaction *txn, const struct part *part,
@@ -496,7 +547,7 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
     for (unsigned i = 0; i < header->voters_count; i++) {
         unsigned voter = (first + i) % header->voters_count;
         uint16_t member = header->voters[voter].member;
-        if (!header->voters[voter].is_asked) {
+        if (!header->voters[voter].is_asked || is_finished(txn, voter)) {
             continue;
         }
         if (txn->uploads == NULL || member == env->options.self) {
@@ -518,6 +569,12 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
         if (txn->parts_count == 0 && txn->result.blocker != QUORUM_MEMBER_NONE) {
             txn->failure = OUTCOME_CONFLICT;
             break;
+        }
+        if (may_recheck_alone(txn, voter)) {
+            txn->rechecks_alone = true;
+            txn->needs_recheck = !MUTANT(txn_no_own_recheck);
+            message->txn_prepare.is_last = true;
+            message->txn_prepare.rechecks = true;
         }
     }
     txn->parts_count += txn->failure == OUTCOME_DONE;
@@ -549,6 +606,9 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         (txn->next == txn->accesses.count || txn->order.direct_end == txn->accesses.count) &&
         !txn->needs_recheck && !txn->awaits_time;
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        if (is_finished(txn, i) && txn->votes[i] == SAID_YES) {
+            continue;
+        }
         /* A voter that has not answered the previous round may have begun to watch the keys late,
          * so its yes to a further round would prove nothing. */
         bool is_out = (txn->votes[i] & (rechecks ? IS_OUT | IS_AWAITED : IS_OUT)) != 0 ||
@@ -556,6 +616,8 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         txn->has_left_voter |= is_out && txn->header.voters[i].is_asked;
         txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
     }
+    /* Two finished voters share no instant, so only the first yes of them has been counted. */
+    ASSERT(!txn->rechecks_alone || !has_quorums_of_yes(txn));
     enter(txn, VOTING);
     txn->sent_ns = env->now.ns;
     txn->late_ns = 0;
@@ -975,6 +1037,12 @@ static bool step(struct transaction *txn)
         }
         enter(txn, SENDING);
         txn->failure = plan(txn);
+        /* Planning has visited every key, so the first of several parts gets a turn of its own. */
+        if (txn->is_split && txn->failure == OUTCOME_DONE &&
+            txn_is_bulk(txn_cost(txn->accesses.count, 0))) {
+            pending_wake_at(txn->protocol->env, &txn->pending, txn->protocol->env->now.ns + 1);
+            return false;
+        }
     } else if (txn->phase == VOTING) {
         return count_votes(txn);
     } else if (txn->phase == WRITING) {
@@ -1118,7 +1186,10 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 
 static void on_transit(struct pending_request *pending)
 {
-    note_progress(pending->context);
+    struct transaction *txn = pending->context;
+
+    note_progress(txn);
+    pending_on_transit(txn->protocol->env, txn->waiter.parent);
 }
 
 static const struct pending_kind TRANSACTION = {
@@ -1133,12 +1204,23 @@ static const struct pending_kind TRANSACTION = {
 
 /* -- The beginning. */
 
+/* Tell the parent now if the values will take long, because they would delay a later notice. */
+static void announce_if_slow(const struct transaction *txn, uint64_t written_size)
+{
+    struct env *env = txn->protocol->env;
+    uint16_t partition = partition_of_key(env, access_at(txn, 0)->read.key);
+
+    if (upload_slow_replicas(env, partition, written_size) != 0) {
+        pending_on_transit(env, txn->waiter.parent);
+    }
+}
+
 /* Set all of the header but the voters and groups, and find out how large the attempt is. */
 static void describe(struct transaction *txn)
 {
     struct txn_protocol *protocol = txn->protocol;
     struct attempt_header *header = &txn->header;
-    uint64_t cost = 0;
+    uint64_t cost = 0, written_size = 0;
     uint32_t keys_count = 0;
 
     header->only_reads = true;
@@ -1149,6 +1231,9 @@ static void describe(struct transaction *txn)
         ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
         if (may_upload(protocol->env, access)) {
             txn->large_size += access->write.value.size;
+        }
+        if (access->writes) {
+            written_size += access->write.value.size;
         }
         cost += txn_plan_cost(access);
         keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
@@ -1166,6 +1251,9 @@ static void describe(struct transaction *txn)
     txn->is_split = txn->is_bulk && txn->accesses.count > 1 && cost > txn_plan_window(protocol);
     txn->awaits_time = txn->waiter.time_ms != 0;
     txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses);
+    if (txn->is_bulk) {
+        announce_if_slow(txn, written_size);
+    }
 }
 
 static enum outcome plan(struct transaction *txn)

@@ -288,6 +288,21 @@ static void check_record(struct check *check, const struct attempt_item *it,
         MAX(check->part->sequence, store_read_sequence(&layer->store, it->key, sequence));
 }
 
+/* Start to read the records of the items that follow the current one in this turn. */
+static void prefetch(struct check *check)
+{
+    struct entry_part *part = check->part;
+
+    if (part->has_prefetched) {
+        return;
+    }
+    part->has_prefetched = true;
+    for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
+        struct attempt_item scratch;
+        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
+    }
+}
+
 /* Return false if the item has to wait. After the first objection nothing waits, and the other
  * items are only checked so that the next attempt reads all that are stale. */
 static bool check_item(struct check *check, const struct attempt_item *it)
@@ -311,6 +326,9 @@ static bool check_item(struct check *check, const struct attempt_item *it)
     } else if (store_peek_for(&voter->layer->store, it->key, LOAD_METADATA, &object, &sequence)) {
         check_record(check, it, &object, sequence);
     } else if (may_wait) {
+        /* This record is requested last, so the others have usually arrived when the check goes on.
+         * The check would otherwise stop again at each of them. */
+        prefetch(check);
         if (voter_load(voter, check->entry, it->key, LOAD_METADATA, &object, &sequence) ==
             VOTER_LOAD_WAITING) {
             return false;
@@ -327,27 +345,12 @@ static void note_expiry(struct entry *entry, int64_t expiry_ms)
     }
 }
 
-/* Start to read the records of the items that follow the current one in this turn. */
-static void prefetch(struct check *check)
-{
-    struct entry_part *part = check->part;
-
-    if (part->has_prefetched) {
-        return;
-    }
-    part->has_prefetched = true;
-    for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
-        struct attempt_item scratch;
-        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
-    }
-}
-
 /* Return false if the part has to wait. A turn ends at a fixed position and not after a count,
  * because a record that the store has in memory arrives without any other event in between. */
 static bool check_items(struct check *check)
 {
     struct entry_part *part = check->part;
-    bool takes_locks = !check->entry->only_reads || !part->is_last;
+    bool takes_locks = !check->entry->only_reads || !part->is_last || part->rechecks;
 
     while (part->checked < part->count) {
         struct attempt_item scratch;
@@ -379,9 +382,9 @@ static bool check_items(struct check *check)
     return true;
 }
 
-/* Vote in a further round of an attempt that only reads (rule 16). The first round has checked each
- * key at another time. All held at one instant only if none has changed, been locked or expired
- * since. */
+/* Check the watched keys of an attempt that only reads (rule 16), including those of this part.
+ * Each key has been checked at another time. All held at one instant only if none has changed, been
+ * locked or expired since. */
 static void recheck(struct check *check)
 {
     const struct entry *entry = check->entry;
@@ -458,7 +461,7 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     struct group_commit *commit = &voter->layer->commit;
 
     ASSERT(part->vote == PART_OPEN);
-    ASSERT(part->rechecks || part->checked == part->count);
+    ASSERT(part->checked == part->count);
     ASSERT(!entry->has_no);
     ASSERT(part->number == 0 || entry->has_yes || entry->only_reads);
     part->vote = PART_YES;
@@ -503,10 +506,12 @@ static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_p
         part->has_begun = true;
         part->earlier = entry->holder.first;
     }
-    if (check.no.reason == OUTCOME_DONE && part->rechecks) {
-        recheck(&check);
-    } else if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
+    if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
         return false;
+    }
+    if (check.no.reason == OUTCOME_DONE && part->rechecks &&
+        !(part->count > 0 && MUTANT(txn_one_check_takes_time))) {
+        recheck(&check);
     }
     enum outcome refusal = has_waited ? check_attempt(&check) : OUTCOME_DONE;
     if (refusal != OUTCOME_DONE) {

@@ -26,6 +26,7 @@ struct execution {
     struct vm *vm;           /* NULL until the command has started. */
     struct buf output, call_output;
     uint32_t keys_count; /* Those that the program had used before the latest time slice. */
+    bool gains_time;     /* Keys and the wait for records extend the time limits. */
     bool killable, killed;
 };
 
@@ -39,6 +40,7 @@ struct scripts {
     struct execution *active[ACTIVE_MAX]; /* Oldest first. */
     struct vm *idle[IDLE_MAX];
     unsigned active_count, idle_count;
+    struct redis_version version; /* An interpreter is reused only while this stays the same. */
     /* The execution time since a script was last suspended. Many short scripts in one batch or one
      * MULTI must not block the node either. */
     uint64_t unyielded_ns;
@@ -121,7 +123,8 @@ static void release_vm(struct execution *run)
         ASSERT(kept + 1 == scripts->active_count);
         scripts->active_count = kept;
     }
-    if (scripts != NULL && scripts->idle_count < IDLE_MAX && vm_is_reusable(run->vm)) {
+    if (scripts != NULL && scripts->idle_count < IDLE_MAX && vm_is_reusable(run->vm) &&
+        run->shared.version.number == scripts->version.number) {
         scripts->idle[scripts->idle_count++] = run->vm;
     } else {
         vm_free(run->vm);
@@ -141,6 +144,17 @@ static void run_free(void *state)
     mem_free(run);
 }
 
+/* Other writers wait for a script, and its keys can give it minutes. Only a user that could write
+ * all those keys itself may keep them waiting for so long. */
+static bool may_gain_time(const struct data_context *context)
+{
+    if (!context->restricted) {
+        return true;
+    }
+    const struct acl_user *user = acl_find(context->host.acl, context->user);
+    return user != NULL && !acl_has_read_only_keys(user);
+}
+
 static struct execution *run_new(const struct data_call *call)
 {
     struct execution *run = mem_alloc_zero(1, sizeof(*run));
@@ -150,6 +164,7 @@ static struct execution *run_new(const struct data_call *call)
     run->shared.call_reply = (struct reply){.buf = &run->call_output, .resp = 2};
     run->shared.read_only = !call->command->traits.access.writes;
     (void)txn_view_used(call->context->view, &run->keys_count);
+    run->gains_time = may_gain_time(call->context);
     arena_init(&run->shared.arena, 1024);
     buf_init(&run->output, SIZE_MAX / 2);
     buf_init(&run->call_output, SIZE_MAX / 2);
@@ -188,6 +203,12 @@ static bool run_start(struct execution *run, const struct data_call *call,
     if (scripts->unyielded_ns >= slice_ns(&call->context->host)) {
         return false;
     }
+    uint8_t level = data_feature_level(call);
+    if (redis_version_number(options, level) != scripts->version.number) {
+        free_idle(scripts);
+        scripts->version = redis_version_reported(options, level);
+    }
+    run->shared.version = scripts->version;
     run->shared.argv = call->argv;
     run->shared.argc = call->argc;
     run->scripts = scripts;
@@ -247,9 +268,11 @@ static enum vm_status run_slice(struct execution *run, struct data_call *call,
     if (run->vm == NULL && !run_start(run, call, task)) {
         return VM_WAITING;
     }
-    uint32_t earlier_count = run->keys_count;
-    (void)txn_view_used(context->view, &run->keys_count);
-    vm_allow_time(run->vm, (uint64_t)(run->keys_count - earlier_count) * TIME_PER_KEY_NS);
+    if (run->gains_time) {
+        uint32_t earlier_count = run->keys_count;
+        (void)txn_view_used(context->view, &run->keys_count);
+        vm_allow_time(run->vm, (uint64_t)(run->keys_count - earlier_count) * TIME_PER_KEY_NS);
+    }
     uint64_t used_ns = vm_used_ns(run->vm);
     context->suspender = (struct data_suspender){vm_suspend, run->vm};
     enum vm_status status = vm_resume(run->vm, slice_ns(&context->host));
@@ -271,6 +294,9 @@ void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
 
     context->cleanup = (struct txn_continuation){run, run_free};
     txn_view_set_has_script(context->view);
+    if (!run->gains_time) {
+        txn_view_fix_deadline(context->view);
+    }
     while ((status = run_slice(run, call, task)) == VM_WAITING || status == VM_PREEMPTED ||
            data_has_failed(context)) {
         context->host.scripts->unyielded_ns = 0;

@@ -2,11 +2,13 @@
 if(TARGET ringfort)
   python_test(bench_smoke run.py --only default scans cache latency --no-peers --keys 1000 --value-sizes 100
               --write-buffer 0 --rounds 1 --seconds 0.05 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/smoke)
+  python_test(bench_zones_smoke run.py --only zones --no-peers --keys 10000
+              --rounds 1 --seconds 0.1 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/zones_smoke)
   python_test(bench_published run.py --verify)
   python_test(bench_large_smoke large.py --seconds 1 --rounds 1 --rate 50
               --connections 2 --size 300000 --ringfort $<TARGET_FILE:ringfort>)
-  set_tests_properties(bench_smoke bench_large_smoke PROPERTIES TIMEOUT 240)
-  busy(20 bench_smoke bench_large_smoke)
+  set_tests_properties(bench_smoke bench_zones_smoke bench_large_smoke PROPERTIES TIMEOUT 240)
+  busy(20 bench_smoke bench_zones_smoke bench_large_smoke)
 
   # The library is preloaded into nodes with and without sanitizers, so it is built without any.
   add_library(stall MODULE stall.c)

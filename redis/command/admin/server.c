@@ -2,6 +2,7 @@
 
 #include "redis/acl/acl.h"
 #include "redis/command/admin/sentinel.h"
+#include "redis/resp/version.h"
 #include "redis/script/scripts.h"
 #include "redis/session/invocation.h"
 #include "redis/session/sentinel.h"
@@ -14,7 +15,7 @@ enum run run_role(struct invocation *in)
     if (in->session->listener_mode == LISTENER_SENTINEL) {
         return sentinel_reply_role(in);
     }
-    const struct view_member *master = sentinel_tell_role(in->session);
+    const struct view_member *master = sentinel_master_of(in->session);
     if (master != NULL) {
         reply_array(&in->reply, 5);
         reply_bulk_text(&in->reply, "slave");
@@ -100,7 +101,9 @@ enum run run_lolwut(struct invocation *in)
         !invocation_parse_i64(in, in->argv[2], &version)) {
         return RUN_REPLIED;
     }
-    snprintf(text, sizeof(text), "Redis ver. %s\n", REDIS_VERSION);
+    uint8_t level = clients_view(in->clients)->agreed->feature_level;
+    snprintf(text, sizeof(text), "Redis ver. %s\n",
+             redis_version_reported(in->clients->options, level).text);
     reply_verbatim(&in->reply, bytes_of(text));
     return RUN_REPLIED;
 }

@@ -40,6 +40,10 @@ class TypedConnection(Connection):
     def __call__(self, *words):
         """Send a command, whose words may be text or numbers. Return the reply as (type, value)."""
         self.send(encode(*words))
+        return self.receive()
+
+    def receive(self):
+        """Return the next reply or message as (type, value)."""
         try:
             return self.read_typed()
         except ConnectionError:
