@@ -48,11 +48,13 @@ State = collections.namedtuple("State", "replicas early deltas repairs hints ack
 NEW = ReplicaState(False, False, False, False, False, True)
 WROTE = ReplicaState(True, True, False, False, True, True)
 NONE = frozenset()
-STARTS = (State((NEW,) * 3, False, frozenset({1, 2}), NONE, NONE, False, False, False, 0),           # x has lost d.
-          # Sloppy quorum: two hints.
-          State((NEW,) * 3, False, NONE, NONE, frozenset({1, 2}), True, False, False, 0),
-          # X is still active.
-          State((WROTE,) * 3, True, NONE, NONE, NONE, True, False, False, 0))
+STARTS = (
+    State((NEW,) * 3, False, frozenset({1, 2}), NONE, NONE, False, False, False, 0),  # x has lost d.
+    # Sloppy quorum: two hints.
+    State((NEW,) * 3, False, NONE, NONE, frozenset({1, 2}), True, False, False, 0),
+    # X is still active.
+    State((WROTE,) * 3, True, NONE, NONE, NONE, True, False, False, 0),
+)
 
 
 def covers(o):
@@ -63,7 +65,7 @@ def put(state, i, **what):
     o = state.replicas[i]._replace(**what)
     if o.holds and not o.had:
         o = o._replace(had=True)
-    return State(state.replicas[:i] + (o,) + state.replicas[i + 1:], *state[1:])
+    return State(state.replicas[:i] + (o,) + state.replicas[i + 1 :], *state[1:])
 
 
 def refuses(state, i, mutant):
@@ -90,26 +92,32 @@ def join(state, i, mutant):
     holds = any(o.holds for o in (*others, state.replicas[i])) and not any(covers(o) and not o.holds for o in others)
     known = {name: any(getattr(o, name) for o in others) for name in ("clock", "gone", "closed")}
     if state.replicas[i].closed and not state.replicas[i].holds:
-        holds = False                                        # d is discarded as already seen
+        holds = False  # d is discarded as already seen
     return put(state, i, holds=holds, ready=True, **known)._replace(early=state.early if i else mutant == "early_order")
 
 
 def may_promise(state, i, mutant):
-    o, others = state.replicas[i], [p for k, p in enumerate(state.replicas) if k != i and (k < 2 or mutant != "one_away")]
-    return (o.ready and not o.promised and (mutant == "still_writes" or not state.early)
-            and all(p.ready and p.clock >= o.clock for p in others)
-            and (mutant == "no_scan" or all(p.holds == o.holds for p in others) and (o.clock or not o.holds))
-            and (mutant == "no_hints" or not state.hints))
+    o, others = state.replicas[i], [
+        p for k, p in enumerate(state.replicas) if k != i and (k < 2 or mutant != "one_away")
+    ]
+    return (
+        o.ready
+        and not o.promised
+        and (mutant == "still_writes" or not state.early)
+        and all(p.ready and p.clock >= o.clock for p in others)
+        and (mutant == "no_scan" or all(p.holds == o.holds for p in others) and (o.clock or not o.holds))
+        and (mutant == "no_hints" or not state.hints)
+    )
 
 
 def closing(state, mutant):
     """Yield the promise and close steps that are enabled."""
-    decided = all(o.promised for o in state.replicas[:2 if mutant == "one_away" else 3])
+    decided = all(o.promised for o in state.replicas[: 2 if mutant == "one_away" else 3])
     for i, o in enumerate(state.replicas):
         if may_promise(state, i, mutant):
             yield put(state, i, promised=KEPT)
         if decided and not o.closed and (o.ready and o.promised == KEPT or mutant == "close_empty" and not o.ready):
-            yield put(state, i, closed=True)._replace(repairs=state.repairs - {i})           # fenced: older epoch
+            yield put(state, i, closed=True)._replace(repairs=state.repairs - {i})  # fenced: older epoch
 
 
 def reads(state):
@@ -118,7 +126,9 @@ def reads(state):
         if not (a.ready and b.ready):
             continue
         if seen(a, b):
-            yield state._replace(shown=True) if a.holds and b.holds else state._replace(repairs=state.repairs | {i if b.holds else j})
+            yield state._replace(shown=True) if a.holds and b.holds else state._replace(
+                repairs=state.repairs | {i if b.holds else j}
+            )
             both = put(put(state, i, holds=False, gone=True), j, holds=False, gone=True)
             yield both._replace(deleted=True)
         elif a.holds or b.holds:
@@ -134,32 +144,51 @@ def after(state, mutant):
     for i in state.hints:
         if replicas[i].ready:
             yield take(state._replace(hints=state.hints - {i}), i, mutant)
-    for i in state.repairs:                                  # the read replies after the repair is acknowledged
+    for i in state.repairs:  # the read replies after the repair is acknowledged
         left = state._replace(repairs=state.repairs - {i})
         yield left
-        if replicas[i].ready and any(o.holds for k, o in enumerate(replicas) if k != i) and not refuses(state, i, mutant):
+        if (
+            replicas[i].ready
+            and any(o.holds for k, o in enumerate(replicas) if k != i)
+            and not refuses(state, i, mutant)
+        ):
             yield put(left, i, holds=replicas[i].holds or not covers(replicas[i]))._replace(shown=True)
     yield from reads(state)
-    for i, j in PAIRS:                                       # anti-entropy from i to j
+    for i, j in PAIRS:  # anti-entropy from i to j
         a, b = replicas[i], replicas[j]
-        if a.ready and b.ready and (a.clock > b.clock or a.gone > b.gone or a.closed > b.closed) and not refuses(state, j, mutant):
+        if (
+            a.ready
+            and b.ready
+            and (a.clock > b.clock or a.gone > b.gone or a.closed > b.closed)
+            and not refuses(state, j, mutant)
+        ):
             stays = b.holds and (a.holds or not covers(a)) or a.holds and not covers(b)
-            yield put(state, j, clock=a.clock or b.clock, gone=a.gone or b.gone, closed=a.closed or b.closed, holds=stays)
+            yield put(
+                state, j, clock=a.clock or b.clock, gone=a.gone or b.gone, closed=a.closed or b.closed, holds=stays
+            )
     if all(o.ready for o in replicas) and any(o.holds for o in replicas) and not any(o.clock for o in replicas):
-        stays = not any(covers(o) and not o.holds for o in replicas)                           # orphan resolution
+        stays = not any(covers(o) and not o.holds for o in replicas)  # orphan resolution
         for i in range(3):
             state = put(state, i, holds=stays, clock=stays)
         yield state
     state = state._replace(replicas=replicas)
-    if state.early and replicas[0].ready:                      # switch to a new actor
+    if state.early and replicas[0].ready:  # switch to a new actor
         yield state._replace(early=False)
     for i in range(3):
         if not replicas[i].ready:
             yield join(state, i, mutant)
-        elif state.damages == 0 and all(o.ready for o in replicas):                            # disk lost or restored
+        elif state.damages == 0 and all(o.ready for o in replicas):  # disk lost or restored
             for holds in {False, replicas[i].had}:
-                yield put(state, i, clock=False, gone=False, closed=False, holds=holds, ready=False,
-                          promised=min(replicas[i].promised, SENT))._replace(damages=1)
+                yield put(
+                    state,
+                    i,
+                    clock=False,
+                    gone=False,
+                    closed=False,
+                    holds=holds,
+                    ready=False,
+                    promised=min(replicas[i].promised, SENT),
+                )._replace(damages=1)
     if mutant == "forget" and all(o.ready and o.clock for o in replicas):
         yield state._replace(replicas=tuple(o._replace(clock=False, gone=False) for o in replicas))
     elif mutant != "forget":

@@ -24,8 +24,8 @@ import states
 
 MUTANTS = ("overwrites_live_write", "acks_outranked", "needs_only_w")
 REPLICAS = range(3)
-QUORUMS = ((2, 2), (3, 1), (1, 3))            # (R, W)
-BULK = 2                                      # The timestamp of the bulk write. That of the SET is 1 or 3.
+QUORUMS = ((2, 2), (3, 1), (1, 3))  # (R, W)
+BULK = 2  # The timestamp of the bulk write. That of the SET is 1 or 3.
 
 # `scanned` is None without a valid scan. `first` is the write that had succeeded when the other began, or None.
 Replica = collections.namedtuple("Replica", "record vector scanned")
@@ -33,7 +33,7 @@ State = collections.namedtuple("State", "r w replicas has_begun acks set_timesta
 
 
 def with_replica(state, index, replica):
-    return state._replace(replicas=state.replicas[:index] + (replica,) + state.replicas[index + 1:])
+    return state._replace(replicas=state.replicas[:index] + (replica,) + state.replicas[index + 1 :])
 
 
 def bulk_has_succeeded(state, mutant):
@@ -50,18 +50,24 @@ def after(state, mutant):
     if state.set_timestamp is None:
         for queried in itertools.combinations(state.replicas, state.r):
             for timestamp in (3,) if any(replica.record == BULK for replica in queried) else (1, 3):
-                yield state._replace(set_timestamp=timestamp, first="bulk" if bulk_has_succeeded(state, mutant) else None)
+                yield state._replace(
+                    set_timestamp=timestamp, first="bulk" if bulk_has_succeeded(state, mutant) else None
+                )
     for index, replica in enumerate(state.replicas):
         if state.set_timestamp is not None and state.set_timestamp not in replica.vector:
             scanned = replica.scanned if mutant == "overwrites_live_write" else None
-            yield with_replica(state, index, Replica(max(replica.record, state.set_timestamp),
-                                                     replica.vector | {state.set_timestamp}, scanned))
+            yield with_replica(
+                state,
+                index,
+                Replica(max(replica.record, state.set_timestamp), replica.vector | {state.set_timestamp}, scanned),
+            )
         if state.has_begun and BULK not in replica.vector and replica.scanned is None:
             yield with_replica(state, index, replica._replace(scanned=replica.record))
         elif state.has_begun and BULK not in replica.vector:
             record = max(replica.scanned, BULK)
             yield with_replica(state, index, Replica(record, replica.vector | {BULK}, None))._replace(
-                acks=state.acks + (record == BULK or mutant == "acks_outranked"))
+                acks=state.acks + (record == BULK or mutant == "acks_outranked")
+            )
 
 
 def violation_in(state, mutant):

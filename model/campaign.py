@@ -42,8 +42,11 @@ class Model:
 
 def randomised_models():
     """Return the programs that have the command line of seeds.py."""
-    return [path for path in sorted(HERE.glob("*.py"))
-            if path.stem != "campaign" and re.search(r"\bseeds\.(main|go)\(", path.read_text())]
+    return [
+        path
+        for path in sorted(HERE.glob("*.py"))
+        if path.stem != "campaign" and re.search(r"\bseeds\.(main|go)\(", path.read_text())
+    ]
 
 
 def main():
@@ -55,8 +58,10 @@ def main():
     until, printed, running = time.monotonic() + 60 * given.minutes, time.monotonic(), {}
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         while True:
-            due = [model for model in models if not model.is_running and (time.monotonic() < until or model.seconds == 0)]
-            for model in sorted(due, key=lambda model: model.seconds)[:os.cpu_count() - len(running)]:
+            due = [
+                model for model in models if not model.is_running and (time.monotonic() < until or model.seconds == 0)
+            ]
+            for model in sorted(due, key=lambda model: model.seconds)[: os.cpu_count() - len(running)]:
                 model.is_running = True
                 running[pool.submit(model.run_batch)] = model
             if not running:
@@ -66,7 +71,9 @@ def main():
                 print("".join(f"{line}\n" for line in future.result()), end="", flush=True)
             if time.monotonic() > printed + 10:
                 printed = time.monotonic()
-                print(f"{max(until - printed, 0):.0f} s left: {sum(model.passed for model in models)} seeds", flush=True)
+                print(
+                    f"{max(until - printed, 0):.0f} s left: {sum(model.passed for model in models)} seeds", flush=True
+                )
     for model in models:
         print(f"{model.path.stem:24} {model.passed:9} passed, {model.failed} failed")
     print(f"COUNT model_seeds {sum(model.passed + model.failed for model in models)}")

@@ -93,13 +93,19 @@ class Replica:
 
     def repair(self, key, other):
         """Merge another replica's response to a read that this replica coordinates."""
-        self.store[key] |= {dot for dot in other.shown(key) if not self.covers(key, dot, "repair_ignores_cursor" not in MUTANTS)}
+        self.store[key] |= {
+            dot for dot in other.shown(key) if not self.covers(key, dot, "repair_ignores_cursor" not in MUTANTS)
+        }
 
     def sweep(self, key):
         self.drop(key, self.store[key] - self.shown(key))
 
     def read_chunk(self, after, last):
-        keys = {key: (self.shown(key), self.residual[key] | self.store[key] - self.shown(key)) for key in KEYS if after < key <= last}
+        keys = {
+            key: (self.shown(key), self.residual[key] | self.store[key] - self.shown(key))
+            for key in KEYS
+            if after < key <= last
+        }
         if after == "" and "residual_not_pinned" not in MUTANTS:
             self.pinned |= set().union(*self.residual.values()) - self.clock
         clock, withheld = (set(), set(self.clock)) if self.is_corrupt else (set(self.clock), set())
@@ -110,11 +116,16 @@ class Replica:
         if self.cursor == "" or "chunk_omits_range_tombstones" not in MUTANTS:
             self.flushes.update({dot: gone for dot, gone in chunk.flushes.items() if dot not in self.clock})
         if self.cursor == "" and "chunk_drops_range_tombstone" in MUTANTS:
-            self.flushes = {dot: gone for dot, gone in self.flushes.items() if dot in chunk.flushes or dot not in chunk.clock}
+            self.flushes = {
+                dot: gone for dot, gone in self.flushes.items() if dot in chunk.flushes or dot not in chunk.clock
+            }
         for key, (versions, residual) in chunk.keys.items():
             self.drop(key, (self.store[key] & chunk.clock) - versions | residual)
             if "corrupt_sender_ignored" not in MUTANTS:
-                self.drop(key, {dot for dot in (self.store[key] & chunk.withheld) - versions if dot < max(versions, default=0)})
+                self.drop(
+                    key,
+                    {dot for dot in (self.store[key] & chunk.withheld) - versions if dot < max(versions, default=0)},
+                )
             self.store[key] |= {dot for dot in versions if not self.covers(key, dot)}
         self.common = chunk.clock if self.cursor == "" else self.common & chunk.clock
         self.cursor = chunk.last
@@ -190,7 +201,9 @@ def run(seed):
         """Return whether `later` makes `earlier` obsolete, by itself or through the writes between them."""
         if later.dot <= earlier.dot or later.key not in (None, earlier.key):
             return False
-        return earlier.key != CAUSAL or any(d == earlier.dot or writes[d].key == CAUSAL and supersedes(writes[d], earlier) for d in later.replaced)
+        return earlier.key != CAUSAL or any(
+            d == earlier.dot or writes[d].key == CAUSAL and supersedes(writes[d], earlier) for d in later.replaced
+        )
 
     def issue(r, key):
         seen = r.shown(key) if key else r.clock | rnd.choice(replicas).clock
@@ -227,8 +240,14 @@ def run(seed):
             return "the flushed versions %r are back" % sorted(held & r.flushed)
         r.flushed |= {dot for key in KEYS for dot in r.store[key] if r.is_flushed(key, dot)}
         for other in replicas:
-            if other.clock == r.clock and not any(x.cursor or x.sources for x in (r, other)) and set(other.flushes) == set(r.flushes):
-                known = [{dot for dot in x.store[CAUSAL] & x.clock if not x.is_flushed(CAUSAL, dot)} for x in (r, other)]
+            if (
+                other.clock == r.clock
+                and not any(x.cursor or x.sources for x in (r, other))
+                and set(other.flushes) == set(r.flushes)
+            ):
+                known = [
+                    {dot for dot in x.store[CAUSAL] & x.clock if not x.is_flushed(CAUSAL, dot)} for x in (r, other)
+                ]
                 if known[0] != known[1] and all(x.store[CAUSAL] | x.residual[CAUSAL] <= x.clock for x in (r, other)):
                     return "equal version vectors, but the siblings %r and %r" % tuple(known)
         return None

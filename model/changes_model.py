@@ -26,8 +26,20 @@ import sys
 
 import states
 
-MUTANTS = ("gap_ignored", "read_elsewhere", "no_write_back", "listed_anywhere", "lone_flush_listed", "flush_ignored",
-           "reset_not_stored", "reset_with_keys", "vector_with_keys", "last_cursor_wins", "reset_ties", "shrinks_with_keys")
+MUTANTS = (
+    "gap_ignored",
+    "read_elsewhere",
+    "no_write_back",
+    "listed_anywhere",
+    "lone_flush_listed",
+    "flush_ignored",
+    "reset_not_stored",
+    "reset_with_keys",
+    "vector_with_keys",
+    "last_cursor_wins",
+    "reset_ties",
+    "shrinks_with_keys",
+)
 NONE = frozenset()
 
 # Write i has the dot i and outranks the earlier ones. newest: the write that the record shows, or 0.
@@ -44,7 +56,7 @@ def value(s, write):
 
 
 def with_replica(s, i, replica):
-    return s._replace(replicas=s.replicas[:i] + (replica,) + s.replicas[i + 1:])
+    return s._replace(replicas=s.replicas[:i] + (replica,) + s.replicas[i + 1 :])
 
 
 def cluster_steps(s):
@@ -135,7 +147,9 @@ def violation(s):
 
 def run(mutant=None):
     """Return the number of states, and the violation or None."""
-    todo = [State(script, 0, (Replica(NONE, NONE, 0),) * 3, Cursor(0, "following", NONE), 0, NONE) for script in SCRIPTS]
+    todo = [
+        State(script, 0, (Replica(NONE, NONE, 0),) * 3, Cursor(0, "following", NONE), 0, NONE) for script in SCRIPTS
+    ]
     seen = set(todo)
     while todo:
         state = todo.pop()
@@ -152,8 +166,11 @@ def run(mutant=None):
 def normalize(s, mutant):
     """The replicas are alike, and only the order of sequences matters."""
     replicas = tuple(sorted(s.replicas, key=lambda r: (sorted(r.vector), sorted(r.log), r.newest)))
-    late = frozenset(cursor._replace(sequence=max(cursor.sequence - s.cursor.sequence, -1)) for cursor in s.late
-                     if cursor.sequence >= s.cursor.sequence or mutant == "last_cursor_wins")
+    late = frozenset(
+        cursor._replace(sequence=max(cursor.sequence - s.cursor.sequence, -1))
+        for cursor in s.late
+        if cursor.sequence >= s.cursor.sequence or mutant == "last_cursor_wins"
+    )
     return s._replace(replicas=replicas, cursor=s.cursor._replace(sequence=0), late=late)
 
 

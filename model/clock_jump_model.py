@@ -23,8 +23,15 @@ import random
 import seeds
 
 MUTANTS = set()
-CAUGHT_BY = {"start_trusts_clock": 1, "empty_node_trusts_clock": 1, "stores_clock": 1, "reports_clock": 1,
-             "grace_from_first_jump": 2, "old_keys_by_clock": 1, "new_keys_wait": 2}
+CAUGHT_BY = {
+    "start_trusts_clock": 1,
+    "empty_node_trusts_clock": 1,
+    "stores_clock": 1,
+    "reports_clock": 1,
+    "grace_from_first_jump": 2,
+    "old_keys_by_clock": 1,
+    "new_keys_wait": 2,
+}
 GRACE, START, STEPS = 20, 1000, 150
 
 

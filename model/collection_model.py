@@ -39,7 +39,7 @@ import seeds
 
 NAMES = ("a", "b")
 REPLICAS = range(3)
-FANOUT = 2                                    # elements per leaf, and leaves per inner page
+FANOUT = 2  # elements per leaf, and leaves per inner page
 DESCRIPTOR = 0
 MUTANTS = set()
 
@@ -63,10 +63,10 @@ class World:
     def __init__(self, seed):
         self.random = random.Random(seed)
         self.history = collections.defaultdict(lambda: [None])
-        self.held = [collections.Counter() for _ in REPLICAS]     # by key: an index into its history
-        self.expired = {}                     # name -> "jump" while a clock jump hides the key, or "due"
-        self.expected = {}                    # name -> a tuple of elements, or a string
-        self.locks = set()                    # the descriptors that are locked
+        self.held = [collections.Counter() for _ in REPLICAS]  # by key: an index into its history
+        self.expired = {}  # name -> "jump" while a clock jump hides the key, or "due"
+        self.expected = {}  # name -> a tuple of elements, or a string
+        self.locks = set()  # the descriptors that are locked
         self.serial = itertools.count(1)
 
     def current(self, key):
@@ -84,7 +84,7 @@ class World:
         return None if name in self.expired else self.expected.get(name)
 
     def write(self, key, value):
-        if key in self.expired:               # the stale copies of this version have expired too
+        if key in self.expired:  # the stale copies of this version have expired too
             self.history[key][-1] = None
             del self.expired[key]
         self.history[key].append(value)
@@ -193,7 +193,9 @@ class Tree:
         if not items or not isinstance(items[-1], Reference):
             return items + (element,)
         below = yield from self.append((yield from self.load(items[-1])), element)
-        return items[:-1] + self.store(below[:FANOUT], items[-1]) + (self.store(below[FANOUT:]) if below[FANOUT:] else ())
+        return (
+            items[:-1] + self.store(below[:FANOUT], items[-1]) + (self.store(below[FANOUT:]) if below[FANOUT:] else ())
+        )
 
     def remove_first(self, items):
         if not isinstance(items[0], Reference):
@@ -249,16 +251,28 @@ def specify(lists, command, name, other, element):
         return "WRONGTYPE"
     if command == "range" or value is None and command != "push":
         return value
-    lists.update({"push": {name: (value or ()) + (element,)}, "pop": {name: (value or ())[1:] or None},
-                  "rename": {name: None, other: value}, "copy": {other: value}}[command])
+    lists.update(
+        {
+            "push": {name: (value or ()) + (element,)},
+            "pop": {name: (value or ())[1:] or None},
+            "rename": {name: None, other: value},
+            "copy": {other: value},
+        }[command]
+    )
     return value[0] if command == "pop" else "OK"
 
 
 def client(world):
     """Run a transaction of up to three commands, with a few attempts."""
     choose = world.random
-    commands = [(choose.choices(("push", "pop", "range", "rename", "copy"), (12, 5, 3, 2, 1))[0], *choose.sample(NAMES, 2),
-                 next(world.serial)) for _ in range(choose.randint(1, 3))]
+    commands = [
+        (
+            choose.choices(("push", "pop", "range", "rename", "copy"), (12, 5, 3, 2, 1))[0],
+            *choose.sample(NAMES, 2),
+            next(world.serial),
+        )
+        for _ in range(choose.randint(1, 3))
+    ]
     replica = choose.choice(REPLICAS)
     for _ in range(4):
         txn, replies = Transaction(world, replica), []
@@ -291,7 +305,7 @@ def end_collection(world, replica, id):
         yield from txn.get(name)
     elif head is not None and "head_not_confirmed" not in MUTANTS:
         yield
-        head = world.shown(name, world.current(name))[0]          # a linearizable GET
+        head = world.shown(name, world.current(name))[0]  # a linearizable GET
         if head is None:
             return False
     if isinstance(head, Head) and head.id == id or hidden and "jump_ignored" not in MUTANTS:
@@ -311,8 +325,12 @@ def end_collection(world, replica, id):
 
 def collector(world, replica):
     """One pass over a replica's own records."""
+
     def local():
-        return sorted((key for key, index in world.held[replica].items() if key not in NAMES and world.history[key][index]), key=str)
+        return sorted(
+            (key for key, index in world.held[replica].items() if key not in NAMES and world.history[key][index]),
+            key=str,
+        )
 
     for id in dict.fromkeys(id for id, number in local() if number == DESCRIPTOR or "only_descriptors" not in MUTANTS):
         if not (yield from end_collection(world, replica, id)):
@@ -329,14 +347,16 @@ def collector(world, replica):
 
 def disturb(world):
     """Rule 5, and the clocks."""
-    name, event = world.random.choice(NAMES), world.random.choice(("del", "set", "flush", "jump", "due", "clock", "clock"))
+    name, event = world.random.choice(NAMES), world.random.choice(
+        ("del", "set", "flush", "jump", "due", "clock", "clock")
+    )
     if event in ("del", "set", "flush"):
         for name in NAMES if event == "flush" else (name,):
             world.replace(name, "text" if event == "set" else None)
     elif event != "clock" and world.stored(name) is not None:
         world.expired[name] = event
     elif name in world.expired and world.random.random() < 0.7:
-        del world.expired[name]               # the clocks are set back before active expiry has deleted the key
+        del world.expired[name]  # the clocks are set back before active expiry has deleted the key
     elif name in world.expired:
         world.replace(name, None)
 
@@ -370,9 +390,9 @@ def simulate(world):
         if draw < 0.025:
             disturb(world)
         elif draw < 0.035 and tasks:
-            tasks.pop(choose.randrange(len(tasks)))               # a crash
+            tasks.pop(choose.randrange(len(tasks)))  # a crash
         elif draw < 0.045:
-            world.locks.clear()                                 # recovery, which may abort a live transaction
+            world.locks.clear()  # recovery, which may abort a live transaction
         elif not tasks or draw < 0.2 and len(tasks) < 4:
             tasks.append(collector(world, choose.choice(REPLICAS)) if choose.random() < 0.3 else client(world))
         else:
@@ -382,7 +402,7 @@ def simulate(world):
                 check_trees(world)
     world.expired.clear()
     world.locks.clear()
-    for _ in itertools.chain([None], collector(world, 0)):        # one pass, on a replica that misses nothing
+    for _ in itertools.chain([None], collector(world, 0)):  # one pass, on a replica that misses nothing
         for key in list(world.history):
             world.held[0][key] = world.current(key)
     if world.pages() != check_trees(world):
@@ -397,10 +417,24 @@ def run(seed):
     return None
 
 
-CAUGHT_BY = {"path_not_written": 1, "counter_unchecked": 1, "mismatch_trusted": 1, "id_reused": 1, "copy_shares_pages": 1,
-             "empty_page_kept": 37, "rename_keeps_descriptor": 1, "descriptor_unvalidated": 12, "head_unvalidated": 6,
-             "head_not_confirmed": 35, "expired_head_kept": 6, "jump_ignored": 1, "absence_unvalidated": 1,
-             "only_descriptors": 1, "upload_unguarded": 5, "old_pages_direct": 1}
+CAUGHT_BY = {
+    "path_not_written": 1,
+    "counter_unchecked": 1,
+    "mismatch_trusted": 1,
+    "id_reused": 1,
+    "copy_shares_pages": 1,
+    "empty_page_kept": 37,
+    "rename_keeps_descriptor": 1,
+    "descriptor_unvalidated": 12,
+    "head_unvalidated": 6,
+    "head_not_confirmed": 35,
+    "expired_head_kept": 6,
+    "jump_ignored": 1,
+    "absence_unvalidated": 1,
+    "only_descriptors": 1,
+    "upload_unguarded": 5,
+    "old_pages_direct": 1,
+}
 
 if __name__ == "__main__":
     sys.exit(seeds.main(run, MUTANTS, CAUGHT_BY))

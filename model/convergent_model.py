@@ -58,19 +58,19 @@ ALL_MUTANTS = """removal_forgotten empty_is_tombstone only_winner_stored write_b
     expiry_leaves_no_floor latest_ttl_always_wins ttl_series_forgotten replica_expires_version compact_in_region
     compact_despite_differences compact_by_own_clock compact_judges_late included_version_kept
     ttl_series_begins_by_hlc ttl_series_ignores_skew writer_claims_all_past counter_drops_floor""".split()
-TRACE = None                               # with --trace: the file for test_convergent_replay.c
+TRACE = None  # with --trace: the file for test_convergent_replay.c
 
-TICK = 1 << 16                             # timestamps per unit of wall time
-DRIFT = 1                                  # the largest difference between two wall clocks
-TYPES = ("set", "zset", "hash")            # a later type hides an earlier one
+TICK = 1 << 16  # timestamps per unit of wall time
+DRIFT = 1  # the largest difference between two wall clocks
+TYPES = ("set", "zset", "hash")  # a later type hides an earlier one
 DELETES = ("tombstone", "flush")
-PLAIN = ("set", "del", "flush")            # the commands that write no collection
+PLAIN = ("set", "del", "flush")  # the commands that write no collection
 
 # `kind` is "string", "counter", "tombstone", "flush" or a type. Counters are only ranked here; model/partition_model.py
 # has their other rules. `past`, the events that the writer knew, is only for the checks.
 Version = namedtuple("Version", "dot ts kind expiry past floor context ttl entries", defaults=(0, None, None, None))
-Ttl = namedtuple("Ttl", "ts actor expiry since")               # expiry (0: never) and since: wall times
-View = namedtuple("View", "kind floor context ttl entries")    # entries: (name, ts, writer) -> (is_sum, number)
+Ttl = namedtuple("Ttl", "ts actor expiry since")  # expiry (0: never) and since: wall times
+View = namedtuple("View", "kind floor context ttl entries")  # entries: (name, ts, writer) -> (is_sum, number)
 Answer = namedtuple("Answer", "store covered known")
 
 
@@ -84,6 +84,7 @@ def require(condition, text):
 
 
 # ---- The rules.
+
 
 def collections_of(versions):
     return [v for v in versions if v.kind in TYPES]
@@ -104,8 +105,10 @@ def floor_of(versions):
 
 
 def trim(version, floor):
-    return version._replace(ttl=version.ttl if version.ttl and version.ttl.ts > floor else None,
-                            entries={entry: value for entry, value in version.entries.items() if entry[1] > floor})
+    return version._replace(
+        ttl=version.ttl if version.ttl and version.ttl.ts > floor else None,
+        entries={entry: value for entry, value in version.entries.items() if entry[1] > floor},
+    )
 
 
 def prune(store):
@@ -127,6 +130,7 @@ def prune(store):
 
 def join_ttls(held, floor, wall):
     """Return the floor and the TTL of a key (rules 8 and 9)."""
+
     def end(ttl):
         carriers = [v.ts for v in held if v.ttl and v.ttl[:2] == ttl[:2] and "ttl_ends_by_wall_clock" not in MUTANTS]
         return max([ttl.expiry * TICK] + carriers)
@@ -205,8 +209,9 @@ def change(view, command, version, wall):
         now = ts // TICK if "ttl_series_begins_by_hlc" in MUTANTS else wall
         since = ttl.since if ttl and "ttl_series_forgotten" not in MUTANTS else now
         ttl = Ttl(ts, actor, expiry, since if "ttl_series_ignores_skew" in MUTANTS else min(since, now))
-    return version._replace(kind=command.kind, floor=view.floor, context={**view.context, writer: ts}, ttl=ttl,
-                            entries=entries)
+    return version._replace(
+        kind=command.kind, floor=view.floor, context={**view.context, writer: ts}, ttl=ttl, entries=entries
+    )
 
 
 def needs_compaction(store, wall):
@@ -217,12 +222,20 @@ def needs_compaction(store, wall):
 
 def trace(step, **fields):
     """Print a step as JSON. A dictionary of versions becomes a list."""
+
     def plain(x):
         if isinstance(x, Version):
             ttl = x.ttl and [x.ttl.ts, x.ttl.actor, x.ttl.expiry, x.ttl.since]
-            return {"dot": x.dot, "ts": x.ts, "kind": x.kind, "expiry": x.expiry or 0, "floor": x.floor, "ttl": ttl,
-                    "context": [[*w, last] for w, last in (x.context or {}).items()],
-                    "entries": [[e[0], e[1], *e[2], *value] for e, value in (x.entries or {}).items()]}
+            return {
+                "dot": x.dot,
+                "ts": x.ts,
+                "kind": x.kind,
+                "expiry": x.expiry or 0,
+                "floor": x.floor,
+                "ttl": ttl,
+                "context": [[*w, last] for w, last in (x.context or {}).items()],
+                "entries": [[e[0], e[1], *e[2], *value] for e, value in (x.entries or {}).items()],
+            }
         return [plain(v) for v in x.values()] if isinstance(x, dict) else x
 
     if TRACE:
@@ -232,12 +245,20 @@ def trace(step, **fields):
 def read(versions, wall):
     view = join(versions.values(), wall)
     if TRACE:
-        trace("read", versions=versions, wall=wall, kind=view.kind, elements=list(elements(view).items()),
-              expiry=visible(view)[2], is_garbage=needs_compaction(versions, wall))
+        trace(
+            "read",
+            versions=versions,
+            wall=wall,
+            kind=view.kind,
+            elements=list(elements(view).items()),
+            expiry=visible(view)[2],
+            is_garbage=needs_compaction(versions, wall),
+        )
     return view
 
 
 # ---- Replication, as in model/partition_model.py.
+
 
 class Command:
     """A client's command. Once it has written, it is also an event of the history."""
@@ -324,7 +345,7 @@ class World:
     def __init__(self, skews):
         self.replicas = [Replica(index, skew) for index, skew in enumerate(skews)]
         self.now, self.events, self.mail, self.split = 1, [], [], False
-        self.emptied = 0                   # the latest tombstone that stands for an empty collection
+        self.emptied = 0  # the latest tombstone that stands for an empty collection
 
     def wall(self, r):
         return self.now + r.skew
@@ -356,9 +377,16 @@ class World:
         plain = command.verb in PLAIN
         if command.verb == "expire":
             command.kind = view.kind
-        if not plain and command.verb != "restore" and (
-                view.kind not in (None, command.kind) or command.kind not in TYPES
-                or command.verb == "remove" and command.name not in elements(view)):
+        if (
+            not plain
+            and command.verb != "restore"
+            and (
+                view.kind not in (None, command.kind)
+                or command.kind not in TYPES
+                or command.verb == "remove"
+                and command.name not in elements(view)
+            )
+        ):
             return False
         after = max([v.ts for v in versions.values()] + [0 if "write_below_floor" in MUTANTS else view.floor])
         ts = r.timestamp(wall, after)
@@ -371,9 +399,16 @@ class World:
             version = version._replace(kind="flush")
         elif not plain:
             changed = change(view, command, version, wall)
-            trace("write", versions=versions, wall=wall, verb=command.verb, name=command.name, expiry=command.expiry,
-                  number=command.number + (command.verb == "increment") * elements(view).get(command.name, 0),
-                  written=changed)
+            trace(
+                "write",
+                versions=versions,
+                wall=wall,
+                verb=command.verb,
+                name=command.name,
+                expiry=command.expiry,
+                number=command.number + (command.verb == "increment") * elements(view).get(command.name, 0),
+                written=changed,
+            )
             if view.ttl and not view.entries and command.verb != "restore":
                 command.expiry = 0
             if changed.entries or "empty_is_tombstone" not in MUTANTS:
@@ -427,6 +462,7 @@ class World:
 
 # ---- The checks. Each put and increment has its own power of 4, so a number tells which events it contains.
 
+
 def contributions(world, view):
     found = set()
     for name, number in elements(view).items():
@@ -442,10 +478,13 @@ def deletes(event, ts):
 
 def is_removed(add, events):
     """Return whether a later SET, DEL, flush or RESTORE, or a write that had seen `add`, has removed it."""
-    return any(deletes(e, add.ts) or
-               add in e.past and e.verb not in PLAIN and (e.kind != add.kind
-                                                          or e.verb in ("put", "remove") and e.name == add.name)
-               for e in events)
+    return any(
+        deletes(e, add.ts)
+        or add in e.past
+        and e.verb not in PLAIN
+        and (e.kind != add.kind or e.verb in ("put", "remove") and e.name == add.name)
+        for e in events
+    )
 
 
 def ttl_events(events):
@@ -465,18 +504,27 @@ def may_be_lost(world, add, view, shown):
     """Return whether a documented rule allows the final value to lack `add`."""
     if view.kind == "string" or view.kind and TYPES.index(view.kind) > TYPES.index(add.kind):
         return True
-    if add.verb != "increment" and any(e.verb != "increment" and e.name == add.name
-                                       and (e.ts, e.actor) > (add.ts, add.actor) for e in shown):
+    if add.verb != "increment" and any(
+        e.verb != "increment" and e.name == add.name and (e.ts, e.actor) > (add.ts, add.actor) for e in shown
+    ):
         return True
-    if add.verb == "increment":            # It shares the fate of a sum whose end it had not seen.
+    if add.verb == "increment":  # It shares the fate of a sum whose end it had not seen.
         for first in add.past:
-            if (first.verb, first.name, first.actor) == ("increment", add.name, add.actor) and first not in shown \
-                    and not is_removed(first, add.past):
+            if (
+                (first.verb, first.name, first.actor) == ("increment", add.name, add.actor)
+                and first not in shown
+                and not is_removed(first, add.past)
+            ):
                 return True
     for ttl in ttl_events(world.events):
         if ttl.expiry and add.ts <= latest_end(world, ttl):
-            found_expired = any(e.verb != "compact" and ttl in e.past and not is_extended(ttl, e.past)
-                                and any(p.wall >= ttl.expiry for p in e.past | {e}) for e in world.events)
+            found_expired = any(
+                e.verb != "compact"
+                and ttl in e.past
+                and not is_extended(ttl, e.past)
+                and any(p.wall >= ttl.expiry for p in e.past | {e})
+                for e in world.events
+            )
             if found_expired or ttl.expiry <= world.now and not is_extended(ttl, world.events):
                 return True
     return is_removed(add, world.events)
@@ -488,15 +536,21 @@ def has_expired(world, add):
     for ttl in ttls:
         end = latest_end(world, ttl) if ttl.expiry else 0
         # A timestamp beyond the expiry time counts as later, once a write has found the key expired without it.
-        seemed_live = ttl in add.past and all(e.wall < ttl.expiry or add in e.past
-                                              for e in world.events if ttl in e.past)
+        seemed_live = ttl in add.past and all(
+            e.wall < ttl.expiry or add in e.past for e in world.events if ttl in e.past
+        )
         covers = add.ts <= ttl.expiry * TICK or seemed_live
         deleted = world.emptied >= ttl.ts or any(deletes(e, ttl.ts) for e in world.events)
-        ended_earlier = any(t is not ttl and 0 < t.expiry * TICK < add.ts and ttl.ts <= latest_end(world, t)
-                            for t in ttls)
+        ended_earlier = any(
+            t is not ttl and 0 < t.expiry * TICK < add.ts and ttl.ts <= latest_end(world, t) for t in ttls
+        )
         replaced = any(t is not ttl and ttl.ts <= t.ts and (t.ts <= end or t.wall < ttl.expiry) for t in ttls)
-        outlived = any(t.ts < ttl.ts and (not t.expiry or latest_end(world, t) > ttl.expiry * TICK)
-                       and any(t in u.past and u.ts >= ttl.ts and u is not ttl for u in ttls) for t in ttls)
+        outlived = any(
+            t.ts < ttl.ts
+            and (not t.expiry or latest_end(world, t) > ttl.expiry * TICK)
+            and any(t in u.past and u.ts >= ttl.ts and u is not ttl for u in ttls)
+            for t in ttls
+        )
         if 0 < ttl.expiry <= world.now and covers and not (deleted or ended_earlier or replaced or outlived):
             return True
     return False
@@ -515,7 +569,7 @@ def check_end(world):
     world.now += DRIFT
     world.settle()
     first = world.replicas[0]
-    world.events = [e for e in world.events if e in first.known]       # A lost write may have reached nobody.
+    world.events = [e for e in world.events if e in first.known]  # A lost write may have reached nobody.
     view = world.view(first)
     shown = contributions(world, view)
     for r in world.replicas:
@@ -524,8 +578,9 @@ def check_end(world):
         require(all(v.kind not in DELETES for v in r.store.values()), "a tombstone remains")
         require(not needs_compaction(r.store, world.now - DRIFT), "an empty or expired collection remains")
     held = collections_of(first.store.values())
-    require(not any(a.past < b.past and writer_of(a) in b.context for a in held for b in held),
-            "an old version remains")
+    require(
+        not any(a.past < b.past and writer_of(a) in b.context for a in held for b in held), "an old version remains"
+    )
     for add in (e for e in world.events if e.number):
         require(add in shown or may_be_lost(world, add, view, shown), "%s is lost" % add)
         require(add not in shown or not has_expired(world, add), "%s has outlived its TTL" % add)
@@ -562,18 +617,31 @@ class Redis:
 
 # ---- Random runs.
 
+
 def run(seed):
     rnd = random.Random(seed)
     sequential, skewed, jumps = rnd.random() < 0.15, rnd.random() < 0.5, rnd.random() < 0.3
     world = World([rnd.randint(0, DRIFT) if skewed and not sequential else 0 for _ in range(4)])
     verbs = ["put"] * 2 + [v for v in "remove remove increment expire expire del".split() if rnd.random() < 0.6]
     verbs += [v for v in ("set", "flush", "restore") if rnd.random() < 0.2]
-    kinds, names = TYPES if rnd.random() < 0.2 else TYPES[2:], "abc"[:rnd.randint(1, 3)]
+    kinds, names = TYPES if rnd.random() < 0.2 else TYPES[2:], "abc"[: rnd.randint(1, 3)]
     redis, queries, number = Redis(), [], 1
-    weights = dict(command=3, query=6, compact=rnd.choice((0, 2)), deliver=rnd.choice((2, 10)), pull=1, report=2,
-                   repair=rnd.choice((0, 1)), sweep=2, tick=rnd.choice((0.5, 2)), split=0.4, restart=0.2, settle=0.2)
+    weights = dict(
+        command=3,
+        query=6,
+        compact=rnd.choice((0, 2)),
+        deliver=rnd.choice((2, 10)),
+        pull=1,
+        report=2,
+        repair=rnd.choice((0, 1)),
+        sweep=2,
+        tick=rnd.choice((0.5, 2)),
+        split=0.4,
+        restart=0.2,
+        settle=0.2,
+    )
     lifetimes = rnd.choice(((0, 1, 2, 3, 6, 20), (1, 2, 3), (2, 3, 4, 40)))
-    if not sequential and rnd.random() < 0.4:          # Sessions: keys that are kept alive, and long partitions.
+    if not sequential and rnd.random() < 0.4:  # Sessions: keys that are kept alive, and long partitions.
         verbs, kinds = ["put", "expire", "expire"], TYPES[2:]
         weights.update(query=20, tick=1, split=rnd.choice((0, 1)), compact=rnd.choice((0, 3)))
         world.split = rnd.random() < 0.5
@@ -585,7 +653,7 @@ def run(seed):
         r, other = rnd.sample(world.replicas, 2)
         if action == "command":
             verb, number = rnd.choice(verbs), number * 4
-            if TRACE and number > 2 ** 50:                 # A score is a double.
+            if TRACE and number > 2**50:  # A score is a double.
                 return
             adds = verb in ("put", "increment", "restore")
             command = Command(verb, rnd.choice(kinds), rnd.choice(names), number * adds)
@@ -629,7 +697,7 @@ def run(seed):
             world.now += 1
         elif action == "split" and not sequential:
             world.split = not world.split
-        elif action == "restart":          # A new actor. The HLC resumes from a bound that is kept ahead.
+        elif action == "restart":  # A new actor. The HLC resumes from a bound that is kept ahead.
             r.restart()
             r.hlc = max(r.hlc, (world.wall(r) + 5 * jumps) * TICK)
         elif action == "settle":
@@ -652,16 +720,27 @@ SCENARIOS = [
     ("a removal ends a sum that it saw", "B increment x 5, split, A remove x, B increment x 1", {}, False),
     ("a new sum survives a removal", "A put x 4, split, A remove x, B increment x 2", {"x": 2}, False),
     ("DEL removes only what is older", "A put x 1, split, B put y 2, A del, B put z 3", {"z": 3}, False),
-    ("DEL ends an older sum, with its later increments",
-     "B increment x 5, split, A del, B increment x 1, B increment y 2", {"y": 2}, False),
+    (
+        "DEL ends an older sum, with its later increments",
+        "B increment x 5, split, A del, B increment x 1, B increment y 2",
+        {"y": 2},
+        False,
+    ),
     ("EXPIRE covers a concurrent add", "A put x 1, split, A expire 50, B put y 2", {"x": 1, "y": 2}, True),
     ("the later TTL wins", "A put x 1, split, A expire 50, B expire 3, wait 5", {}, False),
     ("an add after the expiry stays", "A put x 1, split, A expire 3, B put y 2, wait 5, B put z 3", {"z": 3}, False),
-    ("a session is kept alive in one region",
-     "A put x 1, A expire 5, split, A put y 2, B expire 4, wait 2, B expire 4, wait 2, B expire 50, wait 9",
-     {"x": 1, "y": 2}, True),
-    ("a write after the expiry is a DEL",
-     "A put x 1, A expire 4, split, B expire 50, wait 5, A put y 2", {"y": 2}, False),
+    (
+        "a session is kept alive in one region",
+        "A put x 1, A expire 5, split, A put y 2, B expire 4, wait 2, B expire 4, wait 2, B expire 50, wait 9",
+        {"x": 1, "y": 2},
+        True,
+    ),
+    (
+        "a write after the expiry is a DEL",
+        "A put x 1, A expire 4, split, B expire 50, wait 5, A put y 2",
+        {"y": 2},
+        False,
+    ),
     ("a new TTL revives nothing", "split, B put y 2, B expire 2, wait 5, A put x 1, A expire 50", {"x": 1}, True),
     ("a flush removes only what is older", "A put x 1, split, B put y 2, A flush, B put z 3", {"z": 3}, False),
     ("RESTORE replaces a string", "A set, A restore x 1", {"x": 1}, False),
@@ -675,7 +754,7 @@ def play(title, script, expected, expires):
     for step in script.split(", ") + ["heal"]:
         who, *words = step.split()
         if who in ("A", "B"):
-            verb, name, number, kind = words + [None, 0, "hash"][len(words) - 1:]
+            verb, name, number, kind = words + [None, 0, "hash"][len(words) - 1 :]
             expiry = world.now + int(name) if verb == "expire" else 0 if verb == "set" else None
             world.write(world.replicas[2 * "AB".index(who)], Command(verb, kind, name, int(number), expiry))
         world.split = who == "split" or world.split and who != "heal"
@@ -706,7 +785,7 @@ def expire_twice_after_restart():
     world = World([0] * 4)
     for r, name in ((world.replicas[0], "x"), (world.replicas[2], "y")):
         r.hlc = 20 * TICK + 10 * r.index
-        world.write(r, Command("put", "hash", name, 4 ** r.index))
+        world.write(r, Command("put", "hash", name, 4**r.index))
         world.write(r, Command("expire", expiry=6))
     check_end(world)
 
@@ -787,9 +866,15 @@ def rank_in_any_order():
 
 
 SCHEDULES = [(play, *scenario) for scenario in SCENARIOS] + [
-    (extend_during_compaction, 0), (extend_during_compaction, 3), (expire_twice_after_restart,),
-    (extend_by_slower_clock,), (remove_later_value,), (lose_write_during_delete,), (lose_record_silently,),
-    (rank_in_any_order,)]
+    (extend_during_compaction, 0),
+    (extend_during_compaction, 3),
+    (expire_twice_after_restart,),
+    (extend_by_slower_clock,),
+    (remove_later_value,),
+    (lose_write_during_delete,),
+    (lose_record_silently,),
+    (rank_in_any_order,),
+]
 
 
 def failure_of(function, *arguments):

@@ -31,8 +31,15 @@ import random
 import seeds
 
 MUTANTS = set()
-CAUGHT_BY = {"own_clock_only": 7, "request_without_time": 6146, "decides_late": 179, "no_retry": 1111, "single_replica": 6, "advances_early": 1,
-             "retries_without_bound": 4}
+CAUGHT_BY = {
+    "own_clock_only": 7,
+    "request_without_time": 6146,
+    "decides_late": 179,
+    "no_retry": 1111,
+    "single_replica": 6,
+    "advances_early": 1,
+    "retries_without_bound": 4,
+}
 DRIFT, END = 20, 100
 
 
@@ -106,14 +113,16 @@ class Sim:
                     if self.rnd.random() < 0.5:
                         replica.look()
                     replica.holds = replica.holds and self.t + replica.offset < END + DRIFT
-                if max(replica.time() for replica in self.replicas) > self.t + max(replica.offset for replica in self.replicas):
+                if max(replica.time() for replica in self.replicas) > self.t + max(
+                    replica.offset for replica in self.replicas
+                ):
                     self.failure = "a replica is ahead of every wall clock"
             elif x < 0.45:
                 self.read(self.rnd.choice(self.replicas), self.step, is_busy=self.step % 8 == 0)
             elif self.net and self.rnd.random() < 0.95:
                 self.net.pop(self.rnd.randrange(len(self.net)))()
             elif self.net:
-                self.net.pop(self.rnd.randrange(len(self.net)))     # the message is lost
+                self.net.pop(self.rnd.randrange(len(self.net)))  # the message is lost
         return self.failure
 
 

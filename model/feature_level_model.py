@@ -23,8 +23,16 @@ import sys
 
 import states
 
-MUTANTS = ["adopted_at_once", "reported_before_stored", "directory_unchecked", "peer_unchecked", "peers_kept", "join_unchecked",
-           "peers_not_told", "data_before_level"]
+MUTANTS = [
+    "adopted_at_once",
+    "reported_before_stored",
+    "directory_unchecked",
+    "peer_unchecked",
+    "peers_kept",
+    "join_unchecked",
+    "peers_not_told",
+    "data_before_level",
+]
 NONE, REQUIRED, ADOPTED = range(3)
 # `known` is in memory and `stored` on disk. `has_data`: it has data of level 1, which is stored after `known`.
 Node = collections.namedtuple("Node", "is_new known stored has_data")
@@ -38,7 +46,7 @@ class Violation(Exception):
 
 
 def put(s, i, node, links=None):
-    return s._replace(nodes=s.nodes[:i] + (node,) + s.nodes[i + 1:], links=s.links if links is None else links)
+    return s._replace(nodes=s.nodes[:i] + (node,) + s.nodes[i + 1 :], links=s.links if links is None else links)
 
 
 def restart(s, i, node):
@@ -51,7 +59,9 @@ def learn(s, i, stage, mutant):
         return s
     if not node.is_new:
         return restart(s, i, node)
-    kept = frozenset(link for link in s.links if i not in link or mutant == "peers_kept" or all(s.nodes[j].is_new for j in link))
+    kept = frozenset(
+        link for link in s.links if i not in link or mutant == "peers_kept" or all(s.nodes[j].is_new for j in link)
+    )
     s = put(s, i, node._replace(known=stage), kept)
     for link in kept if mutant != "peers_not_told" else ():
         if i in link and s.nodes[sum(link) - i].is_new:

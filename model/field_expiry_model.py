@@ -31,8 +31,15 @@ import random
 import seeds
 
 MUTANTS = set()
-CAUGHT_BY = {"retry_unchecked": 9, "shared_lock": 6, "no_lead": 83, "no_recheck": 1322, "lead_not_awaited": 2, "time_not_told": 5,
-             "expired_field_not_rechecked": 952076309}
+CAUGHT_BY = {
+    "retry_unchecked": 9,
+    "shared_lock": 6,
+    "no_lead": 83,
+    "no_recheck": 1322,
+    "lead_not_awaited": 2,
+    "time_not_told": 5,
+    "expired_field_not_rechecked": 952076309,
+}
 NEVER, NODES, ATTEMPTS_MAX = 10**9, 3, 12
 
 
@@ -51,7 +58,10 @@ class Sim:
         self.rnd = random.Random(seed)
         self.t, self.step, self.done, self.failure = 0, 0, [], None
         self.offsets = [self.rnd.choice([0, 0, 5, 20]) for _ in range(NODES + 2)]  # The last two nodes are no replicas.
-        self.keys = {"h": Key({field: field for field in range(0, 1200, self.rnd.choice([3, 10, 30, 30]))}), "x": Key(None)}
+        self.keys = {
+            "h": Key({field: field for field in range(0, 1200, self.rnd.choice([3, 10, 30, 30]))}),
+            "x": Key(None),
+        }
 
     def time(self, node):
         return self.t + self.offsets[node]
@@ -90,7 +100,7 @@ class Sim:
     def wait_until(self, node, time):
         while self.time(node) < time and "lead_not_awaited" not in MUTANTS:
             if self.rnd.random() < 0.05:
-                self.offsets[node] += time - self.time(node)     # A leap of this clock ends the wait.
+                self.offsets[node] += time - self.time(node)  # A leap of this clock ends the wait.
             yield
 
     def attempt(self, txn, node, target, lead, is_retry):
@@ -102,7 +112,9 @@ class Sim:
             stale = NEVER
         yield from self.vote(txn, node, target, read, stale)
         has_expired = len(found) < len(fields) and "expired_field_not_rechecked" not in MUTANTS
-        for name in "hx" if not target and (read["is_absent"] or has_expired) and not (lead and "no_recheck" in MUTANTS) else "":
+        for name in (
+            "hx" if not target and (read["is_absent"] or has_expired) and not (lead and "no_recheck" in MUTANTS) else ""
+        ):
             yield from self.check(node, name, read, stale)
         yield from self.wait_until(node, time)
         for name in ("x" if "time_not_told" in MUTANTS else "hx") if lead and not target else "":
@@ -111,7 +123,10 @@ class Sim:
         if target:
             key = self.keys[target]
             extended = {field: NEVER if time < expiry < time + 10 else expiry for field, expiry in fields.items()}
-            key.value, key.version = extended if target == "h" else "value" if read["is_absent"] else None, key.version + 1
+            key.value, key.version = (
+                extended if target == "h" else "value" if read["is_absent"] else None,
+                key.version + 1,
+            )
         txn.update(read=read, target=target, found=found, expired=set(fields) - found)
 
     def learn(self, node, target):
@@ -152,7 +167,7 @@ class Sim:
             self.step += 1
             self.t += self.rnd.random() < 0.5
             if not self.is_alone and self.rnd.random() < 0.03:
-                self.offsets[self.rnd.randrange(NODES + 2)] += 20     # A clock leaps ahead.
+                self.offsets[self.rnd.randrange(NODES + 2)] += 20  # A clock leaps ahead.
             if left and (not running or (not self.is_alone and self.rnd.random() < 0.05)):
                 running.append(self.transaction(self.rnd.randrange(NODES + 2), self.rnd.choice([None, None, "h", "x"])))
                 left -= 1

@@ -34,7 +34,7 @@ import sys
 import seeds
 
 MUTANTS = set()
-KEYS = ["p0", "p1", "c0", "c1"]            # keys that start with c get causal writes
+KEYS = ["p0", "p1", "c0", "c1"]  # keys that start with c get causal writes
 FLUSH = "*"
 # Clients run one at a time, so a dot is also a timestamp.
 Version = collections.namedtuple("Version", "value causal implied")
@@ -60,7 +60,7 @@ def values(record):
 class Kept:
     def __init__(self, replica):
         self.vector, self.earlier = set(replica.clock), dict(replica.flushes)
-        self.covered = replica.clock | replica.residual    # the code has the residual dots in the entries
+        self.covered = replica.clock | replica.residual  # the code has the residual dots in the entries
         self.gone, self.complete, self.entries = None, False, collections.defaultdict(dict)
 
 
@@ -148,9 +148,15 @@ def undo(copies, f, gone):
         return None
     result = {}
     for key in KEYS:
-        record = {d: v for c in copies for d, v in c.entries[key].items() if d < f or "later_versions" in MUTANTS
-                  if v.value is None or "no_vectors" in MUTANTS or
-                  suffice([other for other in copies if d not in other.covered or d in other.entries[key]], gone)}
+        record = {
+            d: v
+            for c in copies
+            for d, v in c.entries[key].items()
+            if d < f or "later_versions" in MUTANTS
+            if v.value is None
+            or "no_vectors" in MUTANTS
+            or suffice([other for other in copies if d not in other.covered or d in other.entries[key]], gone)
+        }
         for c in copies if "no_earlier" not in MUTANTS else []:
             record = flushed(record, c.earlier)
         result[key] = values(ranked(record))
@@ -161,7 +167,7 @@ def run(seed):
     rnd = random.Random(seed)
     replicas = [Replica() for _ in range(3)]
     writes, net, before = {}, [], {}
-    state = {k: {} for k in KEYS}          # the live values by dot
+    state = {k: {} for k in KEYS}  # the live values by dot
     for dot in range(1, rnd.randint(10, 60)):
         a, b, c = rnd.sample(replicas, 3)
         act, key = rnd.random(), rnd.choice(KEYS)
@@ -172,7 +178,9 @@ def run(seed):
             else:
                 a.merge(key, b), b.merge(key, a)
                 version = Version(None if rnd.random() < 0.3 else dot, key[0] == "c", False)
-                replaced = {d for d, v in a.load(key).items() if not v.implied and (key[0] == "p" or rnd.random() < 0.7)}
+                replaced = {
+                    d for d, v in a.load(key).items() if not v.implied and (key[0] == "p" or rnd.random() < 0.7)
+                }
                 state[key] = {d: v for d, v in {**state[key], dot: version}.items() if d not in replaced}
             writes[dot] = (dot, key, version, replaced)
             a.apply(*writes[dot]), b.apply(*writes[dot])
@@ -183,7 +191,7 @@ def run(seed):
         elif act < 0.7:
             a.merge(key, b)
         elif act < 0.9:
-            for d in sorted(b.clock - a.clock)[:rnd.randint(1, 4)]:
+            for d in sorted(b.clock - a.clock)[: rnd.randint(1, 4)]:
                 if writes[d][1] == FLUSH:
                     a.apply(*writes[d])
                 else:
@@ -211,8 +219,9 @@ def run(seed):
     return None
 
 
-CAUGHT_BY = dict(any_copy=3, no_vectors=4, late_vector=6, keeps_overtaken=9, no_earlier=1, later_versions=24,
-                 never_overtaken=19)
+CAUGHT_BY = dict(
+    any_copy=3, no_vectors=4, late_vector=6, keeps_overtaken=9, no_earlier=1, later_versions=24, never_overtaken=19
+)
 
 
 if __name__ == "__main__":

@@ -34,7 +34,7 @@ W = 2
 
 class Fallback:
     def __init__(self):
-        self.hints, self.next = {}, 0      # sequence -> (target, delta, dots of superseded hints)
+        self.hints, self.next = {}, 0  # sequence -> (target, delta, dots of superseded hints)
         self.lost = None
         self.sync()
 
@@ -86,11 +86,11 @@ class Run:
         self.replicas = ["a", "b", "c"]
         self.reps = {n: Replica(n, self.rnd.randint(0, 50)) for n in self.replicas}
         self.fallbacks = {"x": Fallback(), "y": Fallback()}
-        self.net = []                      # replicated writes in flight
-        self.held = []                     # unsent hints: (coordinator, its epoch, target, delta)
+        self.net = []  # replicated writes in flight
+        self.held = []  # unsent hints: (coordinator, its epoch, target, delta)
         self.events, self.acked, self.issued = {}, set(), set()
         self.lossy = self.rnd.random() < 0.2
-        self.reset = self.lossy            # one disk may be lost
+        self.reset = self.lossy  # one disk may be lost
         self.keys = ["k%d" % i for i in range(self.rnd.randint(1, 2))]
         self.failure = None
 
@@ -100,8 +100,11 @@ class Run:
     def disks(self, dot):
         """Return the nodes that hold the write durably."""
         at = {n for n in self.replicas if dot in self.reps[n].durable[0]}
-        return at | {f for f, x in self.fallbacks.items()
-                     if any(dot == d[1] or dot in also for _, d, also in x.durable[0].values())}
+        return at | {
+            f
+            for f, x in self.fallbacks.items()
+            if any(dot == d[1] or dot in also for _, d, also in x.durable[0].values())
+        }
 
     def write(self, n, step):
         rnd, r = self.rnd, self.reps[n]
@@ -134,7 +137,7 @@ class Run:
         n, epoch, target, delta = self.held[i]
         r = self.reps.get(n)
         if n not in self.replicas or r.epoch != epoch:
-            del self.held[i]               # the coordinator has restarted
+            del self.held[i]  # the coordinator has restarted
             return
         if delta[1] not in r.durable[0] and "hint_after_forget" not in MUTANTS:
             return
@@ -200,7 +203,7 @@ class Run:
         act = rnd.random()
         if act < 0.25:
             self.write(n, step)
-        elif act < 0.35 and self.net:      # messages from an earlier run of the sender are lost
+        elif act < 0.35 and self.net:  # messages from an earlier run of the sender are lost
             m, delta, epoch, sender = self.net.pop(rnd.randrange(len(self.net)))
             if m in replicas and sender in replicas and reps[sender].epoch == epoch:
                 reps[m].apply(delta)
@@ -224,7 +227,7 @@ class Run:
         elif act < 0.985:
             f.crash()
         elif act < 0.99:
-            self.converge()                  # converge and collect tombstones; hints stay queued
+            self.converge()  # converge and collect tombstones; hints stay queued
         elif self.reset:
             self.lose_disk(n)
 
@@ -283,8 +286,11 @@ def run(seed):
     for k in r.keys:
         mine = {d: e for d, e in alive.items() if e[0] == k}
         top = max((tag(d, e[2]) for d, e in mine.items()), default=None)
-        want = {d for d, e in mine.items() if e[2][0] is not None and (k, d) not in replaced
-                and (not e[2][2] or tag(d, e[2]) == top)}
+        want = {
+            d
+            for d, e in mine.items()
+            if e[2][0] is not None and (k, d) not in replaced and (not e[2][2] or tag(d, e[2]) == top)
+        }
         if set(first.store.get(k, {})) != want:
             return "%s holds %r, history says %r" % (k, set(first.store.get(k, {})), want)
     for k, res in first.residual.items():
@@ -293,8 +299,16 @@ def run(seed):
     return None
 
 
-CAUGHT_BY = dict(hint_after_forget=753, hint_acked_unsynced=5, hint_overwrites=5, hint_blind=25, hint_dropped_early=5,
-                 hint_lost_on_restart=1059, hint_superseded_drops_dot=28, delete_leaves_no_hint=7)
+CAUGHT_BY = dict(
+    hint_after_forget=753,
+    hint_acked_unsynced=5,
+    hint_overwrites=5,
+    hint_blind=25,
+    hint_dropped_early=5,
+    hint_lost_on_restart=1059,
+    hint_superseded_drops_dot=28,
+    delete_leaves_no_hint=7,
+)
 
 
 if __name__ == "__main__":

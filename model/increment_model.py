@@ -116,11 +116,15 @@ class Backup:
         for index, key in enumerate(keys):
             version = self.records[key] = read(copies if index < failure else survivors, key)
             for w in version if key == CAUSAL else filter(None, [version]):
-                is_denied = key == CAUSAL and any(c.denies(w) for c in copies) and unless("denied_sibling_not_read_again")
+                is_denied = (
+                    key == CAUSAL and any(c.denies(w) for c in copies) and unless("denied_sibling_not_read_again")
+                )
                 again |= {key} if w.dot not in vector or is_denied else set()
         read_vector = set().union(*(c.vector for c in survivors))
         stored = set().union(*(c.stored for c in survivors))
-        self.cursor = Cursor(read_vector >= vector or not unless("failed_copy_counts"), read_vector, stored, again)  # Rule 5.
+        self.cursor = Cursor(
+            read_vector >= vector or not unless("failed_copy_counts"), read_vector, stored, again
+        )  # Rule 5.
 
 
 class World:
@@ -176,7 +180,8 @@ class World:
             versions = {r.records.get(key) for r in self.replicas}
             version = versions.pop()
             is_settled = not any(r.locked for r in self.replicas) and all(
-                w.dot in r.vector for w in self.writes for r in self.replicas if w.key == key)
+                w.dot in r.vector for w in self.writes for r in self.replicas if w.key == key
+            )
             if version and not versions and is_settled and shown(version, self.now) is None:
                 for replica in self.replicas:
                     del replica.records[key]
@@ -211,7 +216,9 @@ class World:
         for key in KEYS + CAUSAL:
             have = shown(self.backup.records.get(key), self.now)
             allowed = {shown(read(quorum, key), self.now) for quorum in (copies, survivors)}
-            if key == CAUSAL and any(self.lacks_only_replaced(read(quorum, key), copies) for quorum in (copies, survivors)):
+            if key == CAUSAL and any(
+                self.lacks_only_replaced(read(quorum, key), copies) for quorum in (copies, survivors)
+            ):
                 continue
             if have not in allowed:
                 return "the backup has %s = %s, and the snapshot %s" % (key, have, sorted(allowed, key=str))
@@ -229,9 +236,18 @@ def run(seed):
     return None
 
 
-CAUGHT_BY = {"lost_write_kept": 1, "log_trusted": 1, "orphan_list_trusted": 112, "cursor_keys_ignored": 0, "locks_ignored": 1,
-             "orphans_ignored": 161, "flush_ignored": 12, "failed_copy_counts": 43, "denied_sibling_not_read_again": 3,
-             "transfer_omits_residual": 133}
+CAUGHT_BY = {
+    "lost_write_kept": 1,
+    "log_trusted": 1,
+    "orphan_list_trusted": 112,
+    "cursor_keys_ignored": 0,
+    "locks_ignored": 1,
+    "orphans_ignored": 161,
+    "flush_ignored": 12,
+    "failed_copy_counts": 43,
+    "denied_sibling_not_read_again": 3,
+    "transfer_omits_residual": 133,
+}
 
 if __name__ == "__main__":
     sys.exit(seeds.main(run, MUTANTS, CAUGHT_BY))

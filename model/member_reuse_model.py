@@ -26,8 +26,14 @@ import sys
 
 import states
 
-MUTANTS = ("known_by_name", "newer_told_removed", "connection_kept", "epoch_inherited", "record_untagged",
-           "message_untagged")
+MUTANTS = (
+    "known_by_name",
+    "newer_told_removed",
+    "connection_kept",
+    "epoch_inherited",
+    "record_untagged",
+    "message_untagged",
+)
 LAST = 4  # Configurations 0, 2 and 4 admit a member; 1 and 3 list it as gone.
 
 # peer: `admitted` of the connected node, or None. epoch: the entry's store epoch. record: (admitted, epoch) on disk.
@@ -51,8 +57,9 @@ def raise_epoch(o, epoch):
 
 def learn(o, configuration, mutant):
     if admitted(configuration) != admitted(o.configuration):
-        o = o._replace(peer=o.peer if mutant == "connection_kept" else None,
-                       epoch=o.epoch if mutant == "epoch_inherited" else 0)
+        o = o._replace(
+            peer=o.peer if mutant == "connection_kept" else None, epoch=o.epoch if mutant == "epoch_inherited" else 0
+        )
     return o._replace(configuration=configuration)
 
 
@@ -84,13 +91,16 @@ def successors(s, mutant):
     for i, o in enumerate(s.observers):
         changed = [restart(o, mutant)]
         changed += [learn(o, c, mutant) for c in range(o.configuration + 1, s.chosen + 1)]
-        changed += [handshake(s, o, node, known, mutant) for node in range(0, s.chosen + 1, 2)
-                    for known in range(node, min(node + 1, s.chosen) + 1)]
+        changed += [
+            handshake(s, o, node, known, mutant)
+            for node in range(0, s.chosen + 1, 2)
+            for known in range(node, min(node + 1, s.chosen) + 1)
+        ]
         if s.message is not None and s.message[0] == i:
             if s.message[1] == admitted(o.configuration) or mutant == "message_untagged":
                 changed.append(raise_epoch(o, s.message[2]))
         for new in changed:
-            yield s._replace(observers=s.observers[:i] + (new,) + s.observers[i + 1:])
+            yield s._replace(observers=s.observers[:i] + (new,) + s.observers[i + 1 :])
         if o.epoch > 0:
             yield s._replace(message=(1 - i, admitted(o.configuration), o.epoch))
 

@@ -33,9 +33,18 @@ import sys
 
 import states
 
-MUTANTS = ("every_voter_remembers", "silent_attempt_forgets", "one_vote_counts", "batch_not_chained", "nothing_held",
-           "receipt_follows_nothing", "gives_up_by_time", "report_overtakes", "gives_up_in_any_order",
-           "forgets_by_time")
+MUTANTS = (
+    "every_voter_remembers",
+    "silent_attempt_forgets",
+    "one_vote_counts",
+    "batch_not_chained",
+    "nothing_held",
+    "receipt_follows_nothing",
+    "gives_up_by_time",
+    "report_overtakes",
+    "gives_up_in_any_order",
+    "forgets_by_time",
+)
 ATTEMPTS, VOTERS = 4, range(3)
 QUORUMS = [quorum for size in (2, 3) for quorum in itertools.permutations(VOTERS, size)]
 
@@ -50,11 +59,14 @@ def remember(last, voters, publication):
 
 def commits(s, mutant):
     for quorum, count, is_lost in itertools.product(QUORUMS, range(3), (False, True)) if s.attempts < ATTEMPTS else ():
-        named = frozenset(s.last[voter] for voter in quorum[:1 if mutant == "one_vote_counts" else None]) - {0}
+        named = frozenset(s.last[voter] for voter in quorum[: 1 if mutant == "one_vote_counts" else None]) - {0}
         if is_lost:
             named = frozenset([] if mutant == "receipt_follows_nothing" else [s.published]) - {0}
         first, end = s.published + 1, s.published + count
-        sent = {(p, named if p == first or mutant == "batch_not_chained" else frozenset([p - 1])) for p in range(first, end + 1)}
+        sent = {
+            (p, named if p == first or mutant == "batch_not_chained" else frozenset([p - 1]))
+            for p in range(first, end + 1)
+        }
         last = remember(s.last, quorum, end if count else 0) if count or mutant == "silent_attempt_forgets" else s.last
         late = {(voter, end) for voter in VOTERS if voter not in quorum and count and mutant == "every_voter_remembers"}
         yield State(s.attempts + 1, end, last, s.late | late, s.sent | sent, s.delivered)
@@ -67,7 +79,9 @@ def run_votes(mutant):
     seen = set(queue)
     while queue:
         s = queue.popleft()
-        ready = [(p, follows) for p, follows in s.sent if max(follows, default=0) <= s.delivered or mutant == "nothing_held"]
+        ready = [
+            (p, follows) for p, follows in s.sent if max(follows, default=0) <= s.delivered or mutant == "nothing_held"
+        ]
         if any(p != s.delivered + 1 for p, _ in ready):
             return len(seen), "a publication can overtake that of an earlier commit"
         if s.sent and not ready:
@@ -87,8 +101,9 @@ COMMITTED, SENT, HELD, DELIVERED, LOST, GIVEN_UP = range(6)
 
 def late_steps(s, mutant):
     """Yield the next states. None stands for a delivery out of order."""
+
     def move(p, stage):
-        return s._replace(stages=s.stages[:p] + (stage,) + s.stages[p + 1:])
+        return s._replace(stages=s.stages[:p] + (stage,) + s.stages[p + 1 :])
 
     nodes = range(len(s.stages))
     if len(s.stages) < LATE_PUBLICATIONS:

@@ -26,14 +26,25 @@ import sys
 
 import states
 
-MUTANTS = ("lease_endless", "lease_from_arrival", "grant_overtakes", "lease_not_awaited", "barrier_overtakes", "ordered_omitted",
-           "kept_not_sent", "kept_overtaken", "age_ignored")
+MUTANTS = (
+    "lease_endless",
+    "lease_from_arrival",
+    "grant_overtakes",
+    "lease_not_awaited",
+    "barrier_overtakes",
+    "ordered_omitted",
+    "kept_not_sent",
+    "kept_overtaken",
+    "age_ignored",
+)
 LEASE, END, PINGS, MESSAGES = 1, 2, 1, 2
 NONE, UNSENT, SENT, KNOWN = range(4)
 
 # down: the frames to the subscriber's node. up: those to the publisher. held, granted: when the lease ends for each of them.
 # awaited: `granted` when SUBSCRIBE began. replied: when it replied, or None. due: the numbers that the client must still receive.
-State = collections.namedtuple("State", "now pings down up held granted subscription began awaited has_barrier replied count kept due fault")
+State = collections.namedtuple(
+    "State", "now pings down up held granted subscription began awaited has_barrier replied count kept due fault"
+)
 # sent: when a message that was kept has left, otherwise None.
 Message = collections.namedtuple("Message", "number published sent")
 
@@ -98,7 +109,9 @@ def subscriber_steps(s, mutant):
             yield reply(s)
     if s.down:
         (kind, body), s = s.down[0], s._replace(down=s.down[1:])
-        yield receive(s, body, mutant) if kind == "message" else reply(s) if kind == "answer" else s  # A lease can always be refused.
+        yield receive(s, body, mutant) if kind == "message" else reply(
+            s
+        ) if kind == "answer" else s  # A lease can always be refused.
         if kind == "ping" and (s.subscription != UNSENT or mutant == "grant_overtakes"):
             yield s._replace(granted=s.now + LEASE, up=s.up + (("pong", body),))
 

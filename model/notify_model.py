@@ -26,16 +26,26 @@ import sys
 
 import states
 
-MUTANTS = ("subscribe_once", "new_is_unchanged", "notify_once", "any_ack_counts", "old_id_counts", "no_resubscribe",
-           "replicas_ignored", "wake_lost_in_attempt")
+MUTANTS = (
+    "subscribe_once",
+    "new_is_unchanged",
+    "notify_once",
+    "any_ack_counts",
+    "old_id_counts",
+    "no_resubscribe",
+    "replicas_ignored",
+    "wake_lost_in_attempt",
+)
 IN_FLIGHT_MAX = 2  # messages per direction
 
 # client: none, reading or failed (in an attempt), or waiting. id: 0 without a subscription. seen: 0 until confirmed.
 # entry: the replica's (id, changes, acknowledged), or None. unapplied: pushes that have not reached the replica.
-State = collections.namedtuple("State", "client woken id last_id seen entry up down elements unapplied "
-                                        "pushes clients drops breaks")
-STARTS = [State("none", False, 0, 0, 0, None, (), (), 0, 0, *budget)
-          for budget in ((1, 1, 1, 1), (1, 2, 2, 0), (2, 2, 1, 0))]  # pushes, clients, drops, breaks
+State = collections.namedtuple(
+    "State", "client woken id last_id seen entry up down elements unapplied " "pushes clients drops breaks"
+)
+STARTS = [
+    State("none", False, 0, 0, 0, None, (), (), 0, 0, *budget) for budget in ((1, 1, 1, 1), (1, 2, 2, 0), (2, 2, 1, 0))
+]  # pushes, clients, drops, breaks
 
 
 def up(s, message):
@@ -125,7 +135,7 @@ def explore(start, mutant):
         steps = [(to, True) for to in progress(state, mutant)]
         steps += [] if crowded else [(to, False) for to in disturbances(state, mutant)]
         for to, is_progress in steps:
-            to = to._replace(up=to.up[:IN_FLIGHT_MAX + 1], down=to.down[:IN_FLIGHT_MAX + 1])  # A full link drops.
+            to = to._replace(up=to.up[: IN_FLIGHT_MAX + 1], down=to.down[: IN_FLIGHT_MAX + 1])  # A full link drops.
             if to not in before:
                 before[to] = []
                 todo.append(to)

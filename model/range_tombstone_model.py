@@ -43,7 +43,7 @@ from partition_model import Replica, tag
 
 MUTANTS = partition_model.MUTANTS
 ALL = "*"
-IMPLIED = 2                                # a true value for `plain` that marks an implied tombstone
+IMPLIED = 2  # a true value for `plain` that marks an implied tombstone
 
 
 class Clearable(Replica):
@@ -96,15 +96,22 @@ class Clearable(Replica):
         self.save(key)
 
     def adopt(self, key=None):
-        pass                               # needed only after data loss, which this model omits
+        pass  # needed only after data loss, which this model omits
 
     def state(self, keys, log):
-        full = log is None                 # a transfer scans the store, so it omits implied tombstones
+        full = log is None  # a transfer scans the store, so it omits implied tombstones
         for k in keys if full else []:
             self.load(k), self.save(k)
         clock, log, hlc, _ = super().state((), log)
-        return (clock, log, hlc, {k: (dict(self.store.get(k, {})) if full else self.seen_as(k),
-                                      set(self.residual.get(k, ()))) for k in keys})
+        return (
+            clock,
+            log,
+            hlc,
+            {
+                k: (dict(self.store.get(k, {})) if full else self.seen_as(k), set(self.residual.get(k, ())))
+                for k in keys
+            },
+        )
 
     def join(self, answer):
         todo = set(answer[3]) | (set(self.store) | set(self.residual) if answer[1] is None else set())
@@ -139,10 +146,12 @@ class Run:
         self.replicas = ["a", "b", "c"]
         self.reps = {n: Clearable(n, self.rnd.randint(0, 50)) for n in self.replicas}
         self.net, self.events, self.begun = [], {}, []
-        self.keys = ["p0", "c0", "p1", "c1", "p2"]    # keys that start with c get causal writes
-        self.lower_bound = {k: ((0, ()), True) for k in self.keys}   # per key: (lowest tag a read may return, is a delete)
+        self.keys = ["p0", "c0", "p1", "c1", "p2"]  # keys that start with c get causal writes
+        self.lower_bound = {
+            k: ((0, ()), True) for k in self.keys
+        }  # per key: (lowest tag a read may return, is a delete)
         self.acked, self.dead = set(), set()
-        self.full = self.rnd.choice([0, 0.3])      # probability that the dot log is truncated
+        self.full = self.rnd.choice([0, 0.3])  # probability that the dot log is truncated
         self.failure = None
 
     def fail(self, failure):
@@ -201,7 +210,7 @@ class Run:
     def finish_clear(self):
         r, actor, earlier, gone, before = self.begun.pop()
         if r.actor != actor:
-            return                         # the coordinator has restarted
+            return  # the coordinator has restarted
         q = self.reps[self.rnd.choice([n for n in self.replicas if n != r.node])]
         gone |= r.clock
         delta = r.write(ALL, frozenset(gone), False, {f: hlc for f, (hlc, _) in earlier.items()})
@@ -232,9 +241,12 @@ class Run:
             self.fail("%s returns flushed data: %r" % (key, merged))
         if key[0] == "p":
             tops = [(tag(d, v), v[0] is None) for d, v in merged.items()]
-            if not tops:                   # collected: find the delete or flush responsible
-                tops = [(tag(d, v), True) for k, d, v, _ in self.events.values()
-                        if (k == ALL or k == key and v[0] is None) and tag(d, v) >= self.lower_bound[key][0]]
+            if not tops:  # collected: find the delete or flush responsible
+                tops = [
+                    (tag(d, v), True)
+                    for k, d, v, _ in self.events.values()
+                    if (k == ALL or k == key and v[0] is None) and tag(d, v) >= self.lower_bound[key][0]
+                ]
                 tops = [min(tops)] if tops else [self.lower_bound[key]] if self.lower_bound[key][1] else []
             nothing = self.lower_bound[key][1] and all(deleted for _, deleted in tops)
             if not tops or max(tops) < self.lower_bound[key] and not nothing:
@@ -253,6 +265,7 @@ class Run:
     def join_chunk(self, r, q, key):
         """Merge one chunk of a transfer that passed the key ALL before q's range tombstones were written. The
         replica serves requests in this state, and only the end of the transfer changes its version vector."""
+
         def top():
             return max((tag(d, v) for d, v in r.seen_as(key).items()), default=None)
 
@@ -304,7 +317,7 @@ class Run:
         elif act < 0.85:
             self.exchange(n)
         elif act < 0.93:
-            for m in self.replicas:          # vectors are reported far more often than repairs run
+            for m in self.replicas:  # vectors are reported far more often than repairs run
                 if m != n and rnd.random() < 0.8:
                     self.report(r, self.reps[m])
             r.collect(self.replicas)
@@ -349,8 +362,11 @@ def run(seed):
         mine = {d: e for d, e in alive.items() if e[0] == k}
         replaced = {x for e in mine.values() for x in e[3]} | {x for e in clears.values() for x in e[2][0]}
         top = max((tag(d, e[2]) for d, e in {**mine, **clears}.items()), default=None)
-        want = {d for d, e in mine.items() if e[2][0] is not None and d not in replaced
-                and (not e[2][2] or tag(d, e[2]) == top)}
+        want = {
+            d
+            for d, e in mine.items()
+            if e[2][0] is not None and d not in replaced and (not e[2][2] or tag(d, e[2]) == top)
+        }
         if set(first.store.get(k, {})) != want:
             return "%s holds %r, history says %r" % (k, set(first.store.get(k, {})), want)
     if first.store.get(ALL) or any(d in first.clock for res in first.residual.values() for d in res):
@@ -358,9 +374,20 @@ def run(seed):
     return None
 
 
-CAUGHT_BY = dict(flush_into_clock=50, clear_own_clock=14, clear_dots_only=1, clear_rank_only=1, clear_hides_only=39,
-                 clear_forgotten_unswept=1, clear_low_tag=55, clear_swallows=356, repair_drops_clear=46,
-                 range_tombstone_dropped=1419, transfer_drops_clear=153, chunk_without_clear=48)
+CAUGHT_BY = dict(
+    flush_into_clock=50,
+    clear_own_clock=14,
+    clear_dots_only=1,
+    clear_rank_only=1,
+    clear_hides_only=39,
+    clear_forgotten_unswept=1,
+    clear_low_tag=55,
+    clear_swallows=356,
+    repair_drops_clear=46,
+    range_tombstone_dropped=1419,
+    transfer_drops_clear=153,
+    chunk_without_clear=48,
+)
 
 
 if __name__ == "__main__":

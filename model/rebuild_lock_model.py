@@ -27,7 +27,7 @@ import states
 MUTANTS = ("grants_while_rebuilding", "keeps_own_request", "old_answers_count")
 REPLICAS = range(3)
 LINKS = [(a, b) for a in REPLICAS for b in REPLICAS if a != b]
-IN_FLIGHT_MAX = 2                             # messages per link
+IN_FLIGHT_MAX = 2  # messages per link
 
 # A state holds (phase, grants received) per replica, and per link the messages in flight: (kind, request is open).
 START = (tuple(("corrupt", frozenset()) for _ in REPLICAS), tuple(() for _ in LINKS))
@@ -47,9 +47,13 @@ def send(state, a, b, message):
 
 def withdraw(state, replica, mutant=None):
     """Close the replica's request, so that outstanding replies are ignored."""
-    links = [tuple((kind, is_open and replica != (a if kind == "ask" else b)) for kind, is_open in link)
-             for (a, b), link in zip(LINKS, state[1])]
-    return state[0], tuple(tuple(m for m in link if m[1] or m[0] == "ask" or mutant == "old_answers_count") for link in links)
+    links = [
+        tuple((kind, is_open and replica != (a if kind == "ask" else b)) for kind, is_open in link)
+        for (a, b), link in zip(LINKS, state[1])
+    ]
+    return state[0], tuple(
+        tuple(m for m in link if m[1] or m[0] == "ask" or mutant == "old_answers_count") for link in links
+    )
 
 
 def receive(state, a, b, mutant):
@@ -70,7 +74,11 @@ def receive(state, a, b, mutant):
     if kind == "no":
         return withdraw(change(state, b, "corrupt"), b, mutant)
     grants = grants | {a}
-    return change(state, b, "asking", grants) if len(grants) < len(REPLICAS) - 1 else withdraw(change(state, b, "rebuilding"), b, mutant)
+    return (
+        change(state, b, "asking", grants)
+        if len(grants) < len(REPLICAS) - 1
+        else withdraw(change(state, b, "rebuilding"), b, mutant)
+    )
 
 
 def after(state, mutant):

@@ -55,6 +55,7 @@ def layout(counts):
 
 # ---- Regional quorums.
 
+
 class Partition:
     def __init__(self, rnd):
         self.rnd, self.numbers = rnd, itertools.count(9)
@@ -76,8 +77,12 @@ class Partition:
         chosen = set()
         for members in self.sets():
             local = in_region(members, region)
-            if "new_region_counts_late" in MUTANTS and not in_region(self.sets()[0], region) \
-                    or "fall_back_to_global" in MUTANTS and self.rnd.random() < 0.1:
+            if (
+                "new_region_counts_late" in MUTANTS
+                and not in_region(self.sets()[0], region)
+                or "fall_back_to_global" in MUTANTS
+                and self.rnd.random() < 0.1
+            ):
                 local = []
             scope = members if kind == "flush" else local or members
             needed = majority(scope)
@@ -108,8 +113,11 @@ class Partition:
             kept = self.rnd.sample(local, max(0, min(len(local), wanted) - (self.rnd.random() < 0.5)))
             new = [m for m in new if m[0] != region] + kept
             new += [(region, next(self.numbers)) for _ in range(wanted - len(kept))]
-        alike = len(new) == len(self.new) if "only_n_compared" in MUTANTS else \
-            sorted(m[0] for m in new) == sorted(m[0] for m in self.new)
+        alike = (
+            len(new) == len(self.new)
+            if "only_n_compared" in MUTANTS
+            else sorted(m[0] for m in new) == sorted(m[0] for m in self.new)
+        )
         self.merging = {m: {m} & set(self.new) for m in new if m not in self.new or not alike}
         if self.merging:
             self.old, self.new = self.new, new
@@ -128,6 +136,7 @@ class Partition:
         def meets(group):
             others = [m for m in group if m != self.rebuilding]
             return len(merged.intersection(group)) >= min(len(others), len(group) - majority(group) + 1)
+
         return meets(members) and all(meets(in_region(members, region)) for region in regions)
 
     def merge_one(self):
@@ -185,6 +194,7 @@ def run_quorums(rnd):
 
 # ---- Expiry. A replica is the latest expiry time that it knows.
 
+
 def run_expiry(rnd):
     members = layout(rnd.choice(((3, 3), (3, 3, 1), (1, 1, 1), (3, 3, 3))))
     expiry, acknowledged = dict.fromkeys(members, 5), 5
@@ -208,8 +218,10 @@ def run_expiry(rnd):
 
 # ---- Failover. Each key is in its own partition, and has one replica on every member.
 
+
 def transaction(name, send, is_stored, acknowledged):
     """Yield whenever the transaction waits for replicas. is_stored(fact) tells whether a quorum has it, or all replicas."""
+
     def wait_for(fact, keys, needs_all=False):
         for key in keys:
             send((key, fact, name))
@@ -225,6 +237,7 @@ def transaction(name, send, is_stored, acknowledged):
 
 def recover(name, survivors):
     """Return whether each key has the transaction's value. `survivors` has the facts of each asked replica, by key."""
+
     def count(key, *facts):
         return sum(any((key, fact, name) in stored for fact in facts) for stored in survivors[key])
 
@@ -238,10 +251,17 @@ def run_failover(rnd):
     members = layout(counts)
     stored, mail, acknowledged = {m: set() for m in members}, [], set()
     voters = in_region(members, 0) if "home_region_commits" in MUTANTS else members
-    running = [transaction(name, lambda fact: mail.extend((m, fact) for m in members),
-                           lambda fact, needs_all: all(fact in stored[m] for m in members) if needs_all
-                           else sum(fact in stored[m] for m in voters) >= majority(voters), acknowledged)
-               for name in range(3)]
+    running = [
+        transaction(
+            name,
+            lambda fact: mail.extend((m, fact) for m in members),
+            lambda fact, needs_all: all(fact in stored[m] for m in members)
+            if needs_all
+            else sum(fact in stored[m] for m in voters) >= majority(voters),
+            acknowledged,
+        )
+        for name in range(3)
+    ]
     for _ in range(rnd.randrange(20 * len(members))):
         for one in running:
             next(one, None)

@@ -22,8 +22,14 @@ import sys
 
 import states
 
-MUTANTS = ("lease_endless", "lease_from_result", "lock_ignored", "change_not_delayed", "growth_unconfirmed",
-           "growth_during_read")
+MUTANTS = (
+    "lease_endless",
+    "lease_from_result",
+    "lock_ignored",
+    "change_not_delayed",
+    "growth_unconfirmed",
+    "growth_during_read",
+)
 LEASE, END, CHANGES = 2, 6, 2
 LONG_LEASE = 3
 
@@ -55,7 +61,9 @@ def calls(s, mutant):
         return
     start, needed, read, lease = s.call
     if read is not None:
-        until = (s.now if mutant == "lease_from_result" else start) + (s.lease if mutant == "growth_during_read" else lease)
+        until = (s.now if mutant == "lease_from_result" else start) + (
+            s.lease if mutant == "growth_during_read" else lease
+        )
         yield s._replace(call=None, copy=(read, until)), read < needed
     elif s.applied == s.prepared or mutant == "lock_ignored":
         yield s._replace(call=(start, needed, s.applied, lease)), False

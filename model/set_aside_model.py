@@ -36,11 +36,13 @@ INTACT = ((READS,) * len(SLOTS), frozenset(SLOTS), None)
 
 
 def replace(items, index, item):
-    return items[:index] + (item,) + items[index + 1:]
+    return items[:index] + (item,) + items[index + 1 :]
 
 
 def starts():
-    columns = [column for column in itertools.product((LACKS, READS, GAP), repeat=len(REPLICAS)) if column.count(LACKS) <= 1]
+    columns = [
+        column for column in itertools.product((LACKS, READS, GAP), repeat=len(REPLICAS)) if column.count(LACKS) <= 1
+    ]
     for chosen in itertools.product(columns, repeat=len(SLOTS)):
         state = tuple((copy, frozenset(s for s in SLOTS if copy[s] != LACKS), None) for copy in zip(*chosen))
         yield state
@@ -51,8 +53,14 @@ def may_set_aside(replica, others, mutant):
     copy, dots, _ = replica
     if GAP not in copy or (any(counted is not None for _, _, counted in others) and mutant != "beside_rebuild"):
         return False
-    return all(any((dots <= their_dots or mutant == "ignores_dots") and (theirs[s] != GAP or mutant == "trusts_peers")
-                   for theirs, their_dots, _ in others) for s in SLOTS if copy[s] != LACKS)
+    return all(
+        any(
+            (dots <= their_dots or mutant == "ignores_dots") and (theirs[s] != GAP or mutant == "trusts_peers")
+            for theirs, their_dots, _ in others
+        )
+        for s in SLOTS
+        if copy[s] != LACKS
+    )
 
 
 def copy_from(replica, source, index, mutant):
@@ -69,7 +77,7 @@ def copy_from(replica, source, index, mutant):
 
 def after(state, mutant):
     for r, (copy, dots, counted) in enumerate(state):
-        if may_set_aside(state[r], state[:r] + state[r + 1:], mutant):
+        if may_set_aside(state[r], state[:r] + state[r + 1 :], mutant):
             yield replace(state, r, EMPTY)
         for o, other in enumerate(state):
             if o == r or other[2] is not None:

@@ -36,8 +36,16 @@ import sys
 
 import states
 
-MUTANTS = ("no_beside", "never_asks", "silence_is_enough", "state_not_looked_at", "repair_not_looked_at", "believed_meanwhile",
-        "nothing_explains", "missed_write_suspected")
+MUTANTS = (
+    "no_beside",
+    "never_asks",
+    "silence_is_enough",
+    "state_not_looked_at",
+    "repair_not_looked_at",
+    "believed_meanwhile",
+    "nothing_explains",
+    "missed_write_suspected",
+)
 REPLICAS = range(3)
 WRITES = int(os.environ.get("WRITES", 1))  # in addition to the first
 
@@ -48,7 +56,9 @@ ReplicaState = collections.namedtuple("ReplicaState", "clock held gone distruste
 # todo: (write, replica) pairs in flight. repairs: (replica, shown, gone) read repairs in flight.
 State = collections.namedtuple("State", "replicas writes todo acked repairs vanished")
 
-START = State(tuple(ReplicaState(1, 1, 0, False) for _ in REPLICAS), (Write(0, 0, False),), frozenset(), 1, frozenset(), False)
+START = State(
+    tuple(ReplicaState(1, 1, 0, False) for _ in REPLICAS), (Write(0, 0, False),), frozenset(), 1, frozenset(), False
+)
 
 
 def put(state, o, **changes):
@@ -114,10 +124,10 @@ def exchange(state, a, b, mutant):
         return state
     if mutant != "state_not_looked_at" and lacks(state, a, theirs.held):
         state = distrust(state, a)
-    if theirs.distrusted and mutant != "believed_meanwhile":       # take its versions, but not its absences
+    if theirs.distrusted and mutant != "believed_meanwhile":  # take its versions, but not its absences
         return insert(state, a, theirs.held, theirs.gone, 0)
     deletes = sum(1 << w for w, write in enumerate(state.writes) if write.deletes)
-    gone = theirs.gone                                       # an empty state removes no sibling
+    gone = theirs.gone  # an empty state removes no sibling
     if theirs.held or mutant == "nothing_explains":
         gone |= mine.held & theirs.clock & ~theirs.held
     informative = theirs.held | theirs.gone | mine.held & deletes or mutant == "nothing_explains"
@@ -152,7 +162,7 @@ def read(state, c, mutant):
             who.append(third)
         found = merge_responses(state, who) if c in who and len(who) > 1 else None
         if found is None:
-            continue                                         # forwarded, or retried with all three replicas
+            continue  # forwarded, or retried with all three replicas
         shown, gone = found
         after = state
         if any(state.replicas[q].held != shown for q in who):
@@ -196,7 +206,7 @@ def collect(state, o):
 def after(state, mutant):
     for w, o in state.todo:
         yield apply(state, w, o, mutant)
-    if state.vanished is False:                              # messages in flight are lost
+    if state.vanished is False:  # messages in flight are lost
         yield state._replace(todo=frozenset(), repairs=frozenset())
     for one in state.repairs:
         yield repair(state, *one, mutant)._replace(repairs=state.repairs - {one})
@@ -217,7 +227,12 @@ def after(state, mutant):
         if own.distrusted and not any(state.replicas[q].distrusted for q in REPLICAS if q != o):
             yield rebuild(state, o)
     mine = state.replicas[0]
-    if state.vanished is False and not (state.todo or state.repairs) and mine.held and all(mine.held & ~state.replicas[o].held == 0 for o in (1, 2)):
+    if (
+        state.vanished is False
+        and not (state.todo or state.repairs)
+        and mine.held
+        and all(mine.held & ~state.replicas[o].held == 0 for o in (1, 2))
+    ):
         yield put(state, 0, held=0, gone=0)._replace(vanished=True)
 
 
@@ -250,8 +265,11 @@ def tidy(state):
     state = state._replace(todo=todo, acked=acked)
     if second > first:
         other = (0, 2, 1)
-        state = state._replace(replicas=(state.replicas[0], second, first), todo=frozenset((w, other[o]) for w, o in todo),
-                               repairs=frozenset((other[o], shown, gone) for o, shown, gone in state.repairs))
+        state = state._replace(
+            replicas=(state.replicas[0], second, first),
+            todo=frozenset((w, other[o]) for w, o in todo),
+            repairs=frozenset((other[o], shown, gone) for o, shown, gone in state.repairs),
+        )
     return state
 
 
@@ -263,10 +281,14 @@ def false_suspicion(mutant):
         following = [apply(state, w, o, None)._replace(todo=state.todo - {(w, o)}) for w, o in state.todo]
         for o, own in enumerate(state.replicas):
             has_unapplied = (own.held | own.gone) & ~own.clock and mutant != "missed_write_suspected"
-            if not has_unapplied and any(own.held & q.clock & ~q.held and not q.held & ~own.clock for q in state.replicas):
+            if not has_unapplied and any(
+                own.held & q.clock & ~q.held and not q.held & ~own.clock for q in state.replicas
+            ):
                 return "the next write of replica %d casts a false suspicion: %s" % (o, state)
-            if len(state.writes) < 3:                        # the client has read at any replica
-                following += [write(state, o, replaced, False, None) for replaced in {0, *(q.held for q in state.replicas)}]
+            if len(state.writes) < 3:  # the client has read at any replica
+                following += [
+                    write(state, o, replaced, False, None) for replaced in {0, *(q.held for q in state.replicas)}
+                ]
         todo += set(following) - seen
         seen.update(following)
     return None

@@ -78,8 +78,11 @@ def explained(store, d, v):
         return bool(store)
     for x, w in store.items():
         if counts(v):
-            if w[0][0] > v[1] if is_span(w) else (is_later_sum(x, d) if counts(w) else
-                                                  w[1] > v[1] or w[0] is None and w[1] == v[1]):
+            if (
+                w[0][0] > v[1]
+                if is_span(w)
+                else (is_later_sum(x, d) if counts(w) else w[1] > v[1] or w[0] is None and w[1] == v[1])
+            ):
                 return True
         elif not counts(w) and not is_span(w) and (not v[2] or tag(x, w) > tag(d, v)):
             return True
@@ -109,8 +112,13 @@ class Response:
 def is_outdated(holder, denier, v):
     """Return whether `holder` has lost a version of `denier` that is later than v."""
     return "outdated_holder_believed" not in MUTANTS and any(
-        w[0] is not None and w[1] > v[1] and x in holder.clock and x not in holder.store
-        and not explained(holder.store, x, w) for x, w in denier.store.items())
+        w[0] is not None
+        and w[1] > v[1]
+        and x in holder.clock
+        and x not in holder.store
+        and not explained(holder.store, x, w)
+        for x, w in denier.store.items()
+    )
 
 
 def merge_responses(answers, out):
@@ -181,9 +189,16 @@ def is_one_plain_value(store):
 def describes_record(c, answers):
     """Return whether the write of coordinator c may describe the record that it replaces."""
     own = answers[c]
-    return own.digest and is_one_plain_value(own.store) and any(
-        (a.store == own.store or "write_record_unconfirmed" in MUTANTS) and
-        (a.digest == own.digest or "write_digest_unconfirmed" in MUTANTS) for n, a in answers.items() if n != c)
+    return (
+        own.digest
+        and is_one_plain_value(own.store)
+        and any(
+            (a.store == own.store or "write_record_unconfirmed" in MUTANTS)
+            and (a.digest == own.digest or "write_digest_unconfirmed" in MUTANTS)
+            for n, a in answers.items()
+            if n != c
+        )
+    )
 
 
 def offers_digest(kind, store, from_disk):
@@ -198,14 +213,14 @@ class Sim:
         self.names = list("abcdefg"[:N])
         self.reps = {n: Replica(n, self.rnd.randint(0, 20)) for n in self.names}
         for r in self.reps.values():
-            r.lost = False                                   # the scrub found a loss
-            r.drift = collections.Counter()                  # the digest minus the contents of the disk
+            r.lost = False  # the scrub found a loss
+            r.drift = collections.Counter()  # the digest minus the contents of the disk
         self.caching = random.Random(seed + 0.5)
         self.reverts = not self.noticed and self.caching.random() < 0.3
         self.skipping = random.Random(seed + 0.25)
-        self.misled = None                                   # the failure, if an intact replica took a wrong description
-        self.earlier = []                                    # the states that all replicas have held
-        self.doubted = {}                                    # node -> the sender whose record it has left alone
+        self.misled = None  # the failure, if an intact replica took a wrong description
+        self.earlier = []  # the states that all replicas have held
+        self.doubted = {}  # node -> the sender whose record it has left alone
         self.net, self.hist, self.t, self.lost_at = [], [], 0, None
         self.loss = self.rnd.choice([0, 0.1, 0.3, 0.3] if self.noticed else [0, 0, 0.1, 0.3])
 
@@ -249,7 +264,7 @@ class Sim:
             if c in doubted:
                 state["over"] = True
                 left = [n for n in self.names if n not in tried and n != c]
-                if left:                                     # forward to another replica
+                if left:  # forward to another replica
                     other = self.rnd.choice(left)
                     self.send(lambda: self.ask(o, other, tried | {c}))
                 return
@@ -265,9 +280,11 @@ class Sim:
 
         for n in self.names:
             if n != c:
+
                 def deliver(n=n):
                     a = respond(n)
                     self.send(lambda: on_response(n, a))
+
                 self.send(deliver)
         look()
 
@@ -294,19 +311,24 @@ class Sim:
             own = {d: v for d, v in shown.items() if d[0] == r.actor}
             top = max([(tag(d, v), v) for d, v in merged.items() if not counts(v)], default=None)
             r.hlc = 1 + max([r.hlc] + [v[1] for v in merged.values()])
-            rank = max([v[1] for v in own.values()], default=0) or (top[1][1] if top and top[1][0] is not None else
-                                                                  max([v[1] for v in shown.values()], default=r.hlc))
+            rank = max([v[1] for v in own.values()], default=0) or (
+                top[1][1] if top and top[1][0] is not None else max([v[1] for v in shown.values()], default=r.hlc)
+            )
             delta = (KEY, dot, (o["val"] + sum(v[0] for v in own.values()), rank, True), frozenset(own))
             along = {} if same and len(answers) >= W else {d: v for d, v in merged.items() if d not in own}
             res = (res or 0) + o["val"]
         else:
             values = [d for d, v in merged.items() if v[0] is not None and not counts(v)]
-            if not values:                                   # counter TTLs are modelled in partition_model.py
+            if not values:  # counter TTLs are modelled in partition_model.py
                 return self.done(o, "ok")
             seen = max(values, key=lambda d: tag(d, merged[d]))
             first, times = origin(seen, merged[seen])
-            delta = (KEY, dot, (*merged[seen][:3], (first, times + 1)),
-                     frozenset(d for d in held if d not in merged or not counts(merged[d])))
+            delta = (
+                KEY,
+                dot,
+                (*merged[seen][:3], (first, times + 1)),
+                frozenset(d for d in held if d not in merged or not counts(merged[d])),
+            )
             res = "ok"
 
         described = o["kind"] == "set" and describes_record(c, answers)
@@ -317,6 +339,7 @@ class Sim:
             q.apply(delta)
             if along:
                 q.repair(KEY, along, set())
+
         effect(r)
         self.write_phase(o, c, effect, res)
 
@@ -344,9 +367,11 @@ class Sim:
 
         for n in self.names:
             if n != c:
+
                 def deliver(n=n):
                     effect(self.reps[n])
                     self.send(lambda: on_ack(n))
+
                 self.send(deliver)
 
     def is_doubtful(self, a, b, answer):
@@ -368,7 +393,7 @@ class Sim:
     def exchange(self, a, b):
         """Run anti-entropy: a requests from b the keys for which it lacks dots."""
         ans = b.answer(a.clock)
-        if self.noticed and (ans is None or self.rnd.random() < 0.2):    # log truncated: transfer
+        if self.noticed and (ans is None or self.rnd.random() < 0.2):  # log truncated: transfer
             if not b.lost or "lost_is_joined" in MUTANTS:
                 a.join(b.full())
             return
@@ -381,8 +406,12 @@ class Sim:
         a.join(ans)
         held = ans[3].get(KEY, ({}, ()))[0]
         new = [d for d, k in ans[1].items() if k == KEY and d not in known]
-        lacks = may_lack(b, held) and not (len(held) == 1 and all(
-            not counts(v) and not is_span(v) and d[0] == x[0] and d[1] <= x[1] for x, v in held.items() for d in new))
+        lacks = may_lack(b, held) and not (
+            len(held) == 1
+            and all(
+                not counts(v) and not is_span(v) and d[0] == x[0] and d[1] <= x[1] for x, v in held.items() for d in new
+            )
+        )
         if self.noticed and (lacks or not any(ans[3].get(KEY, ())) and not any(v[0] is None for v in mine.values())):
             for d in set(new) - gone:
                 if "dots_believed" not in MUTANTS:
@@ -391,8 +420,14 @@ class Sim:
         if KEY in ans[3] and "state_believed" not in MUTANTS:
             theirs = ans[3][KEY][0]
             for d, v in mine.items():
-                if d not in theirs and d in ans[0] and d not in ans[3][KEY][1] and v[2] and v[0] is not None \
-                        and not explained(theirs, d, v):
+                if (
+                    d not in theirs
+                    and d in ans[0]
+                    and d not in ans[3][KEY][1]
+                    and v[2]
+                    and v[0] is not None
+                    and not explained(theirs, d, v)
+                ):
                     a.store.setdefault(KEY, {})[d] = v
                     a.rank(KEY)
 
@@ -420,12 +455,16 @@ class Sim:
         """Compare replicas with equal version vectors, and rebuild the one that differs."""
         others = [q for q in self.reps.values() if q.node != self.lost_at]
         for r in self.reps.values():
-            if r.lost and all(q.clock == r.clock and q.store.get(KEY, {}) == others[0].store.get(KEY, {}) for q in others):
+            if r.lost and all(
+                q.clock == r.clock and q.store.get(KEY, {}) == others[0].store.get(KEY, {}) for q in others
+            ):
                 r.store[KEY], r.lost = dict(others[0].store.get(KEY, {})), False
                 r.drift.clear()
                 r.tidy(KEY)
-            elif r.lost:                                     # one matching replica proves that nothing is missing
-                r.lost = not any((q.clock == r.clock or "content_alone" in MUTANTS) and live(q) == live(r) for q in others)
+            elif r.lost:  # one matching replica proves that nothing is missing
+                r.lost = not any(
+                    (q.clock == r.clock or "content_alone" in MUTANTS) and live(q) == live(r) for q in others
+                )
 
     def elsewhere(self):
         r = self.reps[self.rnd.choice(self.names)]
@@ -458,8 +497,10 @@ class Sim:
 
     def run(self):
         todo = self.rnd.randint(3, 9) + 6 * self.reverts
-        writes = self.rnd.randint(0, 12)                     # writes to the other key
-        kinds = ["set", "get", "get", "get"] + self.rnd.choice([["del"], ["incr"], ["del", "incr", "touch"], ["touch", "del"]])
+        writes = self.rnd.randint(0, 12)  # writes to the other key
+        kinds = ["set", "get", "get", "get"] + self.rnd.choice(
+            [["del"], ["incr"], ["del", "incr", "touch"], ["touch", "del"]]
+        )
         self.loss = 0 if "incr" in kinds or self.reverts else self.loss
         while todo or self.net:
             x = self.rnd.random()
@@ -487,7 +528,7 @@ class Sim:
         if self.misled:
             return self.misled
         intact = [self.reps[n] for n in self.names if n != self.lost_at]
-        for _ in range(3):                                   # converge the intact replicas
+        for _ in range(3):  # converge the intact replicas
             for a in intact:
                 for b in intact:
                     if a is not b:
@@ -497,15 +538,22 @@ class Sim:
         if any(x != shown[0] for x in shown):
             return "not converged: %r" % [r.store.get(KEY) for r in intact]
         self.hist.append(dict(kind="get", val=None, inv=self.t, ret=self.t + 1, res=shown[0]))
-        return None if linearizable(self.hist) else "not linearizable: " + " ".join(
-            "%s(%s)[%s,%s]=%s" % (o["kind"], o["val"], o["inv"], o["ret"], o["res"]) for o in self.hist)
+        return (
+            None
+            if linearizable(self.hist)
+            else "not linearizable: "
+            + " ".join("%s(%s)[%s,%s]=%s" % (o["kind"], o["val"], o["inv"], o["ret"], o["res"]) for o in self.hist)
+        )
 
 
 def linearizable(hist):
     """Check the history with Wing and Gong's search, as in quorum_model.py, extended to increments."""
-    inf = 10 ** 9
-    ops = [(o["inv"], o["ret"] if o["ret"] is not None else inf, o["kind"], o["val"], o["res"]) for o in hist
-           if not (o["ret"] is None and o["kind"] in ("get", "touch"))]
+    inf = 10**9
+    ops = [
+        (o["inv"], o["ret"] if o["ret"] is not None else inf, o["kind"], o["val"], o["res"])
+        for o in hist
+        if not (o["ret"] is None and o["kind"] in ("get", "touch"))
+    ]
     seen = set()
 
     def go(left, state):
@@ -520,8 +568,12 @@ def linearizable(hist):
             if inv > first_ret:
                 continue
             after = {"get": state, "touch": state, "set": val, "del": None, "incr": (state or 0) + (val or 0)}[kind]
-            fits = ret == inf or {"get": res == state, "touch": res == (state is not None and "ok" or None),
-                                  }.get(kind, True)          # INCR's reply may omit a concurrent increment
+            fits = ret == inf or {
+                "get": res == state,
+                "touch": res == (state is not None and "ok" or None),
+            }.get(
+                kind, True
+            )  # INCR's reply may omit a concurrent increment
             if fits and go(left - {i}, after):
                 return True
         return False
@@ -576,7 +628,9 @@ def missed_write_arrives():
 
 
 def schedule_failure():
-    schedules = (two_replicas_suffice, deleted_counter_stays_deleted, missed_write_arrives) if (N, R, W) == (3, 2, 2) else ()
+    schedules = (
+        (two_replicas_suffice, deleted_counter_stays_deleted, missed_write_arrives) if (N, R, W) == (3, 2, 2) else ()
+    )
     return next(filter(None, (schedule() for schedule in schedules)), None)
 
 
@@ -590,25 +644,57 @@ def first_failure(runs, base, noticed=None):
 
 
 # Mutant -> whether the scrub detects the loss.
-DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_proves": False, "state_believed": False,
-          "unnoticed": True, "lost_counts": True, "lost_is_joined": True, "dots_believed": True,
-          "content_alone": True, "digest_not_compared": False, "digest_for_absent": False, "digest_for_counters": False,
-          "digest_for_writes": False, "digest_when_cached": False, "earlier_sum_explains": False,
-          "dispute_not_settled": False, "outdated_holder_believed": False, "outdated_sender_believed": False,
-          "write_digest_not_compared": False, "write_digest_unconfirmed": False, "write_record_unconfirmed": False,
-          "write_ignores_residual": False, "plain_value_trusted": True}
+DETECTED = {
+    "gone": False,
+    "asked_once": False,
+    "held_explains": False,
+    "later_proves": False,
+    "state_believed": False,
+    "unnoticed": True,
+    "lost_counts": True,
+    "lost_is_joined": True,
+    "dots_believed": True,
+    "content_alone": True,
+    "digest_not_compared": False,
+    "digest_for_absent": False,
+    "digest_for_counters": False,
+    "digest_for_writes": False,
+    "digest_when_cached": False,
+    "earlier_sum_explains": False,
+    "dispute_not_settled": False,
+    "outdated_holder_believed": False,
+    "outdated_sender_believed": False,
+    "write_digest_not_compared": False,
+    "write_digest_unconfirmed": False,
+    "write_record_unconfirmed": False,
+    "write_ignores_residual": False,
+    "plain_value_trusted": True,
+}
 # The first seed to try, for mutants that are rarely caught.
-FIRST_SEEDS = {"asked_once": 1340, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
-       "content_alone": 9930, "plain_value_trusted": 335435482}
+FIRST_SEEDS = {
+    "asked_once": 1340,
+    "later_proves": 290,
+    "unnoticed": 300,
+    "lost_is_joined": 300,
+    "lost_counts": 410,
+    "dots_believed": 1030,
+    "content_alone": 9930,
+    "plain_value_trusted": 335435482,
+}
 
 if __name__ == "__main__":
     if CHECK_MUTANTS:
         for mutant, noticed in DETECTED.items():
             MUTANTS = {mutant}
             found = schedule_failure() or first_failure(20000, FIRST_SEEDS.get(mutant, 1), noticed)
-            print("%s: %s" % (mutant, "NOT CAUGHT" if not found else found if isinstance(found, str) else "seed %d" % found[0]))
+            print(
+                "%s: %s"
+                % (mutant, "NOT CAUGHT" if not found else found if isinstance(found, str) else "seed %d" % found[0])
+            )
             if not found:
                 sys.exit(1)
         sys.exit(0)
     sys.argv = argv
-    sys.exit(schedule_failure() or seeds.go(lambda seed: Sim(seed, None).run() or Sim(seed, False).run_with_early_damage()))
+    sys.exit(
+        schedule_failure() or seeds.go(lambda seed: Sim(seed, None).run() or Sim(seed, False).run_with_early_damage())
+    )

@@ -57,15 +57,20 @@ class Snapshot:
     def counting(self, p):
         """Rule 2."""
         epoch = max(c.disk.epoch[p] for c in self.copies)
-        return [c for c in self.copies if c.disk.epoch[p] == epoch and c.name in c.replicas(p)
-                and (p not in c.disk.rebuilding or not unless("rebuilding_copy_counts"))]
+        return [
+            c
+            for c in self.copies
+            if c.disk.epoch[p] == epoch
+            and c.name in c.replicas(p)
+            and (p not in c.disk.rebuilding or not unless("rebuilding_copy_counts"))
+        ]
 
     def choose_quorum(self, p):
         """Return the copies of a random snapshot quorum, or None."""
         copies = self.counting(p)
         self.world.random.shuffle(copies)
         for count in range(1, len(copies) + 1):
-            names, sets = {c.name for c in copies[:count]}, copies[0].sets(p)[0 if unless("old_set_ignored") else -1:]
+            names, sets = {c.name for c in copies[:count]}, copies[0].sets(p)[0 if unless("old_set_ignored") else -1 :]
             if all(len(s.names & names) >= len(s.names) - s.W + unless("too_few_replicas") for s in sets):
                 return copies[:count]
         return None
@@ -75,7 +80,9 @@ class Snapshot:
         entries = [c.entry(h) for c in self.copies]
         if any(e.outcome == COMMIT for e in entries) and unless("known_commit_ignored"):
             return COMMIT
-        if any(e.outcome == ABORT for e in entries) or (any(c.is_successor(h) for c in self.copies) and unless("successor_ignored")):
+        if any(e.outcome == ABORT for e in entries) or (
+            any(c.is_successor(h) for c in self.copies) and unless("successor_ignored")
+        ):
             return ABORT
         accepted = [e.accepted for e in entries if e.accepted and unless("proposal_ignored")]
         if accepted:
@@ -100,7 +107,9 @@ class Snapshot:
         return merged.held(key).value
 
     def check(self):
-        if self.copies and all(self.choose_quorum(p) for p in PARTITIONS):  # Otherwise the reader takes another snapshot.
+        if self.copies and all(
+            self.choose_quorum(p) for p in PARTITIONS
+        ):  # Otherwise the reader takes another snapshot.
             self.apply_commits()
             backup = Backup({key: self.value(key) for key in self.world.style.keys}, self.world.now + 1)
             check_history(self.world.history + [backup], NEVER)
@@ -122,6 +131,7 @@ def play_random(seed):
 
 
 # -- A schedule for each mutant. It returns the members that make their copies at its end.
+
 
 def no_barrier(s, snapshot):
     snapshot.add(s["A"][0]), snapshot.add(s["B"][0]), s.do("A", "put x"), s.do("D", "put z")
@@ -173,8 +183,21 @@ def two_round_by_votes(s, snapshot):
     return "ABDE"
 
 
-SCHEDULES = {f.__name__: f for f in (no_barrier, too_few_replicas, old_set_ignored, rebuilding_copy_counts, known_commit_ignored,
-                                     successor_ignored, proposal_ignored, one_yes_commits, votes_ignored, two_round_by_votes)}
+SCHEDULES = {
+    f.__name__: f
+    for f in (
+        no_barrier,
+        too_few_replicas,
+        old_set_ignored,
+        rebuilding_copy_counts,
+        known_commit_ignored,
+        successor_ignored,
+        proposal_ignored,
+        one_yes_commits,
+        votes_ignored,
+        two_round_by_votes,
+    )
+}
 
 
 def play_schedule(name):

@@ -25,7 +25,7 @@ import states
 
 MUTANTS = ("stale_store_merged", "deletes_at_first_source", "stale_store_one_pass")
 DELETE = 3
-EMPTY = (0, frozenset())                      # A replica: the write that it holds or 0, and its version vector.
+EMPTY = (0, frozenset())  # A replica: the write that it holds or 0, and its version vector.
 SUBSETS = [set(each) for size in range(4) for each in itertools.combinations(range(3), size)]
 
 
@@ -72,8 +72,15 @@ def play(receivers, changes_before, is_rebuilt, collectors, order, mutant):
 
 def run(mutant=None):
     """Play all schedules. Return their number, and the violation or None."""
-    schedules = list(itertools.product(itertools.product(SUBSETS, repeat=DELETE), range(1, DELETE + 1), (False, True), SUBSETS,
-                                       ((1, 2), (2, 1), (1,))))
+    schedules = list(
+        itertools.product(
+            itertools.product(SUBSETS, repeat=DELETE),
+            range(1, DELETE + 1),
+            (False, True),
+            SUBSETS,
+            ((1, 2), (2, 1), (1,)),
+        )
+    )
     return len(schedules), next(filter(None, (play(*schedule, mutant) for schedule in schedules)), None)
 
 

@@ -29,7 +29,7 @@ import sys
 import seeds
 
 MUTANTS = set()
-SERIES = 1 << 32                              # the high half of a number counts forced reconfigurations
+SERIES = 1 << 32  # the high half of a number counts forced reconfigurations
 
 
 def majority(count):
@@ -41,7 +41,7 @@ class Node:
 
     def __init__(self, name, conf, epoch=0):
         self.name, self.epoch, self.run_id = name, epoch, 0
-        self.first_epoch = epoch           # the store epoch in which this disk began
+        self.first_epoch = epoch  # the store epoch in which this disk began
         self.conf, self.promised, self.accepted = conf, (0, ""), None
         self.gone, self.proposal, self.round = False, None, 0
         self.sync()
@@ -66,18 +66,18 @@ class Run:
         self.rnd = random.Random(seed)
         self.stays_pair = seed % 8 == 0
         self.is_unsynced = seed % 10 == 5  # every crash raises the store epoch
-        names = "abc" if seed % 2 else "ab" if self.stays_pair else "abcde"[:self.rnd.randint(2, 5)]
+        names = "abc" if seed % 2 else "ab" if self.stays_pair else "abcde"[: self.rnd.randint(2, 5)]
         first = (1, tuple((n, 0) for n in names))
         self.nodes = {n: Node(n, first) for n in names}
         self.net, self.learned, self.failure, self.next = [], {1: first}, None, 0
         # Each run draws its own rates of proposals, deliveries, gossip, crashes, disk losses and exits.
         self.weights = [self.rnd.choice(w) for w in ((3, 8, 20), (70,), (0, 1, 6), (1, 6, 20), (0, 1, 3, 8), (0, 5))]
-        self.partition_rnd = random.Random(seed ^ 0x4c4f5354)
+        self.partition_rnd = random.Random(seed ^ 0x4C4F5354)
         self.cut_at = self.partition_rnd.randint(5, 150) if seed % 7 == 3 and len(names) > 2 else None
-        self.apart, self.forced_count = {}, 0      # node -> its side of a network partition
-        if seed % 2:                       # competing proposers for one number
+        self.apart, self.forced_count = {}, 0  # node -> its side of a network partition
+        if seed % 2:  # competing proposers for one number
             self.weights = [self.rnd.choice((5, 10)), 70, 0, self.rnd.choice((2, 8)), self.rnd.choice((0, 2)), 0]
-        elif self.stays_pair:              # its disks fail often
+        elif self.stays_pair:  # its disks fail often
             self.weights = [6, 70, 8, 0, 6, 0]
 
     def fail(self, failure):
@@ -150,7 +150,7 @@ class Run:
             self.fail("two configurations %d: %r and %r" % (conf[0], self.learned[conf[0]][1], conf[1]))
         for n, _ in conf[1]:
             if n not in self.nodes:
-                self.nodes[n] = Node(n, (0, ()))   # a joining node has no configuration yet
+                self.nodes[n] = Node(n, (0, ()))  # a joining node has no configuration yet
         node.learn(conf)
 
     # -- The voter.
@@ -164,7 +164,11 @@ class Run:
         if voters.get(node.name) == node.epoch or "amnesiac_votes" in MUTANTS:
             return True
         recorded = [n for n, e in node.conf[1] if self.nodes[n].epoch == e]
-        if node.name in self.kept(node.conf) and len(recorded) < majority(len(voters)) and "reboot_ends_votes" not in MUTANTS:
+        if (
+            node.name in self.kept(node.conf)
+            and len(recorded) < majority(len(voters))
+            and "reboot_ends_votes" not in MUTANTS
+        ):
             return True
         is_in_pair = len(voters) == 2 and node.name in voters and "pair_waits" not in MUTANTS
         return is_in_pair and (self.kept(node.conf) or "pair_both_vote" in MUTANTS)
@@ -209,7 +213,11 @@ class Run:
         node = max((self.nodes[n] for n in there), key=lambda n: n.conf[0])
         self.forced_count += 1
         series = 0 if "era_kept" in MUTANTS else node.conf[0] // SERIES + 1
-        number = series * SERIES + (1 if "era_undrawn" in MUTANTS else self.forced_count * 1000) if series else node.conf[0] + 1
+        number = (
+            series * SERIES + (1 if "era_undrawn" in MUTANTS else self.forced_count * 1000)
+            if series
+            else node.conf[0] + 1
+        )
         conf = (number, tuple((n, self.nodes[n].epoch) for n in there))
         for n in there:
             self.learn(self.nodes[n], conf)
@@ -223,13 +231,19 @@ class Run:
             self.recover(1)
             self.recover(2)
         elif steps == self.cut_at + 60:
-            self.apart = {}                # the network heals
+            self.apart = {}  # the network heals
 
     # -- The schedule.
 
     def holders(self, conf):
-        return [n for n, e in conf[1] if n in self.nodes and not self.nodes[n].gone
-                and self.nodes[n].epoch == e and self.nodes[n].durable[0][0] >= conf[0]]
+        return [
+            n
+            for n, e in conf[1]
+            if n in self.nodes
+            and not self.nodes[n].gone
+            and self.nodes[n].epoch == e
+            and self.nodes[n].durable[0][0] >= conf[0]
+        ]
 
     def may_exit(self, node):
         """Return whether the node knows a configuration that excludes it and that a majority of its voters hold."""
@@ -284,14 +298,19 @@ class Run:
         self.net = []
         voters = self.newest()[1]
         is_pair = len(voters) == 2 and not any(self.nodes[n].gone for n, _ in voters)
-        lost_pair = any(len(node.conf[1]) == 2 and all(self.nodes[n].epoch != e for n, e in node.conf[1])
-                        for node in self.nodes.values())
+        lost_pair = any(
+            len(node.conf[1]) == 2 and all(self.nodes[n].epoch != e for n, e in node.conf[1])
+            for node in self.nodes.values()
+        )
         # A sole voter has admitted a second one, and has lost its disk before any other node learned of that.
         earlier = self.learned.get(self.newest()[0] - 1, (0, ()))[1]
-        lost_sole = (len(earlier) == 1 and all(self.nodes[n].epoch != e for n, e in earlier) and
-                     all(self.nodes[n].conf != self.newest() for n in self.alive()))
+        lost_sole = (
+            len(earlier) == 1
+            and all(self.nodes[n].epoch != e for n, e in earlier)
+            and all(self.nodes[n].conf != self.newest() for n in self.alive())
+        )
         if lost_pair or lost_sole or len(self.kept(self.newest())) < (1 if is_pair else majority(len(voters))):
-            return                         # too many disks are lost, so an operator must intervene
+            return  # too many disks are lost, so an operator must intervene
         for _ in range(12):
             before = max(n.conf[0] for n in self.nodes.values() if not n.gone)
             for n in self.alive():
@@ -322,9 +341,20 @@ def run(seed):
     return r.failure
 
 
-CAUGHT_BY = dict(unsynced_vote=169, own_value=53, ballot_reused=9059, decided_votes=11, amnesiac_votes=1651,
-                 half_is_enough=155, exit_early=606, era_kept=52, era_undrawn=654, pair_waits=2, pair_both_vote=424,
-                 reboot_ends_votes=25)
+CAUGHT_BY = dict(
+    unsynced_vote=169,
+    own_value=53,
+    ballot_reused=9059,
+    decided_votes=11,
+    amnesiac_votes=1651,
+    half_is_enough=155,
+    exit_early=606,
+    era_kept=52,
+    era_undrawn=654,
+    pair_waits=2,
+    pair_both_vote=424,
+    reboot_ends_votes=25,
+)
 
 
 if __name__ == "__main__":

@@ -30,8 +30,17 @@ import sys
 
 import states
 
-MUTANTS = ("forgets_recent", "gap_ignored", "loss_ignored", "uncovered_cached", "move_ignored", "announces_early",
-           "overtakes_reply", "stays_idle", "renews_blindly")
+MUTANTS = (
+    "forgets_recent",
+    "gap_ignored",
+    "loss_ignored",
+    "uncovered_cached",
+    "move_ignored",
+    "announces_early",
+    "overtakes_reply",
+    "stays_idle",
+    "renews_blindly",
+)
 QUORUM = 2
 ADD, LOST_ADD, LOST_REPORT = -1, -2, -3  # The other messages are versions.
 
@@ -42,12 +51,15 @@ Replica = collections.namedtuple("Replica", "version feed has_key heard late que
 # number of reports of each version, or None once it is announced.
 State = collections.namedtuple("State", "bcast replicas read held cached reports written writes reads faults")
 FRESH = Replica(0, True, False, False, False, ())
-STARTS = [State(bcast, (FRESH,) * 3, None, False, None, (0, 0, 0), 0, *budget)
-          for bcast in (False, True) for budget in ((2, 1, 0), (1, 2, 0), (1, 1, 2))]  # writes, reads, faults
+STARTS = [
+    State(bcast, (FRESH,) * 3, None, False, None, (0, 0, 0), 0, *budget)
+    for bcast in (False, True)
+    for budget in ((2, 1, 0), (1, 2, 0), (1, 1, 2))
+]  # writes, reads, faults
 
 
 def change(s, i, **fields):
-    return s._replace(replicas=s.replicas[:i] + (s.replicas[i]._replace(**fields),) + s.replicas[i + 1:])
+    return s._replace(replicas=s.replicas[:i] + (s.replicas[i]._replace(**fields),) + s.replicas[i + 1 :])
 
 
 def send(s, i, message):
@@ -73,7 +85,7 @@ def count_report(s, version, mutant):
         return s
     count = s.reports[version] + 1
     is_visible = count > len(s.replicas) - QUORUM or mutant == "announces_early"
-    s = s._replace(reports=s.reports[:version] + (None if is_visible else count,) + s.reports[version + 1:])
+    s = s._replace(reports=s.reports[:version] + (None if is_visible else count,) + s.reports[version + 1 :])
     return invalidate(s, mutant) if is_visible else s
 
 
@@ -121,7 +133,7 @@ def progress(s, mutant):
         yield end_read(s, mutant)
     for version, count in enumerate(s.reports):
         if count:
-            yield invalidate(s._replace(reports=s.reports[:version] + (0,) + s.reports[version + 1:]), mutant)
+            yield invalidate(s._replace(reports=s.reports[:version] + (0,) + s.reports[version + 1 :]), mutant)
 
 
 def disturbances(s, mutant):

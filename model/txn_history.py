@@ -85,7 +85,11 @@ def steps(c, before):
 
 def watch_breakers(c, commands):
     """Return the indexes of the commands that an EXEC must precede: they write its watched key after the WATCH."""
-    return {i for i, other in enumerate(commands) if c.watched and other.begin > c.watched and other.writes().get(c.reads[0])}
+    return {
+        i
+        for i, other in enumerate(commands)
+        if c.watched and other.begin > c.watched and other.writes().get(c.reads[0])
+    }
 
 
 def is_serializable(commands, settle):
@@ -93,8 +97,12 @@ def is_serializable(commands, settle):
     `settle` after it was sent. A plain write without a reply may take effect at any time or never, but not after a write of its
     key that began more than `settle` after it was sent."""
     seen = {value for c in commands for value in (c.reply or c.committed or ())[1:]}
-    commands = [c for c in commands if c.kind != "scan"
-                and (c.reply or c.committed or c.kind == "flush" or (c.is_plain and (c.new in seen or "~" in c.new)))]
+    commands = [
+        c
+        for c in commands
+        if c.kind != "scan"
+        and (c.reply or c.committed or c.kind == "flush" or (c.is_plain and (c.new in seen or "~" in c.new)))
+    ]
     optional = {i for i, c in enumerate(commands) if not c.reply and not c.committed}
     ends = [c.end if c.reply else c.sent + settle if c.committed else NEVER for c in commands]
     breakers = [watch_breakers(c, commands) for c in commands]
@@ -124,7 +132,9 @@ def is_serializable(commands, settle):
 def is_certain(commands, key, exists, begin, end):
     """Return whether an acknowledged write shows that the key exists, or does not, from `begin` to `end`."""
     writers = [(c, c.writes()[key]) for c in commands if key in c.writes() and c.begin < end]
-    shows = [c for c, value in writers if c.reply and c.end < begin and bool(value) == exists and "~" not in (value or "")]
+    shows = [
+        c for c, value in writers if c.reply and c.end < begin and bool(value) == exists and "~" not in (value or "")
+    ]
     against = [c.end if c.reply else NEVER for c, value in writers if bool(value) != exists or "~" in (value or "")]
     return any(c.begin > max(against, default=0) for c in shows)
 
@@ -143,5 +153,8 @@ def check_history(history, settle):
         if c.reply and c.committed and c.reply != c.committed:
             raise Violation("a client gets another reply than the one that has committed")
     if not is_serializable(commands, settle):
-        raise Violation("an uncertain command takes effect late" if is_serializable(commands, NEVER)
-                        else "the history is not strictly serializable")
+        raise Violation(
+            "an uncertain command takes effect late"
+            if is_serializable(commands, NEVER)
+            else "the history is not strictly serializable"
+        )

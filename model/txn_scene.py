@@ -64,8 +64,18 @@ class Scene(World):
 
     def __init__(self, first="ABC", second=None, R=2, W=2, syncs_rarely=False):
         super().__init__(0)
-        vars(self.style).update(faults=[], changes=[], retires=False, suspicion=0, haste=0, gives_up=0, timeouts=[20], nesting=1,
-                                keys="xz", syncs_rarely=syncs_rarely)
+        vars(self.style).update(
+            faults=[],
+            changes=[],
+            retires=False,
+            suspicion=0,
+            haste=0,
+            gives_up=0,
+            timeouts=[20],
+            nesting=1,
+            keys="xz",
+            syncs_rarely=syncs_rarely,
+        )
         self.nodes, self.rules, self.tries = [ScriptedNode(self, name) for name in range(len(NAMES))], [], Counter()
         self.sets = [[(replica_set(numbers(names), R, W),)] for names in (first, second or first)]
         self.watch_time = 20
@@ -116,7 +126,9 @@ class Scene(World):
     def do(self, name, text, peers="", skips="", timeout=20, wait=12, tries=1, is_large=False, by_quorum=False):
         """Start a command such as "copy x z" or "set x ~". `peers` receive it in turn, and the voters `skips` are not asked."""
         kind, *keys = text.replace("~", "").split()
-        c = Command(kind, keys[0], keys[-1] if keys[1:] else "w", f"v{len(self.history)}" + "~" * ("~" in text), is_large)
+        c = Command(
+            kind, keys[0], keys[-1] if keys[1:] else "w", f"v{len(self.history)}" + "~" * ("~" in text), is_large
+        )
         node, c.tries, self.style.timeouts = self[name][0], tries, [timeout]
         node.script = SimpleNamespace(peers=numbers(peers), skips=numbers(skips), by_quorum=by_quorum)
         self.start(node, c, bool(peers))

@@ -70,7 +70,10 @@ class Disk:
         self.epoch, self.joined = [0, 0], [0, 0]  # By partition.
         self.stores = Counter()  # The store epochs, by node.
         self.log_store = 0  # The store epoch in which this node's log began.
-        self.rebuilding, self.emptied = set(), set()  # The partitions to rebuild, and those of them that lost the log too.
+        self.rebuilding, self.emptied = (
+            set(),
+            set(),
+        )  # The partitions to rebuild, and those of them that lost the log too.
 
 
 class Records:
@@ -81,7 +84,10 @@ class Records:
 
     def held(self, key):
         records = self.disk.records
-        return max(records.get(key, NO_RECORD), NO_RECORD if is_page(key) else records.get(range_key(partition(key)), NO_RECORD))
+        return max(
+            records.get(key, NO_RECORD),
+            NO_RECORD if is_page(key) else records.get(range_key(partition(key)), NO_RECORD),
+        )
 
     def insert(self, v):
         """Apply a replicated write or a read repair. Of two copies with one rank, the higher dot stays."""
@@ -99,10 +105,13 @@ class Records:
         self.disk.records = {key: v for key, v in self.disk.records.items() if v.dot[0] != p or not is_dropped(v)}
 
     def copy_of(self, p):
-        return {key: v for key, v in self.disk.records.items() if v.dot[0] == p}, {dot for dot in self.disk.dots if dot[0] == p}
+        return {key: v for key, v in self.disk.records.items() if v.dot[0] == p}, {
+            dot for dot in self.disk.dots if dot[0] == p
+        }
 
     def merge(self, p, records, dots, time):
         """A value that the other side has applied and no longer holds was deleted. Only collection removes a dead version."""
+
         def was_deleted(v):
             is_removable = as_of(v, time).value or not unless("merge_drops_tombstone")
             return v.dot in dots and v.key not in records and is_removable
@@ -159,8 +168,12 @@ class Store(Records):
 
     def locks(self, key):
         """Return (header, item) for each lock on the key. A range tombstone covers all keys of its partition."""
-        return [(e.header, item) for e in self.disk.entries.values() for item in e.items
-                if key in (item.key, range_key(partition(item.key)))]
+        return [
+            (e.header, item)
+            for e in self.disk.entries.values()
+            for item in e.items
+            if key in (item.key, range_key(partition(item.key)))
+        ]
 
     def outlast(self, headers):
         headers = list(headers)
@@ -181,7 +194,9 @@ class Store(Records):
             return None
         yield from self.outlast(h for h, item in self.locks(key) if is_exclusive(item) and unless("read_ignores_locks"))
         v = self.held(key)
-        vouches = all(item.read and item.read.rank == v.rank for _, item in self.locks(key) if unless("vouches_beside_lock"))
+        vouches = all(
+            item.read and item.read.rank == v.rank for _, item in self.locks(key) if unless("vouches_beside_lock")
+        )
         if self.knows_of_loss(round.stores, self.replicas(partition(key))) and unless("vouches_after_loss"):
             vouches = False
         if is_plain(v) and v.dot not in self.durable.dots and self.must_sync(v) and unless("vouches_unsynced"):
@@ -193,7 +208,13 @@ class Store(Records):
         if not self.serves(key, round, "read"):
             return None
         yield from self.outlast(h for h, item in self.locks(key) if item.new and unless("scan_ignores_locks"))
-        return [key for key, v in self.copy_of(partition(key))[0].items() if as_of(v, self.time).value and not is_page(key)],
+        return (
+            [
+                key
+                for key, v in self.copy_of(partition(key))[0].items()
+                if as_of(v, self.time).value and not is_page(key)
+            ],
+        )
 
     def on_query(self, key, round):
         """Rule 20. Like every message, the answer carries the HLC, which is above the ranks of all versions and locks."""
@@ -219,8 +240,11 @@ class Store(Records):
         self.insert(v)
         answer = self.is_in_time(key, v)
         self.count("writes below the horizon refused", not answer)
-        yield from self.outlast(h for h, item in self.locks(key) if h.has_many_keys
-                                and unless("write_passes_lock" if item.new else "write_passes_shared_lock"))
+        yield from self.outlast(
+            h
+            for h, item in self.locks(key)
+            if h.has_many_keys and unless("write_passes_lock" if item.new else "write_passes_shared_lock")
+        )
         if self.knows_of_loss(round.stores, self.replicas(partition(key))) and unless("write_ignores_loss"):
             return None
         return (yield from self.durably(answer, "write_unsynced")) if self.must_sync(v) else answer
@@ -235,8 +259,9 @@ class Store(Records):
         """One round. Return the answers, and whether enough replicas have agreed. A new epoch ends it."""
         p = partition(key)
         sets, round = self.sets(p), Round(self.disk.epoch[p], self.disk.stores.copy())
-        answers = yield from self.ask(self.replicas(p), kind, key, round, *arguments,
-                                      until=lambda answers: meets(sets, agreeing(answers), size))
+        answers = yield from self.ask(
+            self.replicas(p), kind, key, round, *arguments, until=lambda answers: meets(sets, agreeing(answers), size)
+        )
         return answers, self.disk.epoch[p] == round.epoch and meets(sets, agreeing(answers), size)
 
     def on_get(self, key, size):
@@ -266,13 +291,22 @@ class Store(Records):
             self.insert(v)
         v = self.held(key)
         if not is_plain(v) and unless("no_read_repair"):
-            self.tell([name for name in answers if answers[name][0].rank < v.rank], "repair", v, self.disk.epoch[partition(key)])
+            self.tell(
+                [name for name in answers if answers[name][0].rank < v.rank],
+                "repair",
+                v,
+                self.disk.epoch[partition(key)],
+            )
         return v
 
     def on_watch(self, key, size):
         """Return a version, the rank of the key's last write, and the HLC from which this replica would know of that write."""
         v, p = (yield from self.on_get(key, size)), partition(key)
-        ranks = [self.collected.get(name, NO_RECORD.rank) for name in (key, range_key(p)) if unless("watch_forgets_collected")]
+        ranks = [
+            self.collected.get(name, NO_RECORD.rank)
+            for name in (key, range_key(p))
+            if unless("watch_forgets_collected")
+        ]
         return v and (v, max([v.rank, *ranks]), self.since[p])
 
     def on_scan(self, key):
@@ -355,7 +389,11 @@ class Store(Records):
         for key, v in self.copy_of(p)[0].items():
             kind = "range_tombstone" if key.endswith("*") else "expired_value" if v.value else "tombstone"
             is_old = v.rank[0] < self.tick() - 2 * H or not unless("collects_early")
-            if is_old and not as_of(v, self.time).value and all(v.dot in r.dots and not as_of(v, r.time).value for r in reports):
+            if (
+                is_old
+                and not as_of(v, self.time).value
+                and all(v.dot in r.dots and not as_of(v, r.time).value for r in reports)
+            ):
                 if self.locks(key) and unless(f"locked_{kind}_collected"):
                     self.count("collections put off by a lock")
                 else:
@@ -368,7 +406,9 @@ class Store(Records):
         """The request has brought the store epoch of its sender."""
         if not self.enter(p, epoch) and unless("source_in_any_epoch"):
             return None
-        yield from self.outlast(e.header for e in self.disk.entries.values() if self.has_lock_in(e, p) and unless("no_drain"))
+        yield from self.outlast(
+            e.header for e in self.disk.entries.values() if self.has_lock_in(e, p) and unless("no_drain")
+        )
         disk = self.disk
         if disk.epoch[p] != epoch and unless("source_in_any_epoch"):
             return None
@@ -382,11 +422,14 @@ class Store(Records):
         intact = [name for name in s.names if name in answers and answers[name].is_intact]
         if len(intact) >= (s.Q if unless("transfer_from_few") else len(s.names) - min(s.R, s.W) + 1):
             return True
-        return all(name in answers and (answers[name].stores[name] == stores[name] or not unless("stale_loss_counts"))
-                   for name in s.names - removed)
+        return all(
+            name in answers and (answers[name].stores[name] == stores[name] or not unless("stale_loss_counts"))
+            for name in s.names - removed
+        )
 
     def transfer(self, p, sets):
         """Copy the partition from enough sources in each set. Return whether that has succeeded."""
+
         def is_enough(answers):
             return all(self.has_sources(s, answers, stores, removed) for s in sets)
 

@@ -28,8 +28,17 @@ import sys
 
 import states
 
-MUTANTS = ("record_ignored", "older_adopted", "half_acknowledges", "unsynced_counts", "error_not_shared",
-           "starts_in_minority", "ahead_ignored", "rebuilding_counts", "start_unweighted")
+MUTANTS = (
+    "record_ignored",
+    "older_adopted",
+    "half_acknowledges",
+    "unsynced_counts",
+    "error_not_shared",
+    "starts_in_minority",
+    "ahead_ignored",
+    "rebuilding_counts",
+    "start_unweighted",
+)
 CHANGES = "ab"
 WEIGHTS = ((1, 1), (1, 1, 1), (1, 1, 1, 1), (1, 1, 1, 3))
 
@@ -46,15 +55,19 @@ def version(catalog):
 def may_serve(s, member, mutant):
     """Return whether some set of connections lets `member` begin to serve."""
     weights = [1 if mutant == "start_unweighted" else m.weight for m in s.members]
-    count = sum(weight for weight, m in zip(weights, s.members)
-                if (version(m.disk) <= version(member.memory) or mutant == "ahead_ignored")
-                and (not m.rebuilding or mutant == "rebuilding_counts"))
+    count = sum(
+        weight
+        for weight, m in zip(weights, s.members)
+        if (version(m.disk) <= version(member.memory) or mutant == "ahead_ignored")
+        and (not m.rebuilding or mutant == "rebuilding_counts")
+    )
     return 2 * count + (mutant == "starts_in_minority") >= sum(weights)
 
 
 def has_majority(s, catalog, mutant):
-    count = sum(m.weight for m in s.members
-                if version(m.memory if mutant == "unsynced_counts" else m.disk) >= version(catalog))
+    count = sum(
+        m.weight for m in s.members if version(m.memory if mutant == "unsynced_counts" else m.disk) >= version(catalog)
+    )
     return 2 * count + (mutant == "half_acknowledges") > sum(m.weight for m in s.members)
 
 
@@ -86,12 +99,13 @@ def successors(s, mutant):
     for i, member in enumerate(s.members):
         if member not in s.members[:i]:
             for after, new in steps(s, member, mutant):
-                yield after._replace(members=tuple(sorted(s.members[:i] + (new,) + s.members[i + 1:])))
+                yield after._replace(members=tuple(sorted(s.members[:i] + (new,) + s.members[i + 1 :])))
 
 
 def run(mutant=None):
-    queue = collections.deque(State("", frozenset(), tuple(EMPTY._replace(weight=w) for w in weights))
-                              for weights in WEIGHTS)
+    queue = collections.deque(
+        State("", frozenset(), tuple(EMPTY._replace(weight=w) for w in weights)) for weights in WEIGHTS
+    )
     seen = set(queue)
     while queue:
         for s in successors(queue.popleft(), mutant):

@@ -70,8 +70,11 @@ class Program:
             name = usage.split()[0]
             text = "" if name == "help" else output_of(*command, "help", name).partition("\nOptions. ")[0]
             self.subcommands.append(Subcommand(name, usage, summary, text.strip().split("\n\n")[1:]))
-        entries = re.findall(r"^  (\S+) \((.*?)(?:; default: (.*))?\)\n((?:      .*\n)+)",
-                             output_of(*command, "help", "config"), re.MULTILINE)
+        entries = re.findall(
+            r"^  (\S+) \((.*?)(?:; default: (.*))?\)\n((?:      .*\n)+)",
+            output_of(*command, "help", "config"),
+            re.MULTILINE,
+        )
         self.options = [Option(key, values, default, " ".join(text.split())) for key, values, default, text in entries]
         if not (self.connection_flags and self.subcommands and set(PACKAGE_SETTINGS) <= {o.key for o in self.options}):
             sys.exit("generate.py: the layout of the program's help has changed")
@@ -81,7 +84,9 @@ class Program:
 
     def flags(self, subcommand):
         """Return the flags of a subcommand. Its help also mentions those of other subcommands, but only in backquotes."""
-        text = re.sub(r"`[^`]*`|--key value|ringfort\s+--help", "", " ".join([subcommand.usage, *subcommand.paragraphs]))
+        text = re.sub(
+            r"`[^`]*`|--key value|ringfort\s+--help", "", " ".join([subcommand.usage, *subcommand.paragraphs])
+        )
         flags = set(re.findall(FLAG, text))
         if "--KEY VALUE" in subcommand.usage:
             flags |= {f"--{option.key}" for option in self.options}
@@ -91,17 +96,24 @@ class Program:
 
     def words_after(self):
         """Return {word: the words that can follow it} for the words with a fixed set of them."""
-        return {"help": [*sorted(self.summaries()), "commands", "config"],
-                **{f"--{option.key}": option.choices() for option in self.options if option.choices()}}
+        return {
+            "help": [*sorted(self.summaries()), "commands", "config"],
+            **{f"--{option.key}": option.choices() for option in self.options if option.choices()},
+        }
 
 
 def configuration(program):
     parts = [CONFIGURATION_HEADER]
     for option in program.options:
         text = option.description + ("" if option.values == "text" else f" Values: {option.values}.")
-        setting = (f"{option.key} = {PACKAGE_SETTINGS[option.key]}" if option.key in PACKAGE_SETTINGS
-                   else f"#{option.key} = {option.default}".rstrip())
-        parts.append("".join(f"# {line}\n" for line in textwrap.wrap(text, 116, break_on_hyphens=False)) + setting + "\n")
+        setting = (
+            f"{option.key} = {PACKAGE_SETTINGS[option.key]}"
+            if option.key in PACKAGE_SETTINGS
+            else f"#{option.key} = {option.default}".rstrip()
+        )
+        parts.append(
+            "".join(f"# {line}\n" for line in textwrap.wrap(text, 116, break_on_hyphens=False)) + setting + "\n"
+        )
     return "\n".join(parts)
 
 
@@ -124,38 +136,73 @@ def manual_page(name, summary, version, sections):
 
 
 def ringfort_page(program):
-    return manual_page("ringfort", program.summary, program.version, {
-        "SYNOPSIS": [roff("`ringfort` SUBCOMMAND [ARGUMENT ...]")],
-        "DESCRIPTION": [roff("Ringfort shards and replicates keys over a cluster of equal nodes. One program runs a node "
-                             "and administers the cluster. Applications connect with any Redis client.")],
-        "SUBCOMMANDS": [item(f"ringfort {each.usage}", each.summary, *each.paragraphs) for each in program.subcommands],
-        "CONNECTION OPTIONS": [roff("Every subcommand that connects to a node takes these flags. `--host` and `--port` are "
-                                    "the long forms of `-h` and `-p`."),
-                               *(item(flag, f"{text} Environment variable: `{variable}`.")
-                                 for flag, variable, text in program.connection_flags)],
-        "CONFIGURATION": [roff("Set an option as `key = value` in the configuration file, or as `--key value`. Sizes take "
-                               "the units kb, mb and gb. The db.0.* options exist for each database from 0 to 15."),
-                          *(item(option.key, f"{option.description} Values: {option.values}."
-                                 + (f" Default: {option.default}." if option.default else ""))
-                            for option in program.options)],
-        "EXIT STATUS": [roff(program.exit_status)],
-        "FILES": [item("/etc/ringfort/ringfort.conf", "The configuration of the systemd unit ringfort.service."),
-                  item("/var/lib/ringfort", "The data directory of that unit."),
-                  item("/usr/share/ringfort", "Alerting rules for Prometheus, and a dashboard for Grafana."),
-                  item("/usr/share/doc/ringfort/docs", "The manual. Begin with operating/deploy.md.")],
-        "SEE ALSO": [roff("`ringfort-chaos`(1), `redis-cli`(1)")]})
+    return manual_page(
+        "ringfort",
+        program.summary,
+        program.version,
+        {
+            "SYNOPSIS": [roff("`ringfort` SUBCOMMAND [ARGUMENT ...]")],
+            "DESCRIPTION": [
+                roff(
+                    "Ringfort shards and replicates keys over a cluster of equal nodes. One program runs a node "
+                    "and administers the cluster. Applications connect with any Redis client."
+                )
+            ],
+            "SUBCOMMANDS": [
+                item(f"ringfort {each.usage}", each.summary, *each.paragraphs) for each in program.subcommands
+            ],
+            "CONNECTION OPTIONS": [
+                roff(
+                    "Every subcommand that connects to a node takes these flags. `--host` and `--port` are "
+                    "the long forms of `-h` and `-p`."
+                ),
+                *(
+                    item(flag, f"{text} Environment variable: `{variable}`.")
+                    for flag, variable, text in program.connection_flags
+                ),
+            ],
+            "CONFIGURATION": [
+                roff(
+                    "Set an option as `key = value` in the configuration file, or as `--key value`. Sizes take "
+                    "the units kb, mb and gb. The db.0.* options exist for each database from 0 to 15."
+                ),
+                *(
+                    item(
+                        option.key,
+                        f"{option.description} Values: {option.values}."
+                        + (f" Default: {option.default}." if option.default else ""),
+                    )
+                    for option in program.options
+                ),
+            ],
+            "EXIT STATUS": [roff(program.exit_status)],
+            "FILES": [
+                item("/etc/ringfort/ringfort.conf", "The configuration of the systemd unit ringfort.service."),
+                item("/var/lib/ringfort", "The data directory of that unit."),
+                item("/usr/share/ringfort", "Alerting rules for Prometheus, and a dashboard for Grafana."),
+                item("/usr/share/doc/ringfort/docs", "The manual. Begin with operating/deploy.md."),
+            ],
+            "SEE ALSO": [roff("`ringfort-chaos`(1), `redis-cli`(1)")],
+        },
+    )
 
 
 def chaos_page(program):
     run = [sys.executable, "-B", "-m", "tests.chaos"]
     usage, description, *groups = output_of(*run, "--help").split("\n\n")
     options = re.findall(r"^  (\S.*?)(?:  +|\n +)(\S.*(?:\n {3,}.*)*)", "\n".join(groups), re.MULTILINE)
-    return manual_page("ringfort-chaos", "test a Ringfort cluster under faults", program.version, {
-        "SYNOPSIS": [roff(usage.replace("usage: ./dev chaos", "`ringfort-chaos`"))],
-        "DESCRIPTION": [roff(description + " The exit status is 0 if all checks pass.")],
-        "OPTIONS": [item(*option) for option in options],
-        "SCRIPTS": [item(*line.split(None, 1)) for line in output_of(*run, "--list").splitlines()],
-        "SEE ALSO": [roff("`ringfort`(1), /usr/share/doc/ringfort/docs/operating/chaos-testing.md")]})
+    return manual_page(
+        "ringfort-chaos",
+        "test a Ringfort cluster under faults",
+        program.version,
+        {
+            "SYNOPSIS": [roff(usage.replace("usage: ./dev chaos", "`ringfort-chaos`"))],
+            "DESCRIPTION": [roff(description + " The exit status is 0 if all checks pass.")],
+            "OPTIONS": [item(*option) for option in options],
+            "SCRIPTS": [item(*line.split(None, 1)) for line in output_of(*run, "--list").splitlines()],
+            "SEE ALSO": [roff("`ringfort`(1), /usr/share/doc/ringfort/docs/operating/chaos-testing.md")],
+        },
+    )
 
 
 def cases(words):
@@ -164,7 +211,9 @@ def cases(words):
 
 
 def flags_by_subcommand(program):
-    return {subcommand.name: program.flags(subcommand) for subcommand in program.subcommands if subcommand.name != "help"}
+    return {
+        subcommand.name: program.flags(subcommand) for subcommand in program.subcommands if subcommand.name != "help"
+    }
 
 
 def bash_completion(program):
@@ -190,8 +239,10 @@ complete -o default -F _ringfort ringfort
 
 
 def zsh_completion(program):
-    described = "\n".join("        '{}:{}'".format(name, summary.replace("'", "'\\''"))
-                          for name, summary in sorted(program.summaries().items()))
+    described = "\n".join(
+        "        '{}:{}'".format(name, summary.replace("'", "'\\''"))
+        for name, summary in sorted(program.summaries().items())
+    )
     return f"""\
 #compdef ringfort
 local candidates=
@@ -217,10 +268,14 @@ if [[ -n $candidates ]]; then compadd -- ${{=candidates}}; else _files; fi
 def main():
     program, directory = Program(sys.argv[2:]), pathlib.Path(sys.argv[1])
     directory.mkdir(parents=True, exist_ok=True)
-    files = {"ringfort.1.gz": ringfort_page(program), "ringfort-chaos.1.gz": chaos_page(program),
-             "changelog.gz": (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"),
-             "ringfort.bash": bash_completion(program), "ringfort.zsh": zsh_completion(program),
-             "ringfort.conf": configuration(program)}  # The build takes the last file as the sign of success.
+    files = {
+        "ringfort.1.gz": ringfort_page(program),
+        "ringfort-chaos.1.gz": chaos_page(program),
+        "changelog.gz": (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"),
+        "ringfort.bash": bash_completion(program),
+        "ringfort.zsh": zsh_completion(program),
+        "ringfort.conf": configuration(program),
+    }  # The build takes the last file as the sign of success.
     for name, text in files.items():
         (directory / name).write_bytes(gzip.compress(text.encode(), mtime=0) if name.endswith(".gz") else text.encode())
 

@@ -14,8 +14,13 @@ ABSENT = {"no-command": "no-command", "no-header": "no/header.h", "no-module": "
 
 def build(tree, packages):
     (tree / "cmake/packages.txt").write_text(packages)
-    return subprocess.run([tree / "dev", "build"], env={**os.environ, "PATH": f"{tree}/bin", "RINGFORT_ROCKSDB11": ""},
-                          text=True, capture_output=True, check=False)
+    return subprocess.run(
+        [tree / "dev", "build"],
+        env={**os.environ, "PATH": f"{tree}/bin", "RINGFORT_ROCKSDB11": ""},
+        text=True,
+        capture_output=True,
+        check=False,
+    )
 
 
 with tempfile.TemporaryDirectory() as name:
@@ -32,7 +37,9 @@ with tempfile.TemporaryDirectory() as name:
     for _ in ("without dpkg", "with dpkg"):
         result = build(tree, real)
         assert result.returncode == 0 and "cmake --build" in result.stderr, result
-        result = build(tree, real + "[run]\n" + "".join(f"{package} {probe} # a purpose\n" for package, probe in ABSENT.items()))
+        result = build(
+            tree, real + "[run]\n" + "".join(f"{package} {probe} # a purpose\n" for package, probe in ABSENT.items())
+        )
         named = dict(re.findall(r"^  (\S+) +\((\S+) was not found\)$", result.stderr, re.M))
         assert result.returncode == 1 and named == ABSENT and "cmake --build" not in result.stderr, result
         shutil.copy("/bin/true", tree / "bin/dpkg-query")

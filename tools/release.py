@@ -26,14 +26,21 @@ from tests.support.cases import main
 from tests.support.checks import check, check_equal
 from tests.support.processes import run
 
-VERSION = "".join(re.search(r'project\(ringfort VERSION (\S+) .*\nset\(RINGFORT_VERSION "\${PROJECT_VERSION}(.*)"',
-                            (ROOT / "CMakeLists.txt").read_text()).groups())
+VERSION = "".join(
+    re.search(
+        r'project\(ringfort VERSION (\S+) .*\nset\(RINGFORT_VERSION "\${PROJECT_VERSION}(.*)"',
+        (ROOT / "CMakeLists.txt").read_text(),
+    ).groups()
+)
 OUTPUT = ROOT / "build/dist"
 CHART = ROOT / "packaging/helm/ringfort"
 LOCAL_REPOSITORY = "localhost/ringfort"
 SUITES = {"bookworm": "debian12", "trixie": "debian13"}
 IMAGE_SUITE = "bookworm"
-ARCHITECTURES = {"amd64": ("x86_64", 62), "arm64": ("aarch64", 183)}  # The name in QEMU, and the number in an ELF header.
+ARCHITECTURES = {
+    "amd64": ("x86_64", 62),
+    "arm64": ("aarch64", 183),
+}  # The name in QEMU, and the number in an ELF header.
 CLONE_NEWNS, CLONE_NEWUSER = 0x20000, 0x10000000
 SERVES = """
     set -x
@@ -49,9 +56,14 @@ say = functools.partial(print, flush=True)
 
 
 def check_tag(tag):
-    check(tag == f"v{VERSION}" and "-" not in VERSION,
-          f"{tag} cannot be released: CMakeLists.txt has the version {VERSION}, and the tag vX.Y.Z needs the version X.Y.Z")
-    check(tag in run(["git", "tag", "--points-at", "HEAD"], cwd=ROOT).split(), f"the current commit does not have the tag {tag}")
+    check(
+        tag == f"v{VERSION}" and "-" not in VERSION,
+        f"{tag} cannot be released: CMakeLists.txt has the version {VERSION}, and the tag vX.Y.Z needs the version X.Y.Z",
+    )
+    check(
+        tag in run(["git", "tag", "--points-at", "HEAD"], cwd=ROOT).split(),
+        f"the current commit does not have the tag {tag}",
+    )
     changes = run(["git", "status", "--porcelain"], cwd=ROOT)
     check(not changes, f"the working tree differs from {tag}:\n{changes}")
 
@@ -76,29 +88,41 @@ def make_site(scratch):
 
 def make_package(suite, architecture):
     package = build_package(suite, architecture)
-    check_equal(package.name, f"ringfort_{VERSION.replace('-', '~')}-{SUITES[suite]}_{architecture}.deb", "the name of the package")
+    check_equal(
+        package.name,
+        f"ringfort_{VERSION.replace('-', '~')}-{SUITES[suite]}_{architecture}.deb",
+        "the name of the package",
+    )
     return pathlib.Path(shutil.copy(package, OUTPUT))
 
 
 def enter_emulation(architecture):
     """Move this process into a user namespace in which QEMU runs the programs of `architecture`. All users keep their ids."""
     name, number = ARCHITECTURES[architecture]
-    with Builder("trixie", architecture) as builder:  # The cross build has installed this QEMU, which is linked statically.
+    with Builder(
+        "trixie", architecture
+    ) as builder:  # The cross build has installed this QEMU, which is linked statically.
         qemu = builder.root.upper / f"usr/bin/qemu-{name}"
     # Only a process outside the namespace may map more than one user.
-    mapper = subprocess.Popen(["sh", "-ec", "read go; for id in uid gid; do cat /proc/$$/${id}_map >/proc/$PPID/${id}_map; done"],
-                              stdin=subprocess.PIPE)
+    mapper = subprocess.Popen(
+        ["sh", "-ec", "read go; for id in uid gid; do cat /proc/$$/${id}_map >/proc/$PPID/${id}_map; done"],
+        stdin=subprocess.PIPE,
+    )
     check(ctypes.CDLL(None).unshare(CLONE_NEWUSER | CLONE_NEWNS) == 0, "cannot create a user namespace")
     mapper.communicate(b"\n")
     check(mapper.returncode == 0, "cannot map the users of the namespace")
     run(["mount", "-t", "binfmt_misc", "emulators", "/proc/sys/fs/binfmt_misc"])
-    magic, mask = ("".join(f"\\x{byte:02x}" for byte in struct.pack("<4s14xH", *fields))
-                   for fields in ((b"\x7fELF", number), (b"\xff" * 4, 0xffff)))
+    magic, mask = (
+        "".join(f"\\x{byte:02x}" for byte in struct.pack("<4s14xH", *fields))
+        for fields in ((b"\x7fELF", number), (b"\xff" * 4, 0xFFFF))
+    )
     pathlib.Path("/proc/sys/fs/binfmt_misc/register").write_text(f":qemu:M::{magic}:{mask}:{qemu}:PF")
 
 
 def bare_root(suite, architecture):
-    return bare_debian(KEPT / (suite if architecture == NATIVE else f"{suite}-{architecture}/bare"), suite, architecture)
+    return bare_debian(
+        KEPT / (suite if architecture == NATIVE else f"{suite}-{architecture}/bare"), suite, architecture
+    )
 
 
 def verify_package(store, package, suite, architecture):
@@ -116,22 +140,33 @@ def make_image(store, packages):
     for architecture in ARCHITECTURES:
         name = store.build(bare_root(IMAGE_SUITE, architecture), packages[IMAGE_SUITE, architecture])
         store.buildah("manifest", "add", "index", f"containers-storage:{name}")
-    store.buildah("manifest", "push", "--all", "--format=oci", "index", f"oci-archive:{archive}:{LOCAL_REPOSITORY}:{VERSION}")
+    store.buildah(
+        "manifest", "push", "--all", "--format=oci", "index", f"oci-archive:{archive}:{LOCAL_REPOSITORY}:{VERSION}"
+    )
     return archive
 
 
 def verify_image(store, archive, architecture):
     container = store.buildah("from", "--quiet", f"--arch={architecture}", f"oci-archive:{archive}")
     config = store.config(container)
-    store.execute(container, SERVES.format(architecture=architecture, version=VERSION, server=shlex.join(config["Entrypoint"] + config["Cmd"])))
+    store.execute(
+        container,
+        SERVES.format(
+            architecture=architecture, version=VERSION, server=shlex.join(config["Entrypoint"] + config["Cmd"])
+        ),
+    )
     say(f"ok {archive.name} serves on {architecture}")
 
 
 def body():
-    parser = argparse.ArgumentParser(prog="./dev release", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog="./dev release", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("helm", help=argparse.SUPPRESS)
     parser.add_argument("tag", nargs="?", help="refuse any version or source tree other than that of this tag")
-    parser.add_argument("--repository", default=LOCAL_REPOSITORY, help="where the chart expects the image (default %(default)s)")
+    parser.add_argument(
+        "--repository", default=LOCAL_REPOSITORY, help="where the chart expects the image (default %(default)s)"
+    )
     given = parser.parse_intermixed_args()
     if given.tag is not None:
         check_tag(given.tag)
@@ -144,7 +179,11 @@ def body():
         scratch = pathlib.Path(name)
         make_chart(given.helm, given.repository, scratch)
         make_site(scratch)
-        packages = {(suite, architecture): make_package(suite, architecture) for suite in SUITES for architecture in ARCHITECTURES}
+        packages = {
+            (suite, architecture): make_package(suite, architecture)
+            for suite in SUITES
+            for architecture in ARCHITECTURES
+        }
         enter_emulation(*ARCHITECTURES.keys() - {NATIVE})
         store = Store(scratch / "store")
         for (suite, architecture), package in packages.items():

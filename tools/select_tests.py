@@ -26,8 +26,22 @@ TRANSCRIPTS = ROOT / "tests/transcripts"
 UNIT_FILES = list(ROOT.glob("tests/unit/**/test_*.c"))
 # The short suite needs neither root nor the packages of [test-all]. The README's tour has a join, read repair and a partition.
 # It omits the tests with the label not_short, which take long to build or to run.
-SHORT_SUITE = ("test_*", "transcripts", "sim_smoke", "tidy", "format", "python_style_changed", "docs_references", "docs_generated", "docs_coverage",
-               "bench_published", "docs_examples_readme", "e2e_kill9", "e2e_hints", "incomplete_type")
+SHORT_SUITE = (
+    "test_*",
+    "transcripts",
+    "sim_smoke",
+    "tidy",
+    "format",
+    "python_style_changed",
+    "docs_references",
+    "docs_generated",
+    "docs_coverage",
+    "bench_published",
+    "docs_examples_readme",
+    "e2e_kill9",
+    "e2e_hints",
+    "incomplete_type",
+)
 
 
 def read_tests(directory):
@@ -62,7 +76,9 @@ def case_names(test, words):
             text = path.read_text()
             if re.search(r"\brun_(cases|steps)\(", text):
                 # A case is a function that a list names. It is never called by that name.
-                names += [name for name in re.findall(r"^def (\w+)", text, re.M) if re.search(rf"\b{name}\s*[,\]]", text)]
+                names += [
+                    name for name in re.findall(r"^def (\w+)", text, re.M) if re.search(rf"\b{name}\s*[,\]]", text)
+                ]
     return names
 
 

@@ -42,20 +42,24 @@ BANNED = {
     "alloca": "it has no bound; use an arena",
 }
 ALLOCATORS = {"malloc", "calloc", "realloc", "free", "strdup", "strndup"}
-IMPURE = set("""accept accept4 bind clock clock_gettime clock_nanosleep close connect epoll_ctl epoll_wait
+IMPURE = set(
+    """accept accept4 bind clock clock_gettime clock_nanosleep close connect epoll_ctl epoll_wait
     fopen fopen64 fprintf fputc fputs fread fwrite getentropy getenv getrandom gettimeofday listen
     localtime localtime_r nanosleep open open64 openat openat64 perror poll pread pread64 printf putchar
     puts pwrite pwrite64 rand rand_r random read recv recvfrom recvmsg secure_getenv select send sendmsg
-    sendto sleep socket srand srandom stderr stdin stdout syscall time usleep vfprintf vprintf write""".split())
+    sendto sleep socket srand srandom stderr stdin stdout syscall time usleep vfprintf vprintf write""".split()
+)
 # base.c prints a failed assertion before it aborts, and counts the heap memory of the process.
 ALLOWED_IN_BASE = {"fprintf", "fputs", "fwrite", "stderr", "mem_live"}
 
 # Macros that evaluate an argument twice or not at all, and what such an argument must not contain:
 # an assignment, or a call that by its name changes a state or reads a changing one.
 UNSAFE_MACRO = re.compile(r"\b(MIN|MAX|MAYBE|COVERAGE_MARK|LIST_FOR|LIST_FOR_SAFE|MAP_FOR) ?\(")
-SIDE_EFFECT = re.compile(r"\+\+|--|(?:<<|>>|[-+*/%&|^]|(?<![=!<>]))=(?!=)|"
-                         r"\b(?:prng_\w+|reader_(?!left)\w+|uv_hrtime|"
-                         r"\w+_(?:add|alloc|new|next|pop|push|put|remove|set|take))(?=\()")
+SIDE_EFFECT = re.compile(
+    r"\+\+|--|(?:<<|>>|[-+*/%&|^]|(?<![=!<>]))=(?!=)|"
+    r"\b(?:prng_\w+|reader_(?!left)\w+|uv_hrtime|"
+    r"\w+_(?:add|alloc|new|next|pop|push|put|remove|set|take))(?=\()"
+)
 
 # Numbers that have a name in base/.
 NUMBER_AS_LEVEL = re.compile(r"\b(?:env_log|node_env_log|clients_log)\([^,()]+,\s*\d")
@@ -159,6 +163,7 @@ def call_graph(symbols):
 
 def cycles(graph):
     """Return the strongly connected components of the graph, largest first."""
+
     def reachable(start):
         seen, stack = {start}, [start]
         while stack:
@@ -206,8 +211,9 @@ def check_lines(source):
         # gcc accepts this silently, because the constant comes from a system header.
         if re.match(r"(enum | +[A-Z][A-Z0-9_]* = ).*\b(UINT32_MAX|U?INT64_MAX|SIZE_MAX)\b", code):
             yield number, "an enumerator beyond int, which clang refuses"
-        if source.path != "base/time_units.h" and (PRIVATE_UNIT.search(code) or
-                                                   source.is_product and BARE_UNIT.search(code)):
+        if source.path != "base/time_units.h" and (
+            PRIVATE_UNIT.search(code) or source.is_product and BARE_UNIT.search(code)
+        ):
             yield number, "a unit of time of its own; use base/time_units.h"
         # Only .c files that contain a mutant are compiled again for the mutant programs.
         if source.path.endswith(".h") and source.path != "base/mutant.h" and re.search(r"\bMUTANT\(", code):
@@ -222,8 +228,10 @@ def check_macro_arguments(source):
             end += 1
         effect = SIDE_EFFECT.search(source.code, macro.end(), end)
         if effect:
-            yield (source.line_at(effect.start()),
-                   f"`{effect[0]}` in an argument of {macro[1]}, which is not evaluated exactly once")
+            yield (
+                source.line_at(effect.start()),
+                f"`{effect[0]}` in an argument of {macro[1]}, which is not evaluated exactly once",
+            )
 
 
 def check_product(source, layers):
@@ -266,8 +274,10 @@ def check_purity(source, own):
 def check_calls(source, callees, layers):
     for callee, names in sorted(callees.items()):
         if not layers.allows(source.path, callee):
-            yield (source.line_of(names[0]),
-                   f"{os.path.dirname(source.path)}/ must not call {callee}: {' '.join(names)}")
+            yield (
+                source.line_of(names[0]),
+                f"{os.path.dirname(source.path)}/ must not call {callee}: {' '.join(names)}",
+            )
 
 
 def violations(sources, symbols, layers):
@@ -287,8 +297,11 @@ def violations(sources, symbols, layers):
         yield from ((path, line, message) for line, message in sorted(found))
     for cycle in cycles(graph):
         if len(cycle) > CYCLE_FILES_MAX:
-            yield (cycle[0], 1,
-                   f"{len(cycle)} files call each other in a cycle, at most {CYCLE_FILES_MAX}: {' '.join(cycle)}")
+            yield (
+                cycle[0],
+                1,
+                f"{len(cycle)} files call each other in a cycle, at most {CYCLE_FILES_MAX}: {' '.join(cycle)}",
+            )
 
 
 def report(sources, symbols):
@@ -301,9 +314,11 @@ def report(sources, symbols):
         code = "".join(source.code for source in members)
         functions = len(FUNCTION_BODY.findall(code))
         asserts = len(re.findall(r"\bASSERT\(", code))
-        print(f"{folder:22}{sum(source.path.endswith('.c') for source in members):9}{len(code.splitlines()):8}"
-              f"{sum(bool(line.strip()) for line in code.splitlines()):12}{functions:11}"
-              f"{asserts / max(functions, 1):14.2f}")
+        print(
+            f"{folder:22}{sum(source.path.endswith('.c') for source in members):9}{len(code.splitlines()):8}"
+            f"{sum(bool(line.strip()) for line in code.splitlines()):12}{functions:11}"
+            f"{asserts / max(functions, 1):14.2f}"
+        )
     largest = cycles(call_graph(symbols))[0]
     print(f"\nlargest call cycle: {len(largest)} files: {' '.join(largest)}")
     sizes = sorted(((fields, name) for source in product for _, name, fields in structs(source)), reverse=True)
@@ -325,9 +340,11 @@ def main():
     if arguments.report:
         report(sources, symbols)
         return 0
-    found = [f"{path}:{line}: {message}"
-             for path, line, message in violations(sources, symbols, Layers(ROOT / "cmake/layers.txt"))
-             if path.startswith(tuple(arguments.prefixes) or "")]
+    found = [
+        f"{path}:{line}: {message}"
+        for path, line, message in violations(sources, symbols, Layers(ROOT / "cmake/layers.txt"))
+        if path.startswith(tuple(arguments.prefixes) or "")
+    ]
     if found:
         print("\n".join(found))
     return 1 if found else 0

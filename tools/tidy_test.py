@@ -64,12 +64,16 @@ CASES = [
     ({"ring/bare.c": "int bare(void) { return 1; }\n"}, "ring/bare.c:1: the file has no header of its own"),
     (module("ring/hidden", before="int other(void) { return 1; }"), "ring/hidden.c:1: other is not declared in"),
     ({"ring/unbuilt.c": "\n"}, "ring/unbuilt.c:1: the file has not been built"),
-    ({path: text for i in range(7) for path, text in calls(f"gossip/f{i}", f"f{(i + 1) % 7}").items()},
-     "gossip/f0.c:1: 7 files call each other in a cycle"),
+    (
+        {path: text for i in range(7) for path, text in calls(f"gossip/f{i}", f"f{(i + 1) % 7}").items()},
+        "gossip/f0.c:1: 7 files call each other in a cycle",
+    ),
     (calls("quorum/dice", "rand"), "quorum/dice.c:1: rand in pure code"),
     (calls("redis/resp/runs", "uv_run"), "redis/resp/runs.c:1: uv_run in pure code"),
-    (module("base/talks", 'return printf("%d", 1);', "int printf(const char *, ...);"),
-     "base/talks.c:1: printf in pure code"),
+    (
+        module("base/talks", 'return printf("%d", 1);', "int printf(const char *, ...);"),
+        "base/talks.c:1: printf in pure code",
+    ),
     (module("ring/counts", "return ++sum;", "static int sum;"), "ring/counts.c:1: sum is a global variable"),
     (module("ring/local", "static int sum = 5; return ++sum;"), "ring/local.c:4: sum is a global variable"),
 ]

@@ -16,16 +16,19 @@ def unique(prefix):
 
 
 def is_temporary(error):
-    return (isinstance(error, (redis.ConnectionError, redis.TimeoutError, redis.exceptions.TryAgainError))
-            or str(error).startswith(("TRYAGAIN ", "UNCERTAIN ", "BUSY ")))
+    return isinstance(error, (redis.ConnectionError, redis.TimeoutError, redis.exceptions.TryAgainError)) or str(
+        error
+    ).startswith(("TRYAGAIN ", "UNCERTAIN ", "BUSY "))
 
 
 class Client:
     """Connections to one database through several nodes. Threads may share a client."""
 
     def __init__(self, addresses, database=0):
-        self.pools = [redis.ConnectionPool.from_url(f"redis://{address}/{database}", socket_timeout=10,
-                                                    decode_responses=True) for address in addresses]
+        self.pools = [
+            redis.ConnectionPool.from_url(f"redis://{address}/{database}", socket_timeout=10, decode_responses=True)
+            for address in addresses
+        ]
         self.current = 0
 
     def call(self, *command):
@@ -68,7 +71,8 @@ class Client:
 def run(main, database=0):
     """Call main(client) for the nodes on the command line, and print what it returns."""
     parser = argparse.ArgumentParser()
-    parser.add_argument("nodes", nargs="*", metavar="HOST:PORT",
-                        default=["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"])
+    parser.add_argument(
+        "nodes", nargs="*", metavar="HOST:PORT", default=["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"]
+    )
     for name, value in main(Client(parser.parse_args().nodes, database)).items():
         print(f"{name}: {value}")

@@ -9,9 +9,12 @@ local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 """
 
-REGISTER = NOW + """
+REGISTER = (
+    NOW
+    + """
 redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', now)
 redis.call('ZADD', KEYS[1], now + ARGV[2], ARGV[1])"""
+)
 
 LOOK_UP = NOW + "return redis.call('ZRANGE', KEYS[1], now + 1, '+inf', 'BYSCORE')"
 

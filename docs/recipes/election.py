@@ -45,11 +45,13 @@ def main(client):
     as_leader(client, office, old, "RPUSH", log, "first leader")
     renew(client, office, old, 300)  # This is the last renewal before the leader is cut off.
     [new] = elect(client, office)
-    return {"terms": [old, new],
-            "the old leader writes": as_leader(client, office, old, "RPUSH", log, "deposed leader"),
-            "the old leader renews": renew(client, office, old, 600_000),
-            "the new leader writes": as_leader(client, office, new, "RPUSH", log, "second leader"),
-            "log": client.call("LRANGE", log, 0, -1)}
+    return {
+        "terms": [old, new],
+        "the old leader writes": as_leader(client, office, old, "RPUSH", log, "deposed leader"),
+        "the old leader renews": renew(client, office, old, 600_000),
+        "the new leader writes": as_leader(client, office, new, "RPUSH", log, "second leader"),
+        "log": client.call("LRANGE", log, 0, -1),
+    }
 
 
 if __name__ == "__main__":

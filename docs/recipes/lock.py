@@ -41,12 +41,14 @@ def main(client):
     ann = acquire(client, lock, 500)
     write(client, report, ann, "Ann's draft")
     bob = acquire(client, lock, 600_000)  # Ann is paused, and her lease expires.
-    return {"fencing tokens": [ann, bob],
-            "Bob writes": write(client, report, bob, "Bob's report"),
-            "Ann writes": write(client, report, ann, "Ann's report"),
-            "Ann releases": release(client, lock, ann),
-            "Bob releases": release(client, lock, bob),
-            "value": client.call("HGET", report, "value")}
+    return {
+        "fencing tokens": [ann, bob],
+        "Bob writes": write(client, report, bob, "Bob's report"),
+        "Ann writes": write(client, report, ann, "Ann's report"),
+        "Ann releases": release(client, lock, ann),
+        "Bob releases": release(client, lock, bob),
+        "value": client.call("HGET", report, "value"),
+    }
 
 
 if __name__ == "__main__":

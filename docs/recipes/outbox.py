@@ -28,9 +28,11 @@ def main(client):
     for number in range(8):
         place_order(client, orders, outbox, number, "book")
     relay(client, outbox, delivered.append)
-    return {"orders": sorted(client.call("HKEYS", orders)),
-            "events delivered": delivered,
-            "events left": client.call("XLEN", outbox)}
+    return {
+        "orders": sorted(client.call("HKEYS", orders)),
+        "events delivered": delivered,
+        "events left": client.call("XLEN", outbox),
+    }
 
 
 if __name__ == "__main__":

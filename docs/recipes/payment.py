@@ -28,9 +28,11 @@ def main(client):
     payments = [unique("payment") for _ in range(5)]
     with ThreadPoolExecutor(4) as pool:  # Each payment is submitted twice, concurrently.
         receipts = list(pool.map(lambda payment: pay(client, payment, ann, shop, 300), sorted(payments * 2)))
-    return {"receipts": sorted(receipts[::2]),
-            "duplicates got the same receipt": receipts[::2] == receipts[1::2],
-            "balances": client.call("MGET", ann, shop)}
+    return {
+        "receipts": sorted(receipts[::2]),
+        "duplicates got the same receipt": receipts[::2] == receipts[1::2],
+        "balances": client.call("MGET", ann, shop),
+    }
 
 
 if __name__ == "__main__":

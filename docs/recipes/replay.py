@@ -25,8 +25,10 @@ def main(client):
     for step in range(9):
         record(client, log, step, CLOCK_ERRORS_S[step % 3])
     events = list(replay(client, log))
-    return {"by position": [int(event["step"]) for event in events],
-            "by timestamp": [int(event["step"]) for event in sorted(events, key=lambda event: float(event["time"]))]}
+    return {
+        "by position": [int(event["step"]) for event in events],
+        "by timestamp": [int(event["step"]) for event in sorted(events, key=lambda event: float(event["time"]))],
+    }
 
 
 if __name__ == "__main__":

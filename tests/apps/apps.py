@@ -49,6 +49,7 @@ def run_case(command, log, ports, jobs):
 
 def measure_rate(command, log, ports, jobs):
     """Run the case of a job queue until it prints its jobs per second, and return those. `./dev bench` uses this."""
+
     def rate():
         has_ended = case.poll() is not None
         found = re.search(r"^(\d+) jobs/s$", read_text(log), re.MULTILINE)
@@ -64,8 +65,12 @@ def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("ringfort", type=os.path.abspath, help="the server program")
     parser.add_argument("directory", type=os.path.abspath, help="where libraries are installed and logs are kept")
-    parser.add_argument("--ports", type=lambda text: [int(port) for port in text.split(",")], metavar="PORT,...",
-                        help="use a running cluster on 127.0.0.1, and DELETE ALL ITS KEYS")
+    parser.add_argument(
+        "--ports",
+        type=lambda text: [int(port) for port in text.split(",")],
+        metavar="PORT,...",
+        help="use a running cluster on 127.0.0.1, and DELETE ALL ITS KEYS",
+    )
     parser.add_argument("--only", nargs="+", metavar="NAME", help="run only these cases")
     parser.add_argument("--jobs", type=int, default=500, help="the number of jobs for BullMQ and Sidekiq (default 500)")
     parser.add_argument("--kill", action="store_true", help="kill and restart each node under the job queues")
@@ -104,6 +109,7 @@ def body():
             if given.kill:
                 return kill_each_node(command, log, cluster)
             return run_case(command, log, ports, given.jobs)
+
         outcomes = [run_script(script, installation, test, not given.only) for script in scripts]
     count("applications", outcomes.count("ok"))
     print(f"{outcomes.count('ok')} passed, {outcomes.count('FAILED')} failed, {outcomes.count('skipped')} skipped")

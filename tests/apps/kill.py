@@ -67,8 +67,9 @@ class Load:
     def wait_for_progress(self, nodes, phase):
         """Wait until each of the nodes has acknowledged a new job, and PHASE_JOBS more jobs have been executed."""
         acknowledged, executed = len(self.acknowledged), len(self.executed())
-        wait_until(lambda: {node for node, _ in self.acknowledged[acknowledged:]} >= set(nodes),
-                   f"jobs are enqueued {phase}")
+        wait_until(
+            lambda: {node for node, _ in self.acknowledged[acknowledged:]} >= set(nodes), f"jobs are enqueued {phase}"
+        )
         wait_until(lambda: len(self.executed()) >= executed + PHASE_JOBS, f"jobs are executed {phase}")
 
     def _supervise(self, role, node):
@@ -116,7 +117,9 @@ def kill_one_node(command, log, cluster, victim):
             cluster.wait_all_live()
         load.wait_for_progress(cluster, f"after {victim.name} has restarted")
         load.producing = False
-        wait_until(lambda: not load.waiting(), lambda: f"these acknowledged jobs are executed: {sorted(load.waiting())}")
+        wait_until(
+            lambda: not load.waiting(), lambda: f"these acknowledged jobs are executed: {sorted(load.waiting())}"
+        )
         executed = load.executed()
         return len(load.acknowledged), executed.total() - len(executed)
 

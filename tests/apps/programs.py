@@ -49,8 +49,9 @@ class Installation:
             self._install("conda.txt", ["micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", *packages])
             return [prefix / "bin/python", "-B", script]
         if script.suffix == ".mjs":
-            self._install("package.json",
-                          ["npm", "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"])
+            self._install(
+                "package.json", ["npm", "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"]
+            )
             return [require("node"), shutil.copy(script, self.directory)]  # Imports resolve only next to node_modules.
         if script.suffix == ".sh":
             require(script.stem.split("_")[0])  # The name begins with that of the program.
@@ -76,8 +77,9 @@ def process_group(command, log, environment, **options):
     """Run a command that appends its output to `log`. On exit, kill it and all its children."""
     with open(log, "ab") as output:
         options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, **options}
-        with subprocess.Popen(END_WITH_PARENT + command, env={**os.environ, **environment},
-                              start_new_session=True, **options) as process:
+        with subprocess.Popen(
+            END_WITH_PARENT + command, env={**os.environ, **environment}, start_new_session=True, **options
+        ) as process:
             try:
                 yield process
             finally:

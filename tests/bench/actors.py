@@ -55,7 +55,9 @@ def load(cluster, given):
 
 
 def measure(given, gone):
-    with Cluster(given.ringfort, options={"partitions": 1024, "request-timeout-ms": 30000, "actor-gc-threshold": 0}) as cluster:
+    with Cluster(
+        given.ringfort, options={"partitions": 1024, "request-timeout-ms": 30000, "actor-gc-threshold": 0}
+    ) as cluster:
         for node in cluster:
             node.wait_serving()
         for node in cluster:
@@ -72,9 +74,12 @@ def measure(given, gone):
         done, seconds = load(cluster, given)
         cpu = cpu_seconds(pids) - cpu
         sent, stored = (total(cluster, name) - was for name, was in zip(names, before))
-        print(f"{gone:5} retired actors: {done / seconds:5.0f} SET/s, per SET {1e6 * cpu / done:4.0f} us of CPU, "
-              f"{sent / done:6.0f} bytes between nodes, {stored / done:6.0f} to disks; "
-              f"{max(map(memory_mb, cluster))} MB of memory", flush=True)
+        print(
+            f"{gone:5} retired actors: {done / seconds:5.0f} SET/s, per SET {1e6 * cpu / done:4.0f} us of CPU, "
+            f"{sent / done:6.0f} bytes between nodes, {stored / done:6.0f} to disks; "
+            f"{max(map(memory_mb, cluster))} MB of memory",
+            flush=True,
+        )
 
 
 def body():

@@ -31,6 +31,7 @@ KEYS_PER_SECOND_MIN = {"backup": 50000, "export": 50000, "restore": 100000}
 
 def measure(binary, cluster, subcommand, path, keys):
     """Run a subcommand, print its speed, and return whether that meets the target."""
+
     def cpu():
         return cpu_seconds([node.pid for node in cluster.nodes]) + sum(os.times()[2:4])
 
@@ -44,16 +45,39 @@ def measure(binary, cluster, subcommand, path, keys):
 def back_up_under_load(binary, cluster):
     load = Load(cluster)
     for number in range(3):
-        run([binary, "backup", "-p", str(cluster[0].port), os.path.join(cluster.root, f"loaded-{number}"), "--last"], 600)
+        run(
+            [binary, "backup", "-p", str(cluster[0].port), os.path.join(cluster.root, f"loaded-{number}"), "--last"],
+            600,
+        )
     load.stop()
     errors = sum(client.errors() for client in load.clients)
-    print(f"{errors} of {sum(client.operations() for client in load.clients)} requests failed during three backups", flush=True)
+    print(
+        f"{errors} of {sum(client.operations() for client in load.clients)} requests failed during three backups",
+        flush=True,
+    )
     check_equal(errors, 0, "failed requests")
 
 
 def preload(binary, cluster, keys):
-    run([binary, "bench", "-p", str(cluster[0].port), "--keys", str(keys), "--value-size", "32", "--preload", "--pipeline", "32",
-         "--requests", "1", "--quiet"], 3600)
+    run(
+        [
+            binary,
+            "bench",
+            "-p",
+            str(cluster[0].port),
+            "--keys",
+            str(keys),
+            "--value-size",
+            "32",
+            "--preload",
+            "--pipeline",
+            "32",
+            "--requests",
+            "1",
+            "--quiet",
+        ],
+        3600,
+    )
 
 
 def relay(port, delay):
@@ -91,11 +115,13 @@ def wait_until_idle(cluster):
         before = cpu_seconds([node.pid for node in cluster.nodes])
         time.sleep(1)
         return cpu_seconds([node.pid for node in cluster.nodes]) - before < 0.15
+
     wait_until(is_idle, "the nodes finish their background work", 600)
 
 
 def snapshot(binary, cluster, directory, *words, ports=None):
     """Add a snapshot. Return its seconds, the bytes that the nodes have sent, and the bytes that it has stored."""
+
     def figures():
         sent = 0
         for node in cluster.nodes:
@@ -119,13 +145,17 @@ def measure_increment(binary, cluster, keys):
     directory = os.path.join(cluster.root, "chain")
     full = snapshot(binary, cluster, directory)
     with cluster[0].connect(60) as connection:
-        connection.pipeline([("SET", f"ringfort-bench:{random.randrange(keys):012}", random.randbytes(32)) for _ in range(1000)])
+        connection.pipeline(
+            [("SET", f"ringfort-bench:{random.randrange(keys):012}", random.randbytes(32)) for _ in range(1000)]
+        )
     increment = snapshot(binary, cluster, directory, "--last")
     for name, (seconds, read, stored) in ("full snapshot", full), ("increment", increment):
         print(f"       {name:13} {seconds:7.2f} s {read:14,} bytes read {stored:14,} bytes stored")
     read, stored = (increment[i] / full[i] for i in (1, 2))
-    return report(max(read, stored) < 0.01,
-                  f"an increment after 1,000 writes to {keys:,} keys reads {read:.2%} and stores {stored:.2%} of a full snapshot")
+    return report(
+        max(read, stored) < 0.01,
+        f"an increment after 1,000 writes to {keys:,} keys reads {read:.2%} and stores {stored:.2%} of a full snapshot",
+    )
 
 
 def measure_distance(binary, cluster):
@@ -136,17 +166,43 @@ def measure_distance(binary, cluster):
         return snapshot(binary, cluster, directory, "--last", ports=ports)[0]
 
     local = seconds(0)
-    return all([report(far <= 2 * local, f"a full snapshot at 100 ms from {count} nodes takes {far:.1f} s, {far / local:.2f} times a "
-                                         f"local one ({local:.1f} s)") for count, far in ((count, seconds(count)) for count in (2, 3))])
+    return all(
+        [
+            report(
+                far <= 2 * local,
+                f"a full snapshot at 100 ms from {count} nodes takes {far:.1f} s, {far / local:.2f} times a "
+                f"local one ({local:.1f} s)",
+            )
+            for count, far in ((count, seconds(count)) for count in (2, 3))
+        ]
+    )
 
 
 def cost_of_set(binary, cluster, requests):
     """Return the CPU time of the nodes per SET in microseconds, as the least of three runs."""
+
     def once():
         before = cpu_seconds([node.pid for node in cluster.nodes])
-        run([binary, "bench", "-p", str(cluster[0].port), "--keys", "10000", "--reads", "0", "--pipeline", "32", "--requests",
-             str(requests), "--quiet"], 600)
+        run(
+            [
+                binary,
+                "bench",
+                "-p",
+                str(cluster[0].port),
+                "--keys",
+                "10000",
+                "--reads",
+                "0",
+                "--pipeline",
+                "32",
+                "--requests",
+                str(requests),
+                "--quiet",
+            ],
+            600,
+        )
         return (cpu_seconds([node.pid for node in cluster.nodes]) - before) / requests * 1e6
+
     return min(once() for _ in range(3))
 
 
@@ -186,7 +242,10 @@ def benchmark():
     with Cluster(binary, 3) as source:
         preload(binary, source, keys)
         directory = os.path.join(source.root, "backup")
-        is_fast = [measure(binary, source, "backup", directory, keys), measure(binary, source, "export", directory + ".rdb", keys)]
+        is_fast = [
+            measure(binary, source, "backup", directory, keys),
+            measure(binary, source, "export", directory + ".rdb", keys),
+        ]
         with Cluster(binary, 3) as target, target[0].connect(60) as connection:
             is_fast.append(measure(binary, target, "restore", directory, keys))
             check_equal(connection.call("DBSIZE"), keys, "the restored keys")

@@ -69,17 +69,21 @@ def workloads(given, group):
     """Return {title: the arguments of `ringfort bench`}. A title that begins with "Load" runs once."""
     keys = ["--keys", CACHED_KEYS if group == "cached" else given.keys]
     piped = ["--pipeline", 16, "--duration", given.seconds]
-    common = {"Load": [*keys, "--preload", "--requests", 0],
-              "GET": [*keys, "--reads", 100, *piped],
-              "Absent": ["--keys", 10**9, "--prefix", "absent:", "--reads", 100, *piped],
-              "SET": [*keys, "--reads", 0, *piped]}
+    common = {
+        "Load": [*keys, "--preload", "--requests", 0],
+        "GET": [*keys, "--reads", 100, *piped],
+        "Absent": ["--keys", 10**9, "--prefix", "absent:", "--reads", 100, *piped],
+        "SET": [*keys, "--reads", 0, *piped],
+    }
     if group != "cached":
         return common
     large = ["--keys", 10**9, "--prefix", None, "--reads", 0, "--connections", 1, "--timeout", 60]
-    return {**common,
-            "INCR -P 1": ["--keys", 10000, "--prefix", "n:", "--command", "INCR __key__", "--duration", given.seconds],
-            "SET 1 MB": [*large, "--value-size", MIB, "--requests", 64],
-            "SET 64 MB": [*large, "--value-size", 64 * MIB, "--requests", 1]}
+    return {
+        **common,
+        "INCR -P 1": ["--keys", 10000, "--prefix", "n:", "--command", "INCR __key__", "--duration", given.seconds],
+        "SET 1 MB": [*large, "--value-size", MIB, "--requests", 64],
+        "SET 64 MB": [*large, "--value-size", 64 * MIB, "--requests", 1],
+    }
 
 
 def read_files(system):
@@ -98,14 +102,30 @@ def measure(system, given, arguments):
     seconds = time.monotonic() - began
     wait_quiet(system, QUIET_S)
     count, io = json.loads(report)["requests"] if report else int(words[1]), io_bytes(system) - io
-    return Figures((cpu_seconds(system) - cpu) * 1e6 / count, count / seconds, io["rchar"] / count, io["read_bytes"] / count)
+    return Figures(
+        (cpu_seconds(system) - cpu) * 1e6 / count, count / seconds, io["rchar"] / count, io["read_bytes"] / count
+    )
 
 
 @contextlib.contextmanager
 def recording(system, path):
     """Sample the call stacks of a system into the file `path`."""
-    with subprocess.Popen(["perf", "record", "-q", "-g", "-c", str(SAMPLE_NS), "-e", "cpu-clock", "-o", path,
-                           "-p", ",".join(map(str, system.pids()))]) as perf:
+    with subprocess.Popen(
+        [
+            "perf",
+            "record",
+            "-q",
+            "-g",
+            "-c",
+            str(SAMPLE_NS),
+            "-e",
+            "cpu-clock",
+            "-o",
+            path,
+            "-p",
+            ",".join(map(str, system.pids())),
+        ]
+    ) as perf:
         try:
             yield
         finally:
@@ -115,14 +135,22 @@ def recording(system, path):
 def stacks(path):
     """Return the samples of a recording, each as a list of (offset in the file, function, file)."""
     text = run(["perf", "script", "-i", path, "--no-inline", "-F", "ip,sym,dso"], 600)
-    return [re.findall(r"^\s*([0-9a-f]+) (.*) \((.*)\)$", sample, re.MULTILINE)
-            for sample in text.split("\n\n") if sample.strip()]
+    return [
+        re.findall(r"^\s*([0-9a-f]+) (.*) \((.*)\)$", sample, re.MULTILINE)
+        for sample in text.split("\n\n")
+        if sample.strip()
+    ]
 
 
 def source_files(binary, addresses):
     """Return {address: source files, innermost inlined function first}."""
-    output = subprocess.run(["addr2line", "-a", "-i", "-e", binary], input="\n".join(addresses), text=True,
-                            stdout=subprocess.PIPE, check=True).stdout
+    output = subprocess.run(
+        ["addr2line", "-a", "-i", "-e", binary],
+        input="\n".join(addresses),
+        text=True,
+        stdout=subprocess.PIPE,
+        check=True,
+    ).stdout
     return {address: part.split("\n")[1:] for address, part in zip(addresses, re.split(r"(?m)^0x", output)[1:])}
 
 
@@ -142,8 +170,17 @@ def shares(binary, path):
     """Return {cause: its share of the samples in a recording}."""
     samples = stacks(path)
     check(samples, "perf recorded nothing: run as root, or lower kernel.perf_event_paranoid")
-    files = source_files(binary, sorted({address for stack in samples for address, function, file in stack
-                                         if file == binary and "rocksdb::" not in function}))
+    files = source_files(
+        binary,
+        sorted(
+            {
+                address
+                for stack in samples
+                for address, function, file in stack
+                if file == binary and "rocksdb::" not in function
+            }
+        ),
+    )
     counts = collections.Counter(cause_of(stack, files) for stack in samples)
     return {name: counts[name] / len(samples) for name in CAUSES}
 
@@ -153,7 +190,7 @@ def run_workload(systems, given, title, arguments, path):
     rounds = {name: [] for name in systems}
     with recording(next(iter(systems.values())), path):
         for number in range(1 if title == "Load" else given.rounds):
-            for name in list(systems)[::-1 if number % 2 else 1]:
+            for name in list(systems)[:: -1 if number % 2 else 1]:
                 read_files(systems[name])
                 rounds[name].append(measure(systems[name], given, arguments))
     return rounds
@@ -183,8 +220,14 @@ def print_tables(results, causes):
     for name in others:
         row(f"Total of {name}", [number(mean(rounds[name], "cpu_us")) for rounds in results.values()])
         row("Ratio to it (range of the rounds)", [ratio(rounds[ours], rounds[name]) for rounds in results.values()])
-    for name, (label, field) in itertools.product([ours, *others], [
-            ("Requests/s", "per_second"), ("Bytes from files and sockets", "file_bytes"), ("Bytes from the disk", "disk_bytes")]):
+    for name, (label, field) in itertools.product(
+        [ours, *others],
+        [
+            ("Requests/s", "per_second"),
+            ("Bytes from files and sockets", "file_bytes"),
+            ("Bytes from the disk", "disk_bytes"),
+        ],
+    ):
         row(f"{label}, {name}", [number(mean(rounds[name], field)) for rounds in results.values()])
     print(flush=True)
 
@@ -206,13 +249,18 @@ def run_group(given, group):
             print(f"[{group} {number}/{len(all_workloads)}] {title}", file=sys.stderr, flush=True)
             results[title] = run_workload(systems, given, title, arguments, path)
             causes[title] = shares(given.ringfort, path)
-    print(f"{CACHED_KEYS:,} keys in the cache:\n" if group == "cached" else f"{given.keys:,} keys, and a cache of {cache}:\n")
+    print(
+        f"{CACHED_KEYS:,} keys in the cache:\n"
+        if group == "cached"
+        else f"{given.keys:,} keys, and a cache of {cache}:\n"
+    )
     print_tables(results, causes)
 
 
 def body():
-    parser = argparse.ArgumentParser(prog="./dev bench --profile", description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog="./dev bench --profile", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("ringfort", type=os.path.realpath, help=argparse.SUPPRESS)
     parser.add_argument("--baseline", type=os.path.realpath, help="another build of the program")
     parser.add_argument("--only", choices=["cached", "uncached"], help="run only one of the clusters")

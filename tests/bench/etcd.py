@@ -43,11 +43,28 @@ class Etcd:
         self.endpoints = ",".join(f"http://127.0.0.1:{client}" for client, _ in ports)
         for i, (client, peer) in enumerate(ports):
             here, there = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
-            self.members.append(spawn(
-                ["etcd", "--name", f"m{i}", "--data-dir", os.path.join(self.directory, str(i)),
-                 "--listen-client-urls", here, "--advertise-client-urls", here, "--listen-peer-urls", there,
-                 "--initial-advertise-peer-urls", there, "--initial-cluster", everyone],
-                os.path.join(self.directory, f"log{i}")))
+            self.members.append(
+                spawn(
+                    [
+                        "etcd",
+                        "--name",
+                        f"m{i}",
+                        "--data-dir",
+                        os.path.join(self.directory, str(i)),
+                        "--listen-client-urls",
+                        here,
+                        "--advertise-client-urls",
+                        here,
+                        "--listen-peer-urls",
+                        there,
+                        "--initial-advertise-peer-urls",
+                        there,
+                        "--initial-cluster",
+                        everyone,
+                    ],
+                    os.path.join(self.directory, f"log{i}"),
+                )
+            )
         wait_until(lambda: self.status() is not None, "all members of etcd answer")
 
     def __enter__(self):
@@ -59,8 +76,9 @@ class Etcd:
         shutil.rmtree(self.directory)
 
     def control(self, *args, seconds=30):
-        return run(["env", "ETCDCTL_API=3", "etcdctl", "--endpoints", self.endpoints, *args], seconds,
-                   check_status=False)
+        return run(
+            ["env", "ETCDCTL_API=3", "etcdctl", "--endpoints", self.endpoints, *args], seconds, check_status=False
+        )
 
     def status(self):
         output = self.control("endpoint", "status", "-w", "json")
@@ -81,23 +99,34 @@ class Etcd:
         output = self.control("check", "perf", "--load", load, seconds=SECONDS + 120)
         used = cpu_seconds(pids) - before
         # The final deletion of all keys adds one revision.
-        return self.revision() - revision - 1, used, " ".join(
-            line for line in output.replace("\r", "\n").splitlines() if ":" in line and "%" not in line)
+        return (
+            self.revision() - revision - 1,
+            used,
+            " ".join(line for line in output.replace("\r", "\n").splitlines() if ":" in line and "%" not in line),
+        )
 
 
 def measure_ringfort(given, rate, clients):
     """Return (writes, CPU seconds, latency summary)."""
     with Cluster(given.ringfort, options={"n": 3, "r": 2, "w": 2, "sync": "always"}) as cluster:
         pids = [node.pid for node in cluster]
-        workload = Workload(given.ringfort, [node.port for node in cluster], clients // 3, KEYS, reads=0, value_size=VALUE_SIZE)
+        workload = Workload(
+            given.ringfort, [node.port for node in cluster], clients // 3, KEYS, reads=0, value_size=VALUE_SIZE
+        )
         before = cpu_seconds(pids)
         with OpenLoop(workload, SECONDS, rate) as load:
             samples = load.samples()
         used = cpu_seconds(pids) - before
     done = sorted(sample.latency_ms for sample in samples if sample.succeeded)
     check(done, "some writes are acknowledged")
-    return len(done), used, (f"{len(samples) - len(done)} of {len(samples)} failed, slowest {done[-1] / 1e3:.4f} s, "
-                             f"p50 {done[len(done) // 2]:.1f} ms, p99 {done[len(done) * 99 // 100]:.1f} ms")
+    return (
+        len(done),
+        used,
+        (
+            f"{len(samples) - len(done)} of {len(samples)} failed, slowest {done[-1] / 1e3:.4f} s, "
+            f"p50 {done[len(done) // 2]:.1f} ms, p99 {done[len(done) * 99 // 100]:.1f} ms"
+        ),
+    )
 
 
 def body():

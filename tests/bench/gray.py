@@ -49,7 +49,7 @@ START_S = 1  # Warm-up time of the load generator.
 DELAY_MS = 25  # Each way.
 DIRECT = "127.0.0.9"  # This address reaches the faulty node without the proxy.
 PARTITIONS = 64
-ADAPTED_S = 2   # After this time the faulty node should no longer affect the others.
+ADAPTED_S = 2  # After this time the faulty node should no longer affect the others.
 CHECK_MS = 200  # With --check, latencies below this always pass.
 
 
@@ -66,8 +66,11 @@ def enter_namespace():
 
 def nft(table, chain, *rules):
     """Replace an nftables table with one chain, or delete it if there are no rules."""
-    text = (f"table ip {table} {{\nchain faulty {{\ntype {chain};\n" + "\n".join(rules) + "\n}\n}\n" if rules
-            else f"delete table ip {table}\n")
+    text = (
+        f"table ip {table} {{\nchain faulty {{\ntype {chain};\n" + "\n".join(rules) + "\n}\n}\n"
+        if rules
+        else f"delete table ip {table}\n"
+    )
     run(["nft", "-f", "-"], input=text)
 
 
@@ -89,12 +92,16 @@ class FaultyNode:
     def prepare(self):
         """Do all slow preparation before the load starts."""
         if self.fault == "disk":
-            libraries = [line.split()[2] for line in run(["ldd", self.cluster.binary]).splitlines()
-                         if "libasan.so" in line]
+            libraries = [
+                line.split()[2] for line in run(["ldd", self.cluster.binary]).splitlines() if "libasan.so" in line
+            ]
             self.node.terminate()
             command = self.node.start_command()
-            environment = {**os.environ, "LD_PRELOAD": " ".join([*libraries, self.stall]),
-                           "RINGFORT_STALL_FILE": self.stalled}
+            environment = {
+                **os.environ,
+                "LD_PRELOAD": " ".join([*libraries, self.stall]),
+                "RINGFORT_STALL_FILE": self.stalled,
+            }
             self.node.launch(command, env=environment)
             self.node.wait_serving()
             self.cluster.wait_all_live()
@@ -105,12 +112,19 @@ class FaultyNode:
         """Make the other nodes reconnect to the fifth node through the proxy."""
         port = self.node.peer_port
         self.proxy = subprocess.Popen(
-            [*END_WITH_PARENT, *module_command("tests.chaos.proxy")], cwd=ROOT,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.tell_proxy(link="faulty", listen=["127.0.0.1", port + 5], to=[DIRECT, port],
-                        namespace="/proc/self/ns/net")
-        nft("slow", "nat hook output priority -100", f"ip daddr {DIRECT} tcp dport {port} dnat to 127.0.0.1:{port}",
-            f"ip daddr 127.0.0.1 tcp dport {port} redirect to :{port + 5}")
+            [*END_WITH_PARENT, *module_command("tests.chaos.proxy")],
+            cwd=ROOT,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+        self.tell_proxy(link="faulty", listen=["127.0.0.1", port + 5], to=[DIRECT, port], namespace="/proc/self/ns/net")
+        nft(
+            "slow",
+            "nat hook output priority -100",
+            f"ip daddr {DIRECT} tcp dport {port} dnat to 127.0.0.1:{port}",
+            f"ip daddr 127.0.0.1 tcp dport {port} redirect to :{port + 5}",
+        )
         self.node.terminate()
         self.node.start()
         self.node.wait_serving()
@@ -154,10 +168,20 @@ def join(cluster, options):
     """Start a fifth node that joins the cluster."""
     node = DemoNode(cluster, 5)
     os.makedirs(node.directory, exist_ok=True)
-    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--data-dir",
-                    node.directory, "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen",
-                    f"127.0.0.1:{node.peer_port}",
-                    *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
+    node.command = [
+        cluster.binary,
+        "join",
+        f"127.0.0.1:{cluster[0].port}",
+        "--node-name",
+        node.name,
+        "--data-dir",
+        node.directory,
+        "--client-listen",
+        f"127.0.0.1:{node.port}",
+        "--peer-listen",
+        f"127.0.0.1:{node.peer_port}",
+        *(text for key, value in options.items() for text in (f"--{key}", str(value))),
+    ]
     node.launch(node.command)
     cluster.nodes.append(node)
 
@@ -195,7 +219,7 @@ def recovery_s(windows, limit):
     isolated slow window is treated as noise."""
     last = 0
     for i, p99 in enumerate(windows):
-        if p99 > limit and (i < 2 or any(before > limit for before in windows[max(0, i - 3):i])):
+        if p99 > limit and (i < 2 or any(before > limit for before in windows[max(0, i - 3) : i])):
             last = i + 1
     return last * WINDOW_S
 
@@ -206,8 +230,11 @@ def accused(cluster):
     for node in cluster.nodes[:4]:
         with node.connect() as connection:
             members = json.loads(connection.call("RF.STATUS", "JSON"))["members"]
-        found |= {f"{node.name} says {member['name']} is {member['gossip']}" for member in members
-                  if member["name"] != "n5" and member["gossip"] not in ("alive", "self")}
+        found |= {
+            f"{node.name} says {member['name']} is {member['gossip']}"
+            for member in members
+            if member["name"] != "n5" and member["gossip"] not in ("alive", "self")
+        }
     return sorted(found)
 
 
@@ -230,8 +257,11 @@ def settled(cluster):
     with cluster[0].connect() as connection:
         output = json.loads(connection.call("RF.STATUS", "JSON"))
     share = 3 * PARTITIONS // 5
-    return (len(output["members"]) == 5 and output["partitions_moving"] == 0
-            and all(member["partitions"] >= share for member in output["members"]))
+    return (
+        len(output["members"]) == 5
+        and output["partitions_moving"] == 0
+        and all(member["partitions"] >= share for member in output["members"])
+    )
 
 
 def measure(given, fault):
@@ -242,8 +272,14 @@ def measure(given, fault):
             shares.put(node.pid)
         faulty = FaultyNode(cluster, fault, given.stall)
         faulty.prepare()
-        workload = Workload(given.ringfort, [node.port for node in cluster.nodes[:4]], given.connections, given.keys,
-                            given.reads, value_size=100)
+        workload = Workload(
+            given.ringfort,
+            [node.port for node in cluster.nodes[:4]],
+            given.connections,
+            given.keys,
+            given.reads,
+            value_size=100,
+        )
         workload.preload()
         rate = given.rate or int(workload.capacity(2, lambda pid: shares.put(pid, limit=False)) * given.load / 100)
         with OpenLoop(workload, given.before + START_S + given.during + given.after, rate) as load:
@@ -277,34 +313,52 @@ def report(given, fault, samples, begin, end, wrong):
     limit = max(2 * before[1], CHECK_MS if given.check else 0)
     recovered = recovery_s(windows, limit)
     for name, since, until in (("before", first, begin), ("during", begin, end), ("after", end, last)):
-        print(f"  {name:7} p50 {samples.percentile(0.5, since, until):7.2f}  p99 "
-              f"{samples.percentile(0.99, since, until):7.2f} ms  failed {samples.failed(since, until)} of "
-              f"{len(samples.between(since, until))}")
+        print(
+            f"  {name:7} p50 {samples.percentile(0.5, since, until):7.2f}  p99 "
+            f"{samples.percentile(0.99, since, until):7.2f} ms  failed {samples.failed(since, until)} of "
+            f"{len(samples.between(since, until))}"
+        )
     print(f"  p99 of each {WINDOW_S} s: {' '.join(f'{p99:.1f}' for p99 in windows[:24])}")
-    print(f"  p99 is back below {limit:.2f} ms after {recovered:.2f} s of {end - begin:.1f} s; "
-          f"healthy nodes suspected: {', '.join(wrong) or 'none'}", flush=True)
+    print(
+        f"  p99 is back below {limit:.2f} ms after {recovered:.2f} s of {end - begin:.1f} s; "
+        f"healthy nodes suspected: {', '.join(wrong) or 'none'}",
+        flush=True,
+    )
     count(f"gray_{fault}_recovery_ms", recovered * 1000)
-    late = windows[int(ADAPTED_S / WINDOW_S):]
+    late = windows[int(ADAPTED_S / WINDOW_S) :]
     meanwhile = [samples.percentile(share, begin, end) for share in (0.5, 0.99)]
-    return {"slow": sum(p99 > limit for p99 in late), "windows": len(late), "wrong": wrong, "before": before,
-            "during": meanwhile, "failed": samples.failed(begin, end)}
+    return {
+        "slow": sum(p99 > limit for p99 in late),
+        "windows": len(late),
+        "wrong": wrong,
+        "before": before,
+        "during": meanwhile,
+        "failed": samples.failed(begin, end),
+    }
 
 
 def summarize(fault, rounds):
     """Summarize all rounds by the medians of p50, p99 and the ratio of p99 to its baseline."""
+
     def median(name, which):
         return statistics.median(found[name][which] for found in rounds)
+
     times = sorted(found["during"][1] / found["before"][1] for found in rounds)
-    print(f"{fault}, median of {len(rounds)}: p50 {median('before', 0):.1f} -> {median('during', 0):.1f} ms, p99 "
-          f"{median('before', 1):.1f} -> {median('during', 1):.1f} ms, {statistics.median(times):.2f} times as long "
-          f"({' '.join(f'{ratio:.2f}' for ratio in times)}); failed {sum(found['failed'] for found in rounds)}",
-          flush=True)
+    print(
+        f"{fault}, median of {len(rounds)}: p50 {median('before', 0):.1f} -> {median('during', 0):.1f} ms, p99 "
+        f"{median('before', 1):.1f} -> {median('during', 1):.1f} ms, {statistics.median(times):.2f} times as long "
+        f"({' '.join(f'{ratio:.2f}' for ratio in times)}); failed {sum(found['failed'] for found in rounds)}",
+        flush=True,
+    )
 
 
 def judge(fault, found):
     """Apply limits that are loose enough for a sanitizer build on any machine."""
-    check(found["slow"] <= found["windows"] / 2, f"{fault}: p99 of the others stayed high after {ADAPTED_S} s, in "
-          f"{found['slow']} of {found['windows']} windows of {WINDOW_S} s")
+    check(
+        found["slow"] <= found["windows"] / 2,
+        f"{fault}: p99 of the others stayed high after {ADAPTED_S} s, in "
+        f"{found['slow']} of {found['windows']} windows of {WINDOW_S} s",
+    )
     dead = [message for message in found["wrong"] if message.endswith("dead")]
     check_equal(dead, [], f"{fault}: healthy nodes that are taken for dead")
 

@@ -36,8 +36,9 @@ def key(number):
 
 def put(connection, numbers, tag):
     for i in range(0, len(numbers), BATCH):
-        replies = connection.pipeline([("SET", key(n), f"{tag}{n}".ljust(VALUE_SIZE, "."))
-                                       for n in numbers[i:i + BATCH]])
+        replies = connection.pipeline(
+            [("SET", key(n), f"{tag}{n}".ljust(VALUE_SIZE, ".")) for n in numbers[i : i + BATCH]]
+        )
         check_equal(set(replies), {"OK"}, "replies to SET")
 
 
@@ -57,8 +58,10 @@ def idle(nodes, seconds):
     before = [numbers_of(node) for node in nodes]
     time.sleep(seconds)
     after = [numbers_of(node) for node in nodes]
-    sent, read, scanned = (sum(a[name] - b[name] for b, a in zip(before, after))
-                           for name in ("peer_bytes_sent", "records_read", "records_scanned"))
+    sent, read, scanned = (
+        sum(a[name] - b[name] for b, a in zip(before, after))
+        for name in ("peer_bytes_sent", "records_read", "records_scanned")
+    )
     pairs = len(nodes) * (len(nodes) - 1) // 2
     return sent / pairs / PARTITIONS / seconds * 60, read + scanned
 
@@ -70,15 +73,21 @@ def body():
     parser.add_argument("--changed", type=int, default=10000)
     parser.add_argument("--idle", type=int, default=48)  # Three digest rounds of 16 s.
     given = parser.parse_args()
-    options = {"partitions": PARTITIONS, "cache-bytes": "64mb",
-               "request-timeout-ms": 30000}  # Loading the keys is not measured.
+    options = {
+        "partitions": PARTITIONS,
+        "cache-bytes": "64mb",
+        "request-timeout-ms": 30000,
+    }  # Loading the keys is not measured.
     with Cluster(given.ringfort, options=options) as cluster:
         with cluster[0].connect(60) as connection:
             put(connection, list(range(given.keys)), "a")
             wait_until(lambda: in_step(cluster), "all have all", 120)
             idle_bytes, idle_reads = idle(cluster.nodes, given.idle)
-            print(f"idle for {given.idle} s: {idle_bytes:.0f} bytes per partition, pair of replicas and minute (at most "
-                  f"{IDLE_BYTES}); records read: {idle_reads}", flush=True)
+            print(
+                f"idle for {given.idle} s: {idle_bytes:.0f} bytes per partition, pair of replicas and minute (at most "
+                f"{IDLE_BYTES}); records read: {idle_reads}",
+                flush=True,
+            )
             cluster[2].kill()
             wait_until(lambda: connection.call("SET", key(0), "b") == "OK", "writes continue")
             step = max(1, given.keys // given.changed)
@@ -93,24 +102,34 @@ def body():
 
         def grown(name):
             return sum(b[name] - a[name] for a, b in zip(before, after))
+
         data = given.changed * (len(key(0)) + STORED_KEY_MORE + VALUE_SIZE)
         limit = BYTES_TIMES * data + BYTES_PER_PARTITION * min(PARTITIONS, given.changed)
         starter = numbers_of(cluster[2])
         reads = grown("records_read") + grown("records_scanned") + starter["records_read"]
         print(f"keys {given.keys}, changed {given.changed}: healed in {seconds:.1f} s (at most {HEALED_S})")
-        print(f"bytes sent between nodes: {grown('peer_bytes_sent')} of {limit:.0f}; keys sent "
-              f"{grown('anti_entropy_keys_sent')}; state bytes {grown('anti_entropy_bytes_sent')}")
+        print(
+            f"bytes sent between nodes: {grown('peer_bytes_sent')} of {limit:.0f}; keys sent "
+            f"{grown('anti_entropy_keys_sent')}; state bytes {grown('anti_entropy_bytes_sent')}"
+        )
         print(f"records read: {reads}; scanned at startup: {starter['records_scanned']}")
         count("idle_bytes_per_partition", idle_bytes)
         count("heal_ms", seconds * 1000)
         count("heal_bytes", grown("peer_bytes_sent"))
         count("heal_keys_sent", grown("anti_entropy_keys_sent"))
         count("heal_disk_reads", reads)
-        problems = [message for wrong, message in (
-            (idle_bytes > IDLE_BYTES, "idle nodes talk too much"), (idle_reads > 0, "idle nodes read"),
-            (seconds > HEALED_S, "too slow"), (grown("peer_bytes_sent") > limit, "too many bytes"),
-            (grown("anti_entropy_keys_sent") > given.changed * 1.01, "keys were sent twice"),
-            (reads > given.changed * 1.01, "more was read than what changed")) if wrong]
+        problems = [
+            message
+            for wrong, message in (
+                (idle_bytes > IDLE_BYTES, "idle nodes talk too much"),
+                (idle_reads > 0, "idle nodes read"),
+                (seconds > HEALED_S, "too slow"),
+                (grown("peer_bytes_sent") > limit, "too many bytes"),
+                (grown("anti_entropy_keys_sent") > given.changed * 1.01, "keys were sent twice"),
+                (reads > given.changed * 1.01, "more was read than what changed"),
+            )
+            if wrong
+        ]
         check_equal(problems, [], "what healing costs")
 
 

@@ -23,7 +23,7 @@ def play(connections, keys, value, rate, observe):
     """Send the requests, at most `rate` per second. Return the hit rate of the second half, and the seconds taken."""
     hits, began = 0, time.monotonic()
     for number, first in enumerate(range(0, len(keys), BATCH)):
-        connection, batch = connections[number % len(connections)], keys[first:first + BATCH]
+        connection, batch = connections[number % len(connections)], keys[first : first + BATCH]
         replies = connection.pipeline([("GET", key) for key in batch])
         missed = [key for key, reply in zip(batch, replies) if reply is None]
         check_equal(connection.pipeline([("SET", key, value) for key in missed]), ["OK"] * len(missed), "the writes")
@@ -68,22 +68,31 @@ def body():
     parser.add_argument("--nodes", type=int, default=3)
     given = parser.parse_args()
     random.seed(1)
-    weights = list(itertools.accumulate(rank ** -given.skew for rank in range(1, given.keys + 1)))
+    weights = list(itertools.accumulate(rank**-given.skew for rank in range(1, given.keys + 1)))
     keys = [f"key:{i:09}" for i in random.choices(range(given.keys), cum_weights=weights, k=given.requests)]
     value, limit, samples = random.randbytes(given.size), given.keys * given.size // 10, []
 
     with Cluster(given.ringfort, given.nodes, {"maxmemory": limit, "maxmemory-policy": given.policy}) as cluster:
         cluster.wait_all_live()
         connections = [node.connect(60) for node in cluster]
-        ours, seconds = play(connections, keys, value, float("inf"),
-                             lambda: samples.append((used_memory(connections[0]), connections[0].call("DBSIZE"))))
+        ours, seconds = play(
+            connections,
+            keys,
+            value,
+            float("inf"),
+            lambda: samples.append((used_memory(connections[0]), connections[0].call("DBSIZE"))),
+        )
         sizes, counts = zip(*samples)
         room = sum(counts) // len(counts)
         # The clock of Redis's LRU ticks once a second, so Redis would lose hits by being faster.
-        theirs, their_keys = run_redis(os.path.join(cluster.root, "redis"), given, keys, value, room, len(keys) / seconds)
+        theirs, their_keys = run_redis(
+            os.path.join(cluster.root, "redis"), given, keys, value, room, len(keys) / seconds
+        )
     print(f"{given.policy}, {len(keys) / seconds:.0f} reads per second")
-    print(f"ringfort      {100 * ours:.1f} % hits with {room} keys, at {100 * min(sizes) / limit:.1f} "
-          f"to {100 * max(sizes) / limit:.1f} % of maxmemory")
+    print(
+        f"ringfort      {100 * ours:.1f} % hits with {room} keys, at {100 * min(sizes) / limit:.1f} "
+        f"to {100 * max(sizes) / limit:.1f} % of maxmemory"
+    )
     print(f"redis-server  {100 * theirs:.1f} % hits with {their_keys} keys")
 
 

@@ -36,12 +36,12 @@ from tests.support.waiting import wait_until
 VALUE_SIZE = 100
 VERSION_SIZE = 40 + 9  # What transfer_bytes_received counts per key besides its name and value.
 BATCH = 2000
-CONNECTIONS = 16       # Per node.
+CONNECTIONS = 16  # Per node.
 POLL_S = 0.2
 LIMIT_S = 900
-STEADY_S = 10          # The load runs for this long before the join, and after it.
+STEADY_S = 10  # The load runs for this long before the join, and after it.
 CAPACITY_S = 4
-IDLE_TARGET = 150000   # Keys per second.
+IDLE_TARGET = 150000  # Keys per second.
 P99_TARGET = 3
 
 
@@ -52,17 +52,23 @@ def key(tag, number):
 def fill(cluster, keys, tag=""):
     with cluster[0].connect(60) as connection:
         for first in range(0, keys, BATCH):
-            replies = connection.pipeline([("SET", key(tag, number), os.urandom(VALUE_SIZE // 2).hex())
-                                           for number in range(first, min(first + BATCH, keys))])
+            replies = connection.pipeline(
+                [
+                    ("SET", key(tag, number), os.urandom(VALUE_SIZE // 2).hex())
+                    for number in range(first, min(first + BATCH, keys))
+                ]
+            )
             check_equal(set(replies), {"OK"}, "replies to SET")
 
 
 def wait_until_quiet(cluster):
     """Wait until the nodes use almost no CPU time, which means that compactions have ended."""
+
     def is_quiet():
         before = cpu_seconds(node.pid for node in cluster)
         time.sleep(1)
         return cpu_seconds(node.pid for node in cluster) - before < 0.2
+
     wait_until(is_quiet, "the nodes are idle", LIMIT_S)
 
 
@@ -92,8 +98,14 @@ def follow(began, poll):
 
 def figures(nodes, moved, tag, seconds, eta_error, cpu):
     copy = moved * (len(key(tag, 0)) + VERSION_SIZE + VALUE_SIZE)
-    return {"keys": moved, "seconds": seconds, "keys_per_second": moved / seconds, "cpu_us_per_key": 1e6 * cpu / moved,
-            "bytes_ratio": total(nodes, "transfer_bytes_received") / copy, "eta_error_s": eta_error}
+    return {
+        "keys": moved,
+        "seconds": seconds,
+        "keys_per_second": moved / seconds,
+        "cpu_us_per_key": 1e6 * cpu / moved,
+        "bytes_ratio": total(nodes, "transfer_bytes_received") / copy,
+        "eta_error_s": eta_error,
+    }
 
 
 def cache_bytes(keys):
@@ -108,7 +120,11 @@ def add_node(cluster, keys):
     def poll():
         state = status(cluster[0])
         joined = any(member["name"] == "n4" and member["partitions"] > 0 for member in state["members"])
-        return joined and state["copies_left"] + state["partitions_moving"] == 0, state["copies_eta_s"] if joined else None
+        return (
+            joined and state["copies_left"] + state["partitions_moving"] == 0,
+            state["copies_eta_s"] if joined else None,
+        )
+
     seconds, eta_error = follow(began, poll)
     wait_until(lambda: total(cluster.nodes, "vnodes_in_cleanup") == 0, "the old copies are deleted", LIMIT_S)
     cleaned = time.monotonic() - began
@@ -138,6 +154,7 @@ def rebuild(cluster, given, tag=""):
             return False, None
         ended = int(state["sync_keys"]) >= given.keys and state["vnodes_syncing_data_loss"] == "0"
         return ended, int(state["sync_eta_s"]) if state["sync_eta_s"].isdigit() else None
+
     seconds, eta_error = follow(began, poll)
     cpu = cpu_seconds(other.pid for other in cluster) - cpu
     return figures(cluster.nodes, given.keys, tag, seconds, eta_error, cpu)
@@ -149,8 +166,12 @@ def absence(cluster, given):
     with cluster[0].connect(60) as connection:
         wait_until(lambda: connection.call("SET", key("", 0), "x") == "OK", "writes continue")
         for first in range(0, missed, BATCH):
-            replies = connection.pipeline([("SET", key("", number), os.urandom(VALUE_SIZE // 2).hex())
-                                           for number in range(first, min(first + BATCH, missed))])
+            replies = connection.pipeline(
+                [
+                    ("SET", key("", number), os.urandom(VALUE_SIZE // 2).hex())
+                    for number in range(first, min(first + BATCH, missed))
+                ]
+            )
             check_equal(set(replies), {"OK"}, "replies to SET")
     wait_until(lambda: total(peers, "log_entries") == 0, "the logs are on disk", LIMIT_S)
     cpu, began = cpu_seconds(other.pid for other in peers), time.monotonic()
@@ -167,8 +188,9 @@ def p99_ms(samples, first_s, last_s):
 
 
 def join_under_load(cluster, given):
-    workload = open_loop.Workload(given.ringfort, [node.port for node in cluster], CONNECTIONS, given.keys, reads=50,
-                                  value_size=VALUE_SIZE)
+    workload = open_loop.Workload(
+        given.ringfort, [node.port for node in cluster], CONNECTIONS, given.keys, reads=50, value_size=VALUE_SIZE
+    )
     capacity = workload.capacity(CAPACITY_S)
     rate = given.rate or int(capacity / 2)
     with open_loop.OpenLoop(workload, LIMIT_S, rate) as load:
@@ -180,34 +202,59 @@ def join_under_load(cluster, given):
         load.interrupt()
         samples = load.samples()
     # The clients' share of the CPU time cannot be told apart from the transfer's.
-    return {**result, "cpu_us_per_key": None, "requests_per_second": rate,
-            "capacity_before": capacity, "capacity_after": workload.capacity(CAPACITY_S),
-            "failed_requests": sum(not sample.succeeded for sample in samples),
-            "p99_before_ms": p99_ms(samples, began - STEADY_S, began),
-            "p99_during_ms": p99_ms(samples, began, began + result["seconds_with_cleanup"]),
-            "p99_after_ms": p99_ms(samples, ended, ended + STEADY_S)}
+    return {
+        **result,
+        "cpu_us_per_key": None,
+        "requests_per_second": rate,
+        "capacity_before": capacity,
+        "capacity_after": workload.capacity(CAPACITY_S),
+        "failed_requests": sum(not sample.succeeded for sample in samples),
+        "p99_before_ms": p99_ms(samples, began - STEADY_S, began),
+        "p99_during_ms": p99_ms(samples, began, began + result["seconds_with_cleanup"]),
+        "p99_after_ms": p99_ms(samples, ended, ended + STEADY_S),
+    }
 
 
-SCENARIOS = {"join": idle_join, "rebuild": rebuild, "load": join_under_load, "absence": absence,
-             "one-slot": lambda cluster, given: rebuild(cluster, given, "{tag}")}
+SCENARIOS = {
+    "join": idle_join,
+    "rebuild": rebuild,
+    "load": join_under_load,
+    "absence": absence,
+    "one-slot": lambda cluster, given: rebuild(cluster, given, "{tag}"),
+}
 
 
 def print_row(name, result):
     def cell(field, digits):
         return "-" if result[field] is None else f"{result[field]:,.{digits}f}"
-    print(f"{name:9} {cell('keys', 0):>10} {cell('seconds', 1):>8} {cell('keys_per_second', 0):>9} "
-          f"{cell('cpu_us_per_key', 1):>11} {cell('bytes_ratio', 2):>6} {cell('eta_error_s', 1):>12}", flush=True)
+
+    print(
+        f"{name:9} {cell('keys', 0):>10} {cell('seconds', 1):>8} {cell('keys_per_second', 0):>9} "
+        f"{cell('cpu_us_per_key', 1):>11} {cell('bytes_ratio', 2):>6} {cell('eta_error_s', 1):>12}",
+        flush=True,
+    )
     if "p99_before_ms" in result:
-        print(f"{'':9} at {cell('requests_per_second', 0)} requests/s: p99 {cell('p99_before_ms', 1)} ms before the join, "
-              f"{cell('p99_during_ms', 1)} ms during it, {cell('p99_after_ms', 1)} ms after it; "
-              f"{result['failed_requests']} requests failed", flush=True)
-        print(f"{'':9} capacity: {cell('capacity_before', 0)} requests/s with three nodes, {cell('capacity_after', 0)} with four")
+        print(
+            f"{'':9} at {cell('requests_per_second', 0)} requests/s: p99 {cell('p99_before_ms', 1)} ms before the join, "
+            f"{cell('p99_during_ms', 1)} ms during it, {cell('p99_after_ms', 1)} ms after it; "
+            f"{result['failed_requests']} requests failed",
+            flush=True,
+        )
+        print(
+            f"{'':9} capacity: {cell('capacity_before', 0)} requests/s with three nodes, {cell('capacity_after', 0)} with four"
+        )
         ratio = result["p99_during_ms"] / result["p99_before_ms"]
-        print(f"{'':9} target: p99 rises at most {P99_TARGET} times; it rose {ratio:.1f} times: "
-              f"{'met' if ratio <= P99_TARGET else 'missed'}", flush=True)
+        print(
+            f"{'':9} target: p99 rises at most {P99_TARGET} times; it rose {ratio:.1f} times: "
+            f"{'met' if ratio <= P99_TARGET else 'missed'}",
+            flush=True,
+        )
     if name == "join":
-        print(f"{'':9} target: {IDLE_TARGET:,} keys/s: {'met' if result['keys_per_second'] >= IDLE_TARGET else 'missed'}; "
-              f"the old copies were deleted after {cell('seconds_with_cleanup', 1)} s", flush=True)
+        print(
+            f"{'':9} target: {IDLE_TARGET:,} keys/s: {'met' if result['keys_per_second'] >= IDLE_TARGET else 'missed'}; "
+            f"the old copies were deleted after {cell('seconds_with_cleanup', 1)} s",
+            flush=True,
+        )
 
 
 def run_scenarios(given, names, tag):
@@ -237,9 +284,13 @@ def body():
     parser.add_argument("--json", help="also write the results to this file")
     given = parser.parse_args()
     results = {}
-    print(f"{'scenario':9} {'keys':>10} {'seconds':>8} {'keys/s':>9} {'CPU us/key':>11} {'bytes':>6} {'ETA error s':>12}")
-    for tag, names in (("", [name for name in given.only if name != "one-slot"]),
-                       ("{tag}", [name for name in given.only if name == "one-slot"])):
+    print(
+        f"{'scenario':9} {'keys':>10} {'seconds':>8} {'keys/s':>9} {'CPU us/key':>11} {'bytes':>6} {'ETA error s':>12}"
+    )
+    for tag, names in (
+        ("", [name for name in given.only if name != "one-slot"]),
+        ("{tag}", [name for name in given.only if name == "one-slot"]),
+    ):
         for name, result in run_scenarios(given, names, tag) if names else ():
             results[name] = result
             print_row(name, result)

@@ -91,7 +91,7 @@ class Large:
                 with Connection(self.ports[number], 300) as connection:
                     connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER)
                     begin = time.monotonic()
-                    connection.send(encode("SET", key, "")[:-len("$0\r\n\r\n")] + b"$%d\r\n" % len(self.value))
+                    connection.send(encode("SET", key, "")[: -len("$0\r\n\r\n")] + b"$%d\r\n" % len(self.value))
                     connection.send(self.value)
                     connection.send(b"\r\n")
                     reply = connection.read()
@@ -99,8 +99,11 @@ class Large:
                     begin = time.monotonic()
                     connection.send(encode("GET", key))
                     head = connection.file.readline()
-                    same = head == b"$%d\r\n" % len(room) and \
-                        connection.file.readinto(room) == len(room) and room == self.value
+                    same = (
+                        head == b"$%d\r\n" % len(room)
+                        and connection.file.readinto(room) == len(room)
+                        and room == self.value
+                    )
                     self.note(self.reads, begin, same, f"GET {key}: {head[:100]}")
         except OSError as problem:
             self.errors.append(f"{key}: {problem}")
@@ -126,8 +129,9 @@ def large_clients(given, ports):
     """Yield a pipe that starts a busy phase and an event that ends it."""
     here, there = multiprocessing.Pipe()
     is_stopping = multiprocessing.Event()
-    process = multiprocessing.Process(target=large_process, daemon=True,
-                                      args=(ports, given.connections, given.size, is_stopping, there))
+    process = multiprocessing.Process(
+        target=large_process, daemon=True, args=(ports, given.connections, given.size, is_stopping, there)
+    )
     process.start()
     here.recv()
     yield here, is_stopping
@@ -175,15 +179,20 @@ def part(values, share):
 
 
 def print_small(name, times):
-    print(f"{name:20} {len(times):6} GETs  p50 {part(times, 0.5):7.2f} ms  p99 {part(times, 0.99):7.2f} ms  "
-          f"p99.9 {part(times, 0.999):7.2f} ms  longest {max(times):7.2f} ms", flush=True)
+    print(
+        f"{name:20} {len(times):6} GETs  p50 {part(times, 0.5):7.2f} ms  p99 {part(times, 0.99):7.2f} ms  "
+        f"p99.9 {part(times, 0.999):7.2f} ms  longest {max(times):7.2f} ms",
+        flush=True,
+    )
     return part(times, 0.99)
 
 
 def print_large(name, times, size):
     if times:
-        print(f"{name:20} {len(times):6}       p50 {part(times, 0.5):7.2f} s   longest {max(times):6.2f} s   "
-              f"{size / MIB / part(times, 0.5):.1f} MiB/s each")
+        print(
+            f"{name:20} {len(times):6}       p50 {part(times, 0.5):7.2f} s   longest {max(times):6.2f} s   "
+            f"{size / MIB / part(times, 0.5):.1f} MiB/s each"
+        )
 
 
 # --- the systems ----------------------------------------------------------------------------------
@@ -219,8 +228,11 @@ def time_each(connection, pids, requests, expected):
         reply = connection.call(*request)
         times.append(1000 * (time.monotonic() - begin))
         check(reply == expected, f"{request[0]} {request[1]}: {str(reply)[:100]}")
-    return (statistics.median(times), 1000 * (cpu_seconds(pids) - cpu) / len(times),
-            (written(pids) - disk) / len(times))
+    return (
+        statistics.median(times),
+        1000 * (cpu_seconds(pids) - cpu) / len(times),
+        (written(pids) - disk) / len(times),
+    )
 
 
 def measure_sizes(system):
@@ -237,7 +249,9 @@ def measure_sizes(system):
 def compare_sizes(given):
     results = measure_sizes(redis() if given.redis else ringfort(given.ringfort))
     baseline = measure_sizes(ringfort(given.baseline)) if given.baseline else {}
-    print(f"{'one client alone':16} {'median ms':>10} {'CPU ms':>8} {'bytes written per byte':>23}  (all nodes together)")
+    print(
+        f"{'one client alone':16} {'median ms':>10} {'CPU ms':>8} {'bytes written per byte':>23}  (all nodes together)"
+    )
     for (command, size), (took, cpu, disk) in sorted(results.items()):
         line = f"{command} {size // 1024:8} KiB {took:10.1f} {cpu:8.1f} {disk / size:23.1f}"
         if baseline:
@@ -258,8 +272,12 @@ def parse_arguments():
     parser.add_argument("--size", type=int, default=64 * MIB, help="bytes of a large value (64 MiB)")
     parser.add_argument("--redis", action="store_true", help="measure one redis-server instead")
     parser.add_argument("--check", action="store_true", help="exit status 1 when p99 exceeds 20 ms")
-    parser.add_argument("--ringfort", type=os.path.abspath, default=os.path.join(ROOT, "build", "release", "ringfort"),
-                        help="the binary (build/release/ringfort)")
+    parser.add_argument(
+        "--ringfort",
+        type=os.path.abspath,
+        default=os.path.join(ROOT, "build", "release", "ringfort"),
+        help="the binary (build/release/ringfort)",
+    )
     parser.add_argument("--baseline", type=os.path.abspath, help="another binary, to compare the times of each size")
     return parser.parse_args()
 
@@ -299,8 +317,10 @@ def measure(given):
             measured.add_quiet(given, ports)
             before, after = (part(times, 0.99) for times in measured.quiet[-2:])
             during = " ".join(f"{part(times, 0.99):.2f}" for times in measured.busy[-1])
-            print(f"round {number + 1}: p99 {before:.2f} ms alone, {during} beside large values, {after:.2f} alone",
-                  flush=True)
+            print(
+                f"round {number + 1}: p99 {before:.2f} ms alone, {during} beside large values, {after:.2f} alone",
+                flush=True,
+            )
         measured.peak_mb = max(memory_mb(pid, "VmHWM") for pid in pids)
     return measured
 
@@ -309,22 +329,28 @@ def body():
     given = parse_arguments()
     compare_sizes(given)
     measured = measure(given)
-    print(f"{datetime.datetime.now(datetime.timezone.utc):%Y-%m-%d %H:%M} UTC, {os.cpu_count()} cores"
-          f"{', redis-server' if given.redis else ''}")
+    print(
+        f"{datetime.datetime.now(datetime.timezone.utc):%Y-%m-%d %H:%M} UTC, {os.cpu_count()} cores"
+        f"{', redis-server' if given.redis else ''}"
+    )
     print_small("small alone", sum(measured.quiet, []))
     print_small("small beside large", sum(sum(measured.busy, []), []))
     print_large("large SETs", measured.writes, given.size)
     print_large("large GETs", measured.reads, given.size)
     mib = max(1, len(measured.writes) * given.size / MIB)
-    print(f"{measured.seconds:.0f} s for {mib:.0f} MiB, written and read; for each MiB {1000 * measured.cpu / mib:.0f} ms "
-          f"of CPU and {measured.disk / mib / MIB:.1f} MiB to disks on all nodes together; memory of a node "
-          f"{measured.idle_mb:.0f} MB before, {measured.peak_mb:.0f} MB at most")
+    print(
+        f"{measured.seconds:.0f} s for {mib:.0f} MiB, written and read; for each MiB {1000 * measured.cpu / mib:.0f} ms "
+        f"of CPU and {measured.disk / mib / MIB:.1f} MiB to disks on all nodes together; memory of a node "
+        f"{measured.idle_mb:.0f} MB before, {measured.peak_mb:.0f} MB at most"
+    )
     for error in measured.errors[:10]:
         print(f"failed: {error}")
     print(f"small GETs that failed: {measured.failed}; large values not written or not read: {len(measured.errors)}")
     p99 = statistics.median(part(times, 0.99) for parts in measured.busy for times in parts)
     is_met = p99 <= P99_MAX_MS
-    print(f"{'PASS' if is_met else 'FAIL'}  p99 of small GETs is {p99:.2f} ms in the median interval; the limit is {P99_MAX_MS}")
+    print(
+        f"{'PASS' if is_met else 'FAIL'}  p99 of small GETs is {p99:.2f} ms in the median interval; the limit is {P99_MAX_MS}"
+    )
     check(given.connections == 0 or (measured.writes and measured.reads), "large values are written and read")
     check(not measured.errors and not measured.failed, "every value is written and read")
     check(is_met or not given.check, "the p99 of small GETs is at most 20 ms")

@@ -27,20 +27,38 @@ class Workload:
 
     def __init__(self, ringfort, ports, connections, keys, reads, value_size):
         self.ports, self.connections = ports, connections
-        self.words = [ringfort, "bench", "--quiet", "--json", "--prefix", "key:", "--keys", keys, "--reads", reads,
-                      "--value-size", value_size, "--timeout", TIMEOUT_S]
+        self.words = [
+            ringfort,
+            "bench",
+            "--quiet",
+            "--json",
+            "--prefix",
+            "key:",
+            "--keys",
+            keys,
+            "--reads",
+            reads,
+            "--value-size",
+            value_size,
+            "--timeout",
+            TIMEOUT_S,
+        ]
 
     def command(self, ports, *flags):
         nodes = ",".join(f"127.0.0.1:{port}" for port in ports)
-        return [str(word) for word in (*self.words, "--nodes", nodes, "--connections", self.connections * len(ports), *flags)]
+        return [
+            str(word)
+            for word in (*self.words, "--nodes", nodes, "--connections", self.connections * len(ports), *flags)
+        ]
 
     def preload(self):
         run(self.command(self.ports[:1], "--preload", "--requests", 0), 10 * TIMEOUT_S)
 
     def capacity(self, seconds, on_start=lambda pid: None):
         """Return the requests per second that succeed when every connection is always busy."""
-        with subprocess.Popen([*END_WITH_PARENT, *self.command(self.ports, "--duration", seconds)],
-                              stdout=subprocess.PIPE) as process:
+        with subprocess.Popen(
+            [*END_WITH_PARENT, *self.command(self.ports, "--duration", seconds)], stdout=subprocess.PIPE
+        ) as process:
             on_start(process.pid)
             return json.loads(process.stdout.read())["requests_per_second"]
 
@@ -58,9 +76,15 @@ class OpenLoop:
         self.rates = [(rate + index) // len(ports) for index in range(len(ports))]
         self.logs = [tempfile.NamedTemporaryFile("r", prefix="ringfort-latencies-") for _ in ports]
         self.processes = [
-            subprocess.Popen([*END_WITH_PARENT, *workload.command([port], "--duration", seconds, "--rate", share,
-                                                                  "--latency-log", log.name)], stdout=subprocess.PIPE)
-            for port, share, log in zip(ports, self.rates, self.logs)]
+            subprocess.Popen(
+                [
+                    *END_WITH_PARENT,
+                    *workload.command([port], "--duration", seconds, "--rate", share, "--latency-log", log.name),
+                ],
+                stdout=subprocess.PIPE,
+            )
+            for port, share, log in zip(ports, self.rates, self.logs)
+        ]
 
     def __enter__(self):
         return self
@@ -86,6 +110,8 @@ class OpenLoop:
             rows = list(csv.DictReader(log))
             is_complete = self.is_interrupted or len(rows) >= self.seconds * rate - 1
             check(report and rows and is_complete, f"ringfort bench has ended after {len(rows)} requests: {report}")
-            samples += [Sample(float(row["due_s"]) - self.clock_offset_s, float(row["latency_ms"]), row["outcome"] == "ok")
-                        for row in rows]
+            samples += [
+                Sample(float(row["due_s"]) - self.clock_offset_s, float(row["latency_ms"]), row["outcome"] == "ok")
+                for row in rows
+            ]
         return sorted(samples)

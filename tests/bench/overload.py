@@ -52,7 +52,8 @@ def successes_per_second(clients, rate):
 def burst(start, given, multiple):
     """Return the successes in each half of a burst as multiples of the capacity, and their percentage after it."""
     with limited(start, given.share) as system, contextlib.closing(
-            Clients(system.ports, WORKLOADS[given.workload], TIMEOUT_S, TRIES)) as clients:
+        Clients(system.ports, WORKLOADS[given.workload], TIMEOUT_S, TRIES)
+    ) as clients:
         capacity = max(clients.capacity(given.connections, 2) for _ in range(2))
         first = successes_per_second(clients, multiple * capacity) / capacity
         second = successes_per_second(clients, multiple * capacity) / capacity
@@ -61,7 +62,10 @@ def burst(start, given, multiple):
         clients.offer(capacity / 2, TIMEOUT_S)
         clients.finish()
     recovered = 100 * after.succeeded / after.begun
-    print(f"{multiple:7g} {capacity:11.0f} {first:10.2f} {second:9.2f} {recovered:6.1f}% {1000 * clients.late_s:20.0f}", flush=True)
+    print(
+        f"{multiple:7g} {capacity:11.0f} {first:10.2f} {second:9.2f} {recovered:6.1f}% {1000 * clients.late_s:20.0f}",
+        flush=True,
+    )
     return first, second, recovered
 
 
@@ -75,8 +79,17 @@ def bursts(systems, given):
             series[name] = list(zip(given.loads, column))
     if given.plot:
         successes = Axis("Successes / capacity", ticks=[0, 0.25, 0.5, 0.75, 1, 1.25])
-        given.plot.write_text(draw("A burst of ten seconds", panels, Axis("Load of the burst / capacity"), successes, successes,
-                                   Axis("Percent that succeed")), encoding="utf-8")
+        given.plot.write_text(
+            draw(
+                "A burst of ten seconds",
+                panels,
+                Axis("Load of the burst / capacity"),
+                successes,
+                successes,
+                Axis("Percent that succeed"),
+            ),
+            encoding="utf-8",
+        )
 
 
 def storm(name, binary):
@@ -85,11 +98,28 @@ def storm(name, binary):
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # This spares the generator's CPU.
     with tempfile.TemporaryDirectory() as directory:
         cert, key = os.path.join(directory, "cert"), os.path.join(directory, "key")
-        run(["openssl", "req", "-x509", "-newkey", "rsa:3072", "-nodes", "-subj", "/CN=server", "-keyout", key, "-out", cert,
-             "-addext", "subjectAltName=IP:127.0.0.1"])
+        run(
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "rsa:3072",
+                "-nodes",
+                "-subj",
+                "/CN=server",
+                "-keyout",
+                key,
+                "-out",
+                cert,
+                "-addext",
+                "subjectAltName=IP:127.0.0.1",
+            ]
+        )
         options, flags = {"tls-cert-file": cert, "tls-key-file": key}, ["--tls", "--cacert", cert]
         with limited(lambda: Ringfort(binary, options, 1, flags), STORM_SHARE) as system, contextlib.closing(
-                Clients(system.ports, lambda _: encode("PING"), STORM_TIMEOUT_S, sys.maxsize, context)) as clients:
+            Clients(system.ports, lambda _: encode("PING"), STORM_TIMEOUT_S, sys.maxsize, context)
+        ) as clients:
             tally, began_s = Tally(), time.monotonic()
             for _ in range(STORM_CLIENTS):
                 clients.begin(tally)

@@ -43,7 +43,10 @@ def wait_slowly(condition, what):
 
 def bench(cluster, given, *words):
     nodes = ",".join(f"127.0.0.1:{node.port}" for node in cluster)
-    run([cluster.binary, "bench", "--nodes", nodes, "--keys", str(given.keys), "--timeout", "60", "--quiet", *words], LIMIT_S)
+    run(
+        [cluster.binary, "bench", "--nodes", nodes, "--keys", str(given.keys), "--timeout", "60", "--quiet", *words],
+        LIMIT_S,
+    )
 
 
 class Comparison:
@@ -62,8 +65,10 @@ class Comparison:
         for i in range(len(self.clusters)):
             ratios = [result[i] / result[0] for result in results]
             spread = f", {min(ratios):.2f} to {max(ratios):.2f}" if rounds > 1 else ""
-            cells.append(f"{statistics.median(result[i] for result in results):,.1f}" +
-                         (f" ({statistics.median(ratios):.2f}{spread})" if i > 0 else ""))
+            cells.append(
+                f"{statistics.median(result[i] for result in results):,.1f}"
+                + (f" ({statistics.median(ratios):.2f}{spread})" if i > 0 else "")
+            )
         print_row(name, cells)
 
 
@@ -72,7 +77,10 @@ def print_row(name, cells):
 
 
 def resident_mb(cluster):
-    return statistics.mean(int(re.search(r"VmRSS:\s+(\d+)", read_text(f"/proc/{node.pid}/status"))[1]) for node in cluster) / 1024
+    return (
+        statistics.mean(int(re.search(r"VmRSS:\s+(\d+)", read_text(f"/proc/{node.pid}/status"))[1]) for node in cluster)
+        / 1024
+    )
 
 
 def idle(compare, given):
@@ -80,13 +88,20 @@ def idle(compare, given):
 
 
 def requests(compare, given):
-    for name, count, words in (("GET", 30000, ["--reads", "100"]),
-                               ("SET", 15000, ["--reads", "0"]),
-                               ("SET, 1,000 per second", 3000, ["--reads", "0", "--rate", "1000"]),
-                               ("SET, pipelines of 16", 40000, ["--reads", "0", "--pipeline", "16"]),
-                               ("GETSET (a transaction)", 8000, ["--command", "GETSET __key__ __value__"])):
-        compare.row(f"{name}, us", lambda cluster: cost_ms(
-            cluster, lambda: bench(cluster, given, "--requests", str(count), *words)) * 1000 / count, given.rounds)
+    for name, count, words in (
+        ("GET", 30000, ["--reads", "100"]),
+        ("SET", 15000, ["--reads", "0"]),
+        ("SET, 1,000 per second", 3000, ["--reads", "0", "--rate", "1000"]),
+        ("SET, pipelines of 16", 40000, ["--reads", "0", "--pipeline", "16"]),
+        ("GETSET (a transaction)", 8000, ["--command", "GETSET __key__ __value__"]),
+    ):
+        compare.row(
+            f"{name}, us",
+            lambda cluster: cost_ms(cluster, lambda: bench(cluster, given, "--requests", str(count), *words))
+            * 1000
+            / count,
+            given.rounds,
+        )
 
 
 def command_ms(cluster, *command):
@@ -143,7 +158,9 @@ def start_ms(cluster, is_wiped):
         shutil.rmtree(os.path.join(node.directory, "store"))
     before = cpu_ms(others)
     node.start()
-    wait_slowly(lambda: node.is_serving() and (status(node) or {}).get("partitions_syncing") == 0, "the node has its data")
+    wait_slowly(
+        lambda: node.is_serving() and (status(node) or {}).get("partitions_syncing") == 0, "the node has its data"
+    )
     return cpu_ms(cluster) - before
 
 
@@ -158,7 +175,9 @@ def rebuild(compare, _):
 def grow(compare, _):
     def has_settled(cluster):
         state = status(cluster[0])
-        return state and state["members"][-1]["partitions"] > 0 and state["copies_left"] + state["partitions_moving"] == 0
+        return (
+            state and state["members"][-1]["partitions"] > 0 and state["copies_left"] + state["partitions_moving"] == 0
+        )
 
     def add_node(cluster):
         cluster.nodes.append(join(cluster, 4))
@@ -174,8 +193,16 @@ def flush(compare, _):
     compare.row("FLUSHALL, ms", lambda cluster: command_ms(cluster, "FLUSHALL"))
 
 
-SECTIONS = {"idle": idle, "requests": requests, "commands": commands, "backup": backup, "restart": restart,
-            "rebuild": rebuild, "join": grow, "flush": flush}
+SECTIONS = {
+    "idle": idle,
+    "requests": requests,
+    "commands": commands,
+    "backup": backup,
+    "restart": restart,
+    "rebuild": rebuild,
+    "join": grow,
+    "flush": flush,
+}
 
 
 def benchmark():
@@ -190,8 +217,13 @@ def benchmark():
     programs = [given.baseline or given.ringfort] + [given.ringfort] * (len(given.counts) - 1)
     # A node ends with the thread that has started it, so the pool must outlive the clusters.
     with concurrent.futures.ThreadPoolExecutor(len(programs)) as pool, contextlib.ExitStack() as stack:
-        compare = Comparison([stack.enter_context(Cluster(program, 3, {"partitions": count, "request-timeout-ms": 30000}))
-                              for program, count in zip(programs, given.counts)], pool)
+        compare = Comparison(
+            [
+                stack.enter_context(Cluster(program, 3, {"partitions": count, "request-timeout-ms": 30000}))
+                for program, count in zip(programs, given.counts)
+            ],
+            pool,
+        )
         print_row("Partitions", [f"{count:,}" for count in given.counts])
         compare.row("Memory of an empty node, MB", resident_mb)
         compare.each(lambda cluster: bench(cluster, given, "--preload", "--pipeline", "16", "--requests", "1"))

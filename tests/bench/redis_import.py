@@ -16,8 +16,10 @@ from tests.support.resp import Connection
 from tests.support.waiting import wait_until
 
 KEYS_PER_SECOND_MIN = 100000
-FILLS = {"strings": "redis.call('SET', 'key:' .. i, string.format('%032x', i * 2654435761))",
-         "hashes": "redis.call('HSET', 'hash:' .. i, 'name', 'user' .. i, 'visits', i)"}
+FILLS = {
+    "strings": "redis.call('SET', 'key:' .. i, string.format('%032x', i * 2654435761))",
+    "hashes": "redis.call('HSET', 'hash:' .. i, 'name', 'user' .. i, 'visits', i)",
+}
 
 
 def cpu_of(cluster):
@@ -38,8 +40,11 @@ def measure(ringfort, name, keys_count):
         own, nodes = (1e6 * (after - start) / keys_count for start, after in zip(before, cpu_of(cluster)))
         with cluster[0].connect(60) as client:
             wait_until(lambda: client.call("DBSIZE") == keys_count, "the cluster has all keys")
-        print(f"{keys_count} {name}: {keys_count / seconds:.0f} keys/s; "
-              f"CPU per key: import {own:.1f} us, all nodes {nodes:.1f} us", flush=True)
+        print(
+            f"{keys_count} {name}: {keys_count / seconds:.0f} keys/s; "
+            f"CPU per key: import {own:.1f} us, all nodes {nodes:.1f} us",
+            flush=True,
+        )
         return keys_count / seconds
 
 

@@ -59,8 +59,10 @@ def measure_latency(one, two, requests):
                 own.append(timed_ms(client, ("SET", f"latency:{number}", VALUE)))
                 time.sleep(PAUSE_S)
     for name, own in zip(("one region", "two regions"), times):
-        print(f"SET in {name + ':':12} median {statistics.median(own):6.2f} ms, "
-              f"p99 {statistics.quantiles(own, n=100)[-1]:6.2f} ms")
+        print(
+            f"SET in {name + ':':12} median {statistics.median(own):6.2f} ms, "
+            f"p99 {statistics.quantiles(own, n=100)[-1]:6.2f} ms"
+        )
     return statistics.median(times[1]) / statistics.median(times[0])
 
 
@@ -70,8 +72,16 @@ def measure_round_trips(system, round_trip_ms):
     print(f"\n{'linearizable command':30}{'fastest ms':>11}{'round trips':>13}{'documented':>12}")
     with Connection(system.ports[0], 60) as client:
         for name, documented, lines in LINEARIZABLE:
-            fastest = min(timed_ms(client, *([f"{word}:{name}:{number}" if word in "xyz" else word
-                                              for word in line.split()] for line in lines)) for number in range(TRIES))
+            fastest = min(
+                timed_ms(
+                    client,
+                    *(
+                        [f"{word}:{name}:{number}" if word in "xyz" else word for word in line.split()]
+                        for line in lines
+                    ),
+                )
+                for number in range(TRIES)
+            )
             print(f"{name:30}{fastest:11.0f}{fastest / round_trip_ms:13.1f}{documented:12}", flush=True)
             slow += [name] * (fastest / round_trip_ms >= documented + 1)
     return slow
@@ -83,8 +93,11 @@ def wan_bytes(system):
     for port in system.ports:
         with Connection(port) as client:
             info = client.info()
-        regions = [dict(field.split("=") for field in text.split(",")) for name, text in info.items()
-                   if name.removeprefix("region").isdigit()]
+        regions = [
+            dict(field.split("=") for field in text.split(","))
+            for name, text in info.items()
+            if name.removeprefix("region").isdigit()
+        ]
         sent += sum(int(region["bytes_sent"]) for region in regions if region["name"] != info["region"])
         reports += sum(int(region["report_bytes_sent"]) for region in regions if region["name"] != info["region"])
     return sent, reports
@@ -102,6 +115,7 @@ def write_at_rate(system, seconds):
                 time.sleep(max(0, start + (number + writer / len(ports)) / rate - time.monotonic()))
                 check_equal(client.call("SET", f"rate:{writer}:{start}:{number}", VALUE), "OK", "SET")
         return int(rate * seconds)
+
     with concurrent.futures.ThreadPoolExecutor(len(ports)) as pool:
         return sum(pool.map(write, range(len(ports)), ports))
 
@@ -113,8 +127,10 @@ def measure_reports(system, seconds):
     writes = write_at_rate(system, seconds)
     took = time.monotonic() - start
     sent, reports = (now - then for now, then in zip(wan_bytes(system), before))
-    print(f"\n{writes / took:.0f} writes per second send {sent / took / 1000:.0f} kB/s over the WAN: "
-          f"{(sent - reports) / writes:.0f} bytes per write, and {reports / took / 1000:.0f} kB/s of reports")
+    print(
+        f"\n{writes / took:.0f} writes per second send {sent / took / 1000:.0f} kB/s over the WAN: "
+        f"{(sent - reports) / writes:.0f} bytes per write, and {reports / took / 1000:.0f} kB/s of reports"
+    )
     check(writes / took > 0.9 * WRITES_PER_SECOND, f"this machine does not reach {WRITES_PER_SECOND} writes per second")
     return reports / sent
 
@@ -132,8 +148,11 @@ def body():
         with contextlib.closing(Ringfort(given.ringfort, {f"db.{REGIONAL_DATABASE}.consistency": "quorum"})) as one:
             wait_quiet(two, 5)
             ratio = measure_latency(one, two, given.requests)
-        print(f"A regional SET at a round trip of {given.round_trip_ms} ms takes {ratio:.2f} times as long "
-              f"(target: at most {LATENCY_TARGET})", flush=True)
+        print(
+            f"A regional SET at a round trip of {given.round_trip_ms} ms takes {ratio:.2f} times as long "
+            f"(target: at most {LATENCY_TARGET})",
+            flush=True,
+        )
         slow = measure_round_trips(two, given.round_trip_ms)
         share = measure_reports(two, given.seconds)
         print(f"Reports are {share:.0%} of the WAN bytes (target: at most {REPORTS_TARGET:.0%})")

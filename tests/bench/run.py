@@ -22,42 +22,102 @@ OWN_CLUSTERS = {"interference": interference.rows, "nodes": scaling.rows, "zones
 
 def parse_arguments():
     sections = "\n".join(f"  {name:12} {section.__doc__}" for name, section in SECTIONS.items())
-    parser = argparse.ArgumentParser(prog="./dev bench", description=__doc__.split("\n", 1)[0],
-                                     epilog=f"sections:\n{sections}", formatter_class=argparse.RawTextHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog="./dev bench",
+        description=__doc__.split("\n", 1)[0],
+        epilog=f"sections:\n{sections}",
+        formatter_class=argparse.RawTextHelpFormatter,
+    )
     which = parser.add_mutually_exclusive_group()
-    which.add_argument("--only", nargs="+", choices=SECTIONS, default=SECTIONS, metavar="SECTION",
-                       help="run, draw or publish only these sections")
-    which.add_argument("--targets", dest="only", action="store_const", const=TARGET_SECTIONS,
-                       help=f"the same as --only {' '.join(TARGET_SECTIONS)}")
+    which.add_argument(
+        "--only",
+        nargs="+",
+        choices=SECTIONS,
+        default=SECTIONS,
+        metavar="SECTION",
+        help="run, draw or publish only these sections",
+    )
+    which.add_argument(
+        "--targets",
+        dest="only",
+        action="store_const",
+        const=TARGET_SECTIONS,
+        help=f"the same as --only {' '.join(TARGET_SECTIONS)}",
+    )
     parser.add_argument("--seconds", type=float, default=2, help="length of a round that is not measured by work (2)")
-    parser.add_argument("--write-buffer", type=float, default=2, metavar="MB",
-                        help="write-buffer-bytes, which sets the length of a round by work (2; the server has 32);\n"
-                        "0 leaves the default, and gives those rounds a fixed time")
+    parser.add_argument(
+        "--write-buffer",
+        type=float,
+        default=2,
+        metavar="MB",
+        help="write-buffer-bytes, which sets the length of a round by work (2; the server has 32);\n"
+        "0 leaves the default, and gives those rounds a fixed time",
+    )
     parser.add_argument("--rounds", type=int, default=3, help="rounds, of which the median counts (3)")
-    parser.add_argument("--keys", type=int, default=1000000, help="keys of the main data set; most sections use a tenth (1000000)")
+    parser.add_argument(
+        "--keys", type=int, default=1000000, help="keys of the main data set; most sections use a tenth (1000000)"
+    )
     parser.add_argument("--max-keys", type=int, help="largest size in the section keys (ten times --keys)")
-    parser.add_argument("--nodes", nargs="+", type=int, default=[6, 12, 24], choices=range(6, 64, 3), metavar="N",
-                        help="cluster sizes in the section nodes, in multiples of three (6 12 24)")
-    parser.add_argument("--value-sizes", nargs="+", type=int, default=STORED_SIZES, choices=STORED_SIZES, metavar="BYTES",
-                        help=f"some of the value sizes of the section cache ({' '.join(map(str, STORED_SIZES))})")
-    parser.add_argument("--baseline", type=os.path.abspath, metavar="PROGRAM",
-                        help="another ringfort for the sections cache, interference and zones, built in the same way;\n"
-                        "the targets of cache assume 2.0.0, and those of zones 2.1.0")
-    parser.add_argument("--volumes", nargs=3, type=os.path.abspath, metavar="DIRECTORY",
-                        help="in the section zones, run three nodes with real syncs, each in one of these directories")
+    parser.add_argument(
+        "--nodes",
+        nargs="+",
+        type=int,
+        default=[6, 12, 24],
+        choices=range(6, 64, 3),
+        metavar="N",
+        help="cluster sizes in the section nodes, in multiples of three (6 12 24)",
+    )
+    parser.add_argument(
+        "--value-sizes",
+        nargs="+",
+        type=int,
+        default=STORED_SIZES,
+        choices=STORED_SIZES,
+        metavar="BYTES",
+        help=f"some of the value sizes of the section cache ({' '.join(map(str, STORED_SIZES))})",
+    )
+    parser.add_argument(
+        "--baseline",
+        type=os.path.abspath,
+        metavar="PROGRAM",
+        help="another ringfort for the sections cache, interference and zones, built in the same way;\n"
+        "the targets of cache assume 2.0.0, and those of zones 2.1.0",
+    )
+    parser.add_argument(
+        "--volumes",
+        nargs=3,
+        type=os.path.abspath,
+        metavar="DIRECTORY",
+        help="in the section zones, run three nodes with real syncs, each in one of these directories",
+    )
     parser.add_argument("--no-peers", action="store_true", help="skip Valkey, Kvrocks and etcd")
     parser.add_argument("--check", action="store_true", help="exit with status 1 if a target is missed")
-    parser.add_argument("--out", type=pathlib.Path, default=results.ROOT / "build/bench",
-                        help="directory of the results and plots (build/bench)")
-    parser.add_argument("--ringfort", type=os.path.abspath, default=str(results.ROOT / "build/release/ringfort"),
-                        help="the program (build/release/ringfort)")
-    parser.add_argument("--apps", type=pathlib.Path, default=results.ROOT / "build/apps",
-                        help="directory of the applications' libraries and logs (build/apps)")
+    parser.add_argument(
+        "--out",
+        type=pathlib.Path,
+        default=results.ROOT / "build/bench",
+        help="directory of the results and plots (build/bench)",
+    )
+    parser.add_argument(
+        "--ringfort",
+        type=os.path.abspath,
+        default=str(results.ROOT / "build/release/ringfort"),
+        help="the program (build/release/ringfort)",
+    )
+    parser.add_argument(
+        "--apps",
+        type=pathlib.Path,
+        default=results.ROOT / "build/apps",
+        help="directory of the applications' libraries and logs (build/apps)",
+    )
     parser.add_argument("--update", action="store_true", help="publish each section as soon as it is measured")
     instead = parser.add_argument_group("instead of measuring").add_mutually_exclusive_group()
     instead.add_argument("--redraw", action="store_true", help="print and plot OUT/results.json again")
-    instead.add_argument("--publish", action="store_true",
-                         help="merge OUT/results.json into docs/benchmarks.json, and regenerate the documents")
+    instead.add_argument(
+        "--publish",
+        action="store_true",
+        help="merge OUT/results.json into docs/benchmarks.json, and regenerate the documents",
+    )
     instead.add_argument("--verify", action="store_true", help="check that the documents match docs/benchmarks.json")
     given = parser.parse_args()
     given.max_keys = given.max_keys or 10 * given.keys
@@ -121,8 +181,12 @@ def body():
         check(path.exists(), f"{path} does not exist")
         show(saved, given.out)
     else:
-        missed = [text for name, section in measure(given, path).items()
-                  for text, _, _, is_met in tables.verdicts(name, section) if not is_met]
+        missed = [
+            text
+            for name, section in measure(given, path).items()
+            for text, _, _, is_met in tables.verdicts(name, section)
+            if not is_met
+        ]
         check(not (given.check and missed), f"missed targets: {'; '.join(missed)}")
 
 

@@ -38,8 +38,11 @@ def measure(system, client, bits, is_dense, requests):
         times.append(time.perf_counter() - start)
         check_equal(reply, int(offset not in ones), "SETBIT")
     wait_quiet(system, 2)
-    return (statistics.median(times) * 1e6, (cpu_seconds(system) - cpu) / requests * 1e6,
-            (io_bytes(system)["wchar"] - written) / requests / 1e3)
+    return (
+        statistics.median(times) * 1e6,
+        (cpu_seconds(system) - cpu) / requests * 1e6,
+        (io_bytes(system)["wchar"] - written) / requests / 1e3,
+    )
 
 
 def body():
@@ -54,8 +57,11 @@ def body():
             latency, cpu, written = measure(system, client, bits, is_dense, given.requests)
             base = base or (latency, cpu)
             worst = max(worst, latency / base[0], cpu / base[1])
-            print(f"{bits:13,} {'dense' if is_dense else 'sparse':6} {latency:9.0f} {latency / base[0]:5.2f}x "
-                  f"{cpu:9.0f} {cpu / base[1]:5.2f}x {written:11.1f}", flush=True)
+            print(
+                f"{bits:13,} {'dense' if is_dense else 'sparse':6} {latency:9.0f} {latency / base[0]:5.2f}x "
+                f"{cpu:9.0f} {cpu / base[1]:5.2f}x {written:11.1f}",
+                flush=True,
+            )
     check(worst <= TARGET, "SETBIT on a large bitmap costs more than the target allows")
 
 

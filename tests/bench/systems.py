@@ -43,8 +43,12 @@ def io_bytes(system):
 
 def data_files(system):
     """Return the paths of a system's table files and blob files. Compaction may delete them at any time."""
-    return [os.path.join(folder, name) for folder, _, names in os.walk(system.directory)
-            for name in names if name.endswith((".sst", ".blob"))]
+    return [
+        os.path.join(folder, name)
+        for folder, _, names in os.walk(system.directory)
+        for name in names
+        if name.endswith((".sst", ".blob"))
+    ]
 
 
 def stored_bytes(system):
@@ -58,6 +62,7 @@ def stored_bytes(system):
 @contextlib.contextmanager
 def cold_files(system):
     """Keep dropping a system's data files from the page cache, so that their reads reach the disk."""
+
     def drop():
         for path in data_files(system):
             with contextlib.suppress(FileNotFoundError), open(path, "rb", buffering=0) as file:
@@ -94,7 +99,9 @@ def wait_quiet(system, seconds_max=20):
     while time.monotonic() < deadline:
         before = cpu_seconds(system)
         time.sleep(QUIET_WINDOW_S)  # This sleep is the measurement window.
-        if cpu_seconds(system) - before <= QUIET_FRACTION * QUIET_WINDOW_S * len(system.pids()) and not is_compacting(system):
+        if cpu_seconds(system) - before <= QUIET_FRACTION * QUIET_WINDOW_S * len(system.pids()) and not is_compacting(
+            system
+        ):
             return
 
 
@@ -194,18 +201,36 @@ class Redis(Servers):
 class Kvrocks(Servers):
     """A master and its asynchronous replicas. With `syncs`, the master replies after syncing its own disk.
 
-    `write_buffer` is that of the Ringfort beside it. The default sizes of buffers, files and levels shrink by the same factor."""
+    `write_buffer` is that of the Ringfort beside it. The default sizes of buffers, files and levels shrink by the same factor.
+    """
 
     # The option, and its default in its own unit.
-    SIZES = {"write_buffer_size": 64, "target_file_size_base": 128, "max_total_wal_size": 512, "max_bytes_for_level_base": 256 << 20}
+    SIZES = {
+        "write_buffer_size": 64,
+        "target_file_size_base": 128,
+        "max_total_wal_size": 512,
+        "max_bytes_for_level_base": 256 << 20,
+    }
 
     def __init__(self, nodes=3, cache_bytes="", syncs=True, write_buffer=0):
         super().__init__("kvrocks")
         cache = [f"rocksdb.block_cache_size {cache_bytes.removesuffix('mb')}"] if cache_bytes else []
-        sizes = [f"rocksdb.{name} {max(1, size * write_buffer // DEFAULT_WRITE_BUFFER)}"
-                 for name, size in self.SIZES.items() if write_buffer]
+        sizes = [
+            f"rocksdb.{name} {max(1, size * write_buffer // DEFAULT_WRITE_BUFFER)}"
+            for name, size in self.SIZES.items()
+            if write_buffer
+        ]
         for number in range(nodes):
-            self.start(["-c"], [f"rocksdb.write_options.sync {'yes' if syncs else 'no'}", *cache, *sizes,
-                                *([f"slaveof 127.0.0.1 {self.ports[0]}"] if number > 0 else [])])
-        wait_until(lambda: b"connected_slaves:%d" % (nodes - 1) in ask(self.ports[0], "INFO", "replication"),
-                   "the replicas of Kvrocks are connected")
+            self.start(
+                ["-c"],
+                [
+                    f"rocksdb.write_options.sync {'yes' if syncs else 'no'}",
+                    *cache,
+                    *sizes,
+                    *([f"slaveof 127.0.0.1 {self.ports[0]}"] if number > 0 else []),
+                ],
+            )
+        wait_until(
+            lambda: b"connected_slaves:%d" % (nodes - 1) in ask(self.ports[0], "INFO", "replication"),
+            "the replicas of Kvrocks are connected",
+        )

@@ -29,15 +29,34 @@ def secure_options(directory):
     secret = os.path.join(directory, "secret")
     with open(os.open(secret, os.O_CREAT | os.O_WRONLY, 0o600), "w", encoding="ascii") as file:
         file.write(os.urandom(24).hex())
-    return ({"tls-cert-file": server.cert, "tls-key-file": server.key, "secret-file": secret},
-            ["--tls", "--cacert", authority.cert])
+    return (
+        {"tls-cert-file": server.cert, "tls-key-file": server.key, "secret-file": secret},
+        ["--tls", "--cacert", authority.cert],
+    )
 
 
 def cost_us(system, flags, given):
     """Return the CPU time of one request in microseconds."""
     before = cpu_seconds(system)
-    run([given.ringfort, "bench", "-p", str(system.ports[0]), "--quiet", "--keys", str(KEYS), "--requests",
-         str(given.requests), "--pipeline", str(given.pipeline), "--value-size", str(given.value_size), *flags], 300)
+    run(
+        [
+            given.ringfort,
+            "bench",
+            "-p",
+            str(system.ports[0]),
+            "--quiet",
+            "--keys",
+            str(KEYS),
+            "--requests",
+            str(given.requests),
+            "--pipeline",
+            str(given.pipeline),
+            "--value-size",
+            str(given.value_size),
+            *flags,
+        ],
+        300,
+    )
     wait_quiet(system, 2)
     return (cpu_seconds(system) - before) / given.requests * 1e6
 
@@ -50,14 +69,18 @@ def body():
     given = parser.parse_args()
     with contextlib.ExitStack() as stack:
         options, client = secure_options(stack.enter_context(tempfile.TemporaryDirectory()))
-        sides = [(stack.enter_context(contextlib.closing(Ringfort(given.ringfort, own, flags=flags))), flags)
-                 for own, flags in (({}, []), (options, client))]
+        sides = [
+            (stack.enter_context(contextlib.closing(Ringfort(given.ringfort, own, flags=flags))), flags)
+            for own, flags in (({}, []), (options, client))
+        ]
         for system, flags in sides:
             cost_us(system, [*flags, "--preload"], given)
         ratios = []
         print(f"{'':4} {'plain us':>9} {'TLS us':>9} {'ratio':>6}  (target: at most {TARGET})")
         for name, workload in WORKLOADS.items():
-            rounds = [[cost_us(system, flags + workload, given) for system, flags in sides] for _ in range(given.rounds)]
+            rounds = [
+                [cost_us(system, flags + workload, given) for system, flags in sides] for _ in range(given.rounds)
+            ]
             ratios.append(statistics.median(secure / plain for plain, secure in rounds))
             plain, secure = map(statistics.median, zip(*rounds))
             print(f"{name:4} {plain:9.2f} {secure:9.2f} {ratios[-1]:6.2f}", flush=True)

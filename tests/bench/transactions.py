@@ -83,8 +83,9 @@ def collection_workloads(large):
 def send_all(system, commands):
     with system.cluster[0].connect(120) as connection:
         for begin in range(0, len(commands), BATCH):
-            errors = [reply for reply in connection.pipeline(commands[begin:begin + BATCH])
-                      if isinstance(reply, Error)]
+            errors = [
+                reply for reply in connection.pipeline(commands[begin : begin + BATCH]) if isinstance(reply, Error)
+            ]
             check(not errors, f"loading failed: {errors[:1]}")
 
 
@@ -92,8 +93,7 @@ def load(system, workload):
     """Create the keys that a workload uses, unless it is meant to find none."""
     name, key = workload.command[:2]
     if RANDOM in key and workload.numbers == KEYS and name not in ("GET", "HGET"):
-        send_all(system, [[word.replace(RANDOM, f"{i:012}") for word in workload.command]
-                          for i in range(KEYS)])
+        send_all(system, [[word.replace(RANDOM, f"{i:012}") for word in workload.command] for i in range(KEYS)])
 
 
 def load_collections(system, size, count):
@@ -101,8 +101,7 @@ def load_collections(system, size, count):
         for begin in range(0, count, LOAD_BATCH):
             members = [f"{i:012}" for i in range(begin, min(begin + LOAD_BATCH, count))]
             scored = [word for member in members for word in (int(member), member)]
-            replies = connection.pipeline([["ZADD", f"zset:{size}", *scored],
-                                           ["RPUSH", f"list:{size}", *members]])
+            replies = connection.pipeline([["ZADD", f"zset:{size}", *scored], ["RPUSH", f"list:{size}", *members]])
             check(replies == [len(members), begin + len(members)], f"loading failed: {replies}")
 
 
@@ -110,24 +109,38 @@ def load_collections(system, size, count):
 
 
 def benchmark_command(node, workload, requests, connections):
-    return ["redis-benchmark", "-p", str(node.port), "-c", str(connections), "-n", str(requests),
-            "-r", str(workload.numbers), "--csv", *workload.command]
+    return [
+        "redis-benchmark",
+        "-p",
+        str(node.port),
+        "-c",
+        str(connections),
+        "-n",
+        str(requests),
+        "-r",
+        str(workload.numbers),
+        "--csv",
+        *workload.command,
+    ]
 
 
 def measure(system, workload, requests):
     """Return requests per second, the median latency in ms, and CPU time per request in us."""
-    nodes = list(system.cluster)[:workload.nodes]
-    commands = [benchmark_command(node, workload, requests // len(nodes), -(-CONNECTIONS // len(nodes)))
-                for node in nodes]
+    nodes = list(system.cluster)[: workload.nodes]
+    commands = [
+        benchmark_command(node, workload, requests // len(nodes), -(-CONNECTIONS // len(nodes))) for node in nodes
+    ]
     cpu = cpu_seconds(system)
     with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
         outputs = list(pool.map(lambda command: run(command, seconds=600), commands))
     wait_quiet(system)
     rows = [list(csv.reader(output.splitlines()))[-1] for output in outputs]
     # The slowest client determines the duration. The last six columns are latencies.
-    return {"rate": len(rows) * min(float(row[-7]) for row in rows),
-            "p50": statistics.mean(float(row[-4]) for row in rows),
-            "cpu": (cpu_seconds(system) - cpu) * 1e6 / requests}
+    return {
+        "rate": len(rows) * min(float(row[-7]) for row in rows),
+        "p50": statistics.mean(float(row[-4]) for row in rows),
+        "cpu": (cpu_seconds(system) - cpu) * 1e6 / requests,
+    }
 
 
 def measure_recovery(system):
@@ -143,8 +156,9 @@ def measure_recovery(system):
             begin = time.monotonic()
             victim.kill()
             for account in accounts:
-                wait_until(lambda key=account: isinstance(connection.call("INCRBY", key, 0), int),
-                           f"{account} is writable")
+                wait_until(
+                    lambda key=account: isinstance(connection.call("INCRBY", key, 0), int), f"{account} is writable"
+                )
             seconds = time.monotonic() - begin
         finally:
             stop(clients)
@@ -162,12 +176,19 @@ def print_targets(results, recovery_s):
     for name, other, figure, bound in TARGETS:
         if name in results and other in results:
             ratio = results[name][figure] / max(results[other][figure], 0.01)
-            lines.append((ratio <= bound, f"{name}: {ratio:.2f} times the CPU time of {other}, at most {bound}")
-                         if figure == "cpu" else
-                         (ratio >= bound, f"{name}: {ratio:.2f} times the rate of {other}, at least {bound:.2f}"))
+            lines.append(
+                (ratio <= bound, f"{name}: {ratio:.2f} times the CPU time of {other}, at most {bound}")
+                if figure == "cpu"
+                else (ratio >= bound, f"{name}: {ratio:.2f} times the rate of {other}, at least {bound:.2f}")
+            )
     if recovery_s is not None:
-        lines.append((recovery_s <= RECOVERY_S_MAX, f"keys are writable {recovery_s:.2f} s after kill -9 of "
-                                                    f"their coordinator, at most {RECOVERY_S_MAX} s"))
+        lines.append(
+            (
+                recovery_s <= RECOVERY_S_MAX,
+                f"keys are writable {recovery_s:.2f} s after kill -9 of "
+                f"their coordinator, at most {RECOVERY_S_MAX} s",
+            )
+        )
     print()
     for is_met, message in lines:
         print(f"{'PASS' if is_met else 'FAIL'}  {message}")
@@ -183,8 +204,10 @@ def run_workloads(steps, given):
             figures = measure(system, workload, given.requests)
             runs[name].append(figures)
             print(f"{name:20} {figures['rate']:12,.0f} {figures['p50']:8.2f} {figures['cpu']:20.1f}", flush=True)
-    return {name: {figure: statistics.median(figures[figure] for figures in rounds) for figure in rounds[0]}
-            for name, rounds in runs.items()}
+    return {
+        name: {figure: statistics.median(figures[figure] for figures in rounds) for figure in rounds[0]}
+        for name, rounds in runs.items()
+    }
 
 
 def parse_arguments():

@@ -34,8 +34,16 @@ LOADS = {
     "get": [*PIPELINES, "--reads", 100],
     "set": [*PIPELINES, "--reads", 0],
     "connections": ["--connections", 900, "--reads", 90],
-    "multi": ["--connections", 50, "--pipeline", 10, "--command", "MULTI ; INCR __key__ ; EXPIRE __key__ 60 ; EXEC",
-              "--prefix", "counter:"],
+    "multi": [
+        "--connections",
+        50,
+        "--pipeline",
+        10,
+        "--command",
+        "MULTI ; INCR __key__ ; EXPIRE __key__ 60 ; EXEC",
+        "--prefix",
+        "counter:",
+    ],
     "script": ["--connections", 50, "--command", f"EVALSHA {hashlib.sha1(SCRIPT.encode()).hexdigest()} 1 __key__"],
     "large": ["--connections", 20, "--keys", 20, "--prefix", "large:", "--value-size", 1 << 20],
     "ping": [*PIPELINES, "--command", "PING"],
@@ -46,9 +54,30 @@ LOADS = {
 @contextlib.contextmanager
 def heavy_load(given, port, flags, rates):
     """Run a load during a `with` block, and then append its requests per second to `rates`."""
-    command = [*END_WITH_PARENT, "nice", "-n", given.nice, given.ringfort, "bench", "-p", port, "--user", "heavy", "--quiet",
-               "--json", "--duration", 3600, "--timeout", 60, "--keys", 10000, *flags]
-    with subprocess.Popen(list(map(str, command)), stdout=subprocess.PIPE, env={**os.environ, "RINGFORT_PASSWORD": "p"}) as load:
+    command = [
+        *END_WITH_PARENT,
+        "nice",
+        "-n",
+        given.nice,
+        given.ringfort,
+        "bench",
+        "-p",
+        port,
+        "--user",
+        "heavy",
+        "--quiet",
+        "--json",
+        "--duration",
+        3600,
+        "--timeout",
+        60,
+        "--keys",
+        10000,
+        *flags,
+    ]
+    with subprocess.Popen(
+        list(map(str, command)), stdout=subprocess.PIPE, env={**os.environ, "RINGFORT_PASSWORD": "p"}
+    ) as load:
         try:
             time.sleep(START_S)
             yield
@@ -77,12 +106,27 @@ def body():
     parser.add_argument("--turn-us", help="the option user-turn-us")
     given = parser.parse_args()
     options = {"user-turn-us": given.turn_us} if given.turn_us else {}
-    with contextlib.closing(Ringfort(given.ringfort, options, given.nodes)) as system, Connection(system.ports[0], 60) as light:
+    with contextlib.closing(Ringfort(given.ringfort, options, given.nodes)) as system, Connection(
+        system.ports[0], 60
+    ) as light:
         for name in ("heavy", "light"):
             check_equal(light.call("ACL", "SETUSER", name, "on", ">p", "~*", "+@all"), "OK", "ACL SETUSER")
         light.call("SCRIPT", "LOAD", SCRIPT)
         light.call("SET", "light", "value")
-        run([given.ringfort, "bench", "-p", str(system.ports[0]), "--quiet", "--keys", "10000", "--preload", "--requests", "0"])
+        run(
+            [
+                given.ringfort,
+                "bench",
+                "-p",
+                str(system.ports[0]),
+                "--quiet",
+                "--keys",
+                "10000",
+                "--preload",
+                "--requests",
+                "0",
+            ]
+        )
         light.call("AUTH", "light", "p")
         ports = {name: system.ports[-1 if name == "other-node" else 0] for name in given.only}
         alone, ratios = [], []
@@ -90,7 +134,9 @@ def body():
         for name in given.only:
             with heavy_load(given, ports[name], LOADS[name], alone):
                 time.sleep(given.seconds)
-        print(f"{'load':12} {'p99 ms':>7} {'beside':>7} {'ratio':>6} {'heavy/s':>9} {'beside':>9}  (target: at most {TARGET})")
+        print(
+            f"{'load':12} {'p99 ms':>7} {'beside':>7} {'ratio':>6} {'heavy/s':>9} {'beside':>9}  (target: at most {TARGET})"
+        )
         for name, alone_rate in zip(given.only, alone):
             quiet, busy, rates = [], [], []
             for _ in range(given.rounds):
@@ -99,7 +145,9 @@ def body():
                     busy.append(p99_ms(light, given.seconds))
             quiet_ms, busy_ms, rate = map(statistics.median, (quiet, busy, rates))
             ratios.append(busy_ms / quiet_ms)
-            print(f"{name:12} {quiet_ms:7.2f} {busy_ms:7.2f} {ratios[-1]:6.1f} {alone_rate:9.0f} {rate:9.0f}", flush=True)
+            print(
+                f"{name:12} {quiet_ms:7.2f} {busy_ms:7.2f} {ratios[-1]:6.1f} {alone_rate:9.0f} {rate:9.0f}", flush=True
+            )
     check(max(ratios) <= TARGET, "a saturating user delays another for longer than the target allows")
 
 

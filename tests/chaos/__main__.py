@@ -21,25 +21,39 @@ NODES = 5
 
 def arguments():
     parser = argparse.ArgumentParser(
-        prog=COMMAND, description="Inject faults into a cluster under client load, then check "
-        "every reply. Without --nodes, each script starts a new cluster in network namespaces.")
+        prog=COMMAND,
+        description="Inject faults into a cluster under client load, then check "
+        "every reply. Without --nodes, each script starts a new cluster in network namespaces.",
+    )
     parser.add_argument("scripts", nargs="*", metavar="SCRIPT", help="scripts to run (default: all that fit --size)")
     parser.add_argument("--list", action="store_true", help="describe the scripts and exit")
     parser.add_argument("--minutes", type=float, help="repeat the scripts in random order for this long")
     parser.add_argument("--seed", type=int, help="repeat the random choices of an earlier run")
     parser.add_argument("--size", type=int, default=NODES, help=f"number of nodes, 3 to 9 (default: {NODES})")
-    parser.add_argument("--phase", type=float, default=PHASE_S, metavar="SECONDS",
-                        help=f"duration of each phase (default: {PHASE_S:.0f})")
-    parser.add_argument("--option", action="append", default=[], metavar="KEY=VALUE",
-                        help="server option for all nodes, such as n=5; may be repeated")
-    parser.add_argument("--copies", action="store_true",
-                        help="run and check a backup and two followers during every script")
+    parser.add_argument(
+        "--phase",
+        type=float,
+        default=PHASE_S,
+        metavar="SECONDS",
+        help=f"duration of each phase (default: {PHASE_S:.0f})",
+    )
+    parser.add_argument(
+        "--option",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="server option for all nodes, such as n=5; may be repeated",
+    )
+    parser.add_argument(
+        "--copies", action="store_true", help="run and check a backup and two followers during every script"
+    )
     users = parser.add_argument_group("testing an existing cluster (see docs/operating/chaos-testing.md)")
     users.add_argument("--nodes", metavar="HOST:PORT,...", help="standalone-mode client addresses of all nodes")
     users.add_argument("--pids", metavar="PID,...", help="process ids of the nodes, in the order of --nodes")
     users.add_argument("--password", default="", help="client password (requirepass)")
-    users.add_argument("--i-own-this-machine", action="store_true",
-                       help="allow nftables rules on this machine's loopback device")
+    users.add_argument(
+        "--i-own-this-machine", action="store_true", help="allow nftables rules on this machine's loopback device"
+    )
     parser.add_argument("--report", metavar="FILE", help="also append the reports to FILE")
     parser.add_argument("--ringfort", default=RINGFORT, help="path of the server binary")
     parser.add_argument("--checker", default=CHECKER, help="path of the linearizability checker")
@@ -106,8 +120,11 @@ def run_on_existing(given, name, seed):
             cluster.lead_through_proxy()
         run = run_script(script, cluster, seed, given.phase, given.checker, how, "")
         now = [str(node.pid) for node in cluster.nodes if node.pid]
-        run.again = (f"{COMMAND} --seed {seed} --phase {given.phase:g} --nodes {given.nodes}"
-                     + (f" --pids {','.join(now)}" if now else "") + f"{more} {name}")
+        run.again = (
+            f"{COMMAND} --seed {seed} --phase {given.phase:g} --nodes {given.nodes}"
+            + (f" --pids {','.join(now)}" if now else "")
+            + f"{more} {name}"
+        )
         print_report(given, run)
         given.pids = ",".join(now)  # A restarted node has a new pid, which the next script needs.
         if run.failure is None:
@@ -128,10 +145,21 @@ def run_one(given, name, seed):
     again = f"{COMMAND} --seed {seed} --size {size} --phase {given.phase:g}"
     again += "".join(f" --option {option}" for option in given.option) + " --copies" * given.copies + f" {name}"
     how = f"{size} nodes (new cluster)" + "".join(f", {key} {value}" for key, value in options.items())
-    with own_cluster(given.ringfort, size, script.needs, options, given.checker, script.spares, script.regions) as cluster:
+    with own_cluster(
+        given.ringfort, size, script.needs, options, given.checker, script.spares, script.regions
+    ) as cluster:
         is_linearizable = options.get("consistency") != "quorum"
-        run = run_script(script, cluster, seed, given.phase, given.checker, how, again,
-                         transactions=is_linearizable, collections=is_linearizable)
+        run = run_script(
+            script,
+            cluster,
+            seed,
+            given.phase,
+            given.checker,
+            how,
+            again,
+            transactions=is_linearizable,
+            collections=is_linearizable,
+        )
         print_report(given, run)
         return run
 
@@ -140,7 +168,10 @@ def main():
     given = arguments()
     if given.list:
         for name, script in SCRIPTS.items():
-            print(f"  {name:24} {script.description}" + (f" ({script.nodes_min} nodes or more)" if script.nodes_min > 3 else ""))
+            print(
+                f"  {name:24} {script.description}"
+                + (f" ({script.nodes_min} nodes or more)" if script.nodes_min > 3 else "")
+            )
         return 0
     if given.seed is None:
         given.seed = random.SystemRandom().randrange(1 << 31)

@@ -53,21 +53,29 @@ class Evidence:
 
     def members(self, state):
         """Return (Members, key) for a set member in the given state."""
-        return next((client.members, key) for client in self.load.clients
-                    for key, value in client.members.states.items() if value[0] == state)
+        return next(
+            (client.members, key)
+            for client in self.load.clients
+            for key, value in client.members.states.items()
+            if value[0] == state
+        )
 
 
 def sure_sets(operations):
     """Return the completed SETs of a history that overlap no other write, in order."""
     done = sorted((op for op in operations if op[0] == "set" and op[5] == "done"), key=lambda op: op[3])
     others = [op for op in operations if op[0] != "get" and op[5] != "refused"]
-    return [op for op in done if not any(
-        other is not op and other[3] < op[4] and (other[4] > op[3] or other[5] == "unknown") for other in others)]
+    return [
+        op
+        for op in done
+        if not any(
+            other is not op and other[3] < op[4] and (other[4] > op[3] or other[5] == "unknown") for other in others
+        )
+    ]
 
 
 def two_sure_sets(histories):
-    """Return (operations, earlier, later) for a history with two SETs that overlap no other write.
-    """
+    """Return (operations, earlier, later) for a history with two SETs that overlap no other write."""
     for operations in histories.values():
         sets = sure_sets(operations)
         if len(sets) >= 2:
@@ -97,9 +105,10 @@ def an_acknowledged_set_never_happened(evidence):
 def a_read_returns_an_unwritten_value(evidence):
     """A read returns a value that no SET wrote."""
     histories = evidence.histories()
-    operation = next(op for ops in histories.values() for op in ops
-                     if op[0] == "get" and op[5] == "done" and op[2] != 0)
-    operation[2] = 10 ** 12
+    operation = next(
+        op for ops in histories.values() for op in ops if op[0] == "get" and op[5] == "done" and op[2] != 0
+    )
+    operation[2] = 10**12
     return evidence.history_is_refused(histories)
 
 
@@ -166,9 +175,11 @@ def an_increment_is_lost_or_counts_twice(evidence):
 @lie
 def a_session_goes_backwards(evidence):
     """A read shows less than was acknowledged before it."""
-    sequence = next(client.sequence for client in evidence.load.clients
-                    if client.sequence.acknowledged > 1 and
-                    client.sequence.acknowledged - 1 not in client.sequence.unknown)
+    sequence = next(
+        client.sequence
+        for client in evidence.load.clients
+        if client.sequence.acknowledged > 1 and client.sequence.acknowledged - 1 not in client.sequence.unknown
+    )
     return sequence.problem(sequence.acknowledged - 1, sequence.acknowledged, "(injected)") is not None
 
 
@@ -176,9 +187,11 @@ def a_session_goes_backwards(evidence):
 def a_replica_holds_another_dot(_):
     """RF.EXPLAIN shows one replica with a different version, or without a response."""
     held = [(b"0a:1", b"string")]
-    return (disagreement({"n1": held, "n2": held, "n3": held}) is None and
-            disagreement({"n1": held, "n2": [(b"0a:2", b"string")], "n3": held}) is not None and
-            disagreement({"n1": held, "n2": held, "n3": None}) is not None)
+    return (
+        disagreement({"n1": held, "n2": held, "n3": held}) is None
+        and disagreement({"n1": held, "n2": [(b"0a:2", b"string")], "n3": held}) is not None
+        and disagreement({"n1": held, "n2": held, "n3": None}) is not None
+    )
 
 
 @lie
@@ -243,8 +256,12 @@ def list_history_with(evidence, *transactions):
 
 def an_append(evidence):
     """Return an acknowledged transaction and its append, which is not the first of its list."""
-    return next((one, append) for one in evidence.load.collections.history for append in one.appends
-                if append[2] is not None and append[2] > 1)
+    return next(
+        (one, append)
+        for one in evidence.load.collections.history
+        for append in one.appends
+        if append[2] is not None and append[2] > 1
+    )
 
 
 @lie
@@ -265,9 +282,14 @@ def an_append_is_overwritten(evidence):
 @lie
 def two_transactions_miss_each_other(evidence):
     """Each of two concurrent transactions appends to the list that the other reads as empty."""
-    return is_rejected(check_list_history, list_history_with(
-        evidence, ListTransaction(0, 1, [("x", "1", 1)], [("y", 0, [])]),
-        ListTransaction(0, math.inf, [("y", "2", 1)], [("x", 0, [])])))
+    return is_rejected(
+        check_list_history,
+        list_history_with(
+            evidence,
+            ListTransaction(0, 1, [("x", "1", 1)], [("y", 0, [])]),
+            ListTransaction(0, math.inf, [("y", "2", 1)], [("x", 0, [])]),
+        ),
+    )
 
 
 @lie
@@ -305,8 +327,10 @@ def pages_are_not_collected(evidence):
 
 def regional_read_is_rejected(removals, region, shown):
     """Judge a read that follows the acknowledged add of x in the region eu."""
-    return is_rejected(lambda read, finding: check_elements({"x": Request("eu", 1, 2, 1)}, removals, [read], (), finding),
-                       Request(region, 5, 6, shown))
+    return is_rejected(
+        lambda read, finding: check_elements({"x": Request("eu", 1, 2, 1)}, removals, [read], (), finding),
+        Request(region, 5, 6, shown),
+    )
 
 
 @lie
@@ -325,8 +349,12 @@ def a_removed_element_returns(_):
 @lie
 def a_regional_increment_is_miscounted(_):
     """The final total of one increment is 0 or 2."""
-    return [is_rejected(lambda read, finding: check_total([Request("eu", 1, 2, 1)], [read], (), finding),
-                        Request(None, 3, 4, total)) for total in (0, 1, 2)] == [True, False, True]
+    return [
+        is_rejected(
+            lambda read, finding: check_total([Request("eu", 1, 2, 1)], [read], (), finding), Request(None, 3, 4, total)
+        )
+        for total in (0, 1, 2)
+    ] == [True, False, True]
 
 
 def inject_all(run):

@@ -63,7 +63,7 @@ def converge(node, keys, finding, seconds=CONVERGE_S):
         while left:
             problems = {}
             for i in range(0, len(left), BATCH):
-                part = left[i:i + BATCH]
+                part = left[i : i + BATCH]
                 for key, reply in zip(part, link.pipeline([("RF.EXPLAIN", key) for key in part])):
                     problem = str(reply) if isinstance(reply, Error) else disagreement(versions_of(reply))
                     if problem is not None:
@@ -84,19 +84,17 @@ def converge(node, keys, finding, seconds=CONVERGE_S):
 
 
 def read_all(node, commands):
-    """Return (invoked, answered, reply) for each command sent to `node`. Raise Failed on an error.
-    """
+    """Return (invoked, answered, reply) for each command sent to `node`. Raise Failed on an error."""
     link = node.link(10)
     try:
         out = []
         for i in range(0, len(commands), BATCH):
             invoked = time.monotonic_ns()
-            replies = link.pipeline(commands[i:i + BATCH])
+            replies = link.pipeline(commands[i : i + BATCH])
             answered = time.monotonic_ns()
-            for command, reply in zip(commands[i:i + BATCH], replies):
+            for command, reply in zip(commands[i : i + BATCH], replies):
                 if outcome_of(reply) != OK:
-                    raise Failed(f"after healing {' '.join(map(str, command))} through {node.name} failed: "
-                                 f"{reply}")
+                    raise Failed(f"after healing {' '.join(map(str, command))} through {node.name} failed: " f"{reply}")
                 out.append((invoked, answered, reply))
         return out
     finally:
@@ -109,8 +107,7 @@ def audit_registers(load, nodes, finding):
     for index, node in enumerate(nodes):
         answers = read_all(node, [("GET", key) for key in keys])
         for key, (invoked, answered, reply) in zip(keys, answers):
-            load.registers.histories[key].append(
-                ["get", 0, int(reply or 0), invoked, answered, "done", READER + index])
+            load.registers.histories[key].append(["get", 0, int(reply or 0), invoked, answered, "done", READER + index])
             finding.looked += 1
 
 
@@ -157,8 +154,7 @@ def audit_sequences(load, nodes, finding):
         answers = read_all(node, [("GET", sequence.key) for sequence in sequences])
         for sequence, (_, _, reply) in zip(sequences, answers):
             finding.looked += 1
-            problem = sequence.problem(int(reply or 0), sequence.acknowledged,
-                                       "an acknowledged write is not read")
+            problem = sequence.problem(int(reply or 0), sequence.acknowledged, "an acknowledged write is not read")
             if problem is not None:
                 finding.object(f"{sequence.key} through {node.name} {problem}")
 
@@ -185,17 +181,21 @@ def audit_lists(records, nodes, finding):
     created = sorted(records.lists | records.deleted)
     for node in nodes:
         for name in created:
-            (invoked, answered, first), (_, _, second) = read_all(node, [("LRANGE", key, 0, -1) for key in names_of(name)])
+            (invoked, answered, first), (_, _, second) = read_all(
+                node, [("LRANGE", key, 0, -1) for key in names_of(name)]
+            )
             elements = list(map(unpadded, first + second))
             if not elements and name not in records.deleted:
                 finding.object(f"{name} was never deleted, but is missing through {node.name}")
-            records.history.append(ListTransaction(invoked, answered, [], [(name, len(elements) or math.inf, elements)]))
+            records.history.append(
+                ListTransaction(invoked, answered, [], [(name, len(elements) or math.inf, elements)])
+            )
     check_list_history(records.history, finding)
 
 
 def audit_queue(records, node, finding):
     for key in records.queue_keys:
-        (_, _, values), = read_all(node, [("LRANGE", key, 0, -1)])
+        ((_, _, values),) = read_all(node, [("LRANGE", key, 0, -1)])
         records.queue.stored += [(key, unpadded(value)) for value in values]
     check_queue(records.queue, finding)
 
@@ -212,8 +212,13 @@ def list_pages(program, nodes):
     pages = {}
     for node in nodes:
         for _ in range(5):  # A compaction can remove a file while list_pages opens the store.
-            result = subprocess.run([program, os.path.join(node.directory, "store")], capture_output=True, text=True,
-                                    check=False, timeout=300)
+            result = subprocess.run(
+                [program, os.path.join(node.directory, "store")],
+                capture_output=True,
+                text=True,
+                check=False,
+                timeout=300,
+            )
             if result.returncode == 0:
                 break
         else:
@@ -244,7 +249,9 @@ def converge_regional(records, nodes, finding):
     deadline = time.monotonic() + CONVERGE_S
     finding.looked += len(nodes)
     while True:
-        values = [records.values_of([reply for _, _, reply in read_all(node, records.final_commands())]) for node in nodes]
+        values = [
+            records.values_of([reply for _, _, reply in read_all(node, records.final_commands())]) for node in nodes
+        ]
         different = [node.name for node, value in zip(nodes, values) if value != values[0]]
         if different and time.monotonic() > deadline:
             finding.object(f"{', '.join(different)} still differ from {nodes[0].name} after {CONVERGE_S} s")
@@ -257,8 +264,10 @@ def check_regional_phases(chaos, rows, finding):
     for phase in chaos.phases:
         finding.looked += 2 * len(phase.regional)
         for node, is_write in phase.unserved(rows, phase.end, phase.regional):
-            finding.object(f"'{phase.description}': {chaos.name(node)} did not complete any regional "
-                           f"{'write' if is_write else 'read'}")
+            finding.object(
+                f"'{phase.description}': {chaos.name(node)} did not complete any regional "
+                f"{'write' if is_write else 'read'}"
+            )
 
 
 # --- histories and phases
@@ -269,8 +278,9 @@ def check_linearizable(histories, checker, path, finding):
     finding.looked += sum(map(len, histories.values()))
     with open(path, "w", encoding="ascii") as file:
         file.write(history_text(histories))
-    result = subprocess.run([checker, path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                            check=False, timeout=300)
+    result = subprocess.run(
+        [checker, path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, timeout=300
+    )
     if result.returncode != 0:
         kept = path + ".kept"
         os.rename(path, kept)
@@ -278,34 +288,51 @@ def check_linearizable(histories, checker, path, finding):
 
 
 def check_phases(chaos, rows, finding):
-    """Check that nodes with a quorum served requests and that nodes without one acknowledged none.
-    """
+    """Check that nodes with a quorum served requests and that nodes without one acknowledged none."""
     for phase in chaos.phases:
         finding.looked += 2 * len(phase.serves)
         for node, is_write in phase.unserved(rows, phase.end):
-            finding.object(f"'{phase.description}': {chaos.name(node)} has a quorum, but did not complete any "
-                           f"{'write' if is_write else 'read'} in "
-                           f"{(phase.end - phase.judged_from(phase.end)) / 1e9:.1f} s")
+            finding.object(
+                f"'{phase.description}': {chaos.name(node)} has a quorum, but did not complete any "
+                f"{'write' if is_write else 'read'} in "
+                f"{(phase.end - phase.judged_from(phase.end)) / 1e9:.1f} s"
+            )
         for node in phase.refuses:
             finding.looked += 1
-            wrong = sum(row[2] == node and row[4] == OK and phase.applied < row[0] and
-                        row[1] < phase.end for row in rows)
+            wrong = sum(
+                row[2] == node and row[4] == OK and phase.applied < row[0] and row[1] < phase.end for row in rows
+            )
             if wrong:
-                finding.object(f"'{phase.description}': {chaos.name(node)} has no quorum, but acknowledged {wrong} "
-                               "requests that were sent after the cut")
+                finding.object(
+                    f"'{phase.description}': {chaos.name(node)} has no quorum, but acknowledged {wrong} "
+                    "requests that were sent after the cut"
+                )
 
 
 def check_bystanders(chaos, rows, finding):
     """Check guarantee 18 in the phases in which at most one node has failed. It does not cover RF.SET."""
     for phase in chaos.phases:
-        judged = [row for row in rows if phase.begin <= row[0] and row[1] <= phase.end and row[2] not in phase.victims
-                  and row[2] in chaos.everyone and row[0] not in chaos.load.causal_writes] if len(phase.victims) <= 1 else []
+        judged = (
+            [
+                row
+                for row in rows
+                if phase.begin <= row[0]
+                and row[1] <= phase.end
+                and row[2] not in phase.victims
+                and row[2] in chaos.everyone
+                and row[0] not in chaos.load.causal_writes
+            ]
+            if len(phase.victims) <= 1
+            else []
+        )
         finding.looked += len(judged)
         for invoked, answered, node, is_write, outcome in judged:
             if outcome not in (OK, UNREACHED):
-                finding.object(f"'{phase.description}': a {'write' if is_write else 'read'} at {chaos.name(node)} was {outcome} "
-                               f"after {(answered - invoked) / 1e9:.2f} s, at {(answered - chaos.began) / 1e9:.2f} s "
-                               f"({ERRORS.get(invoked, 'no reply')})")
+                finding.object(
+                    f"'{phase.description}': a {'write' if is_write else 'read'} at {chaos.name(node)} was {outcome} "
+                    f"after {(answered - invoked) / 1e9:.2f} s, at {(answered - chaos.began) / 1e9:.2f} s "
+                    f"({ERRORS.get(invoked, 'no reply')})"
+                )
 
 
 class Audit:
@@ -325,8 +352,11 @@ class Audit:
     def run(self):
         load, nodes, chaos = self.load, self.chaos.cluster.members(), self.chaos
         self.check_replies(chaos.began)
-        check_phases(chaos, load.rows(), self.finding(
-            "nodes with a quorum served reads and writes; nodes without one acknowledged nothing"))
+        check_phases(
+            chaos,
+            load.rows(),
+            self.finding("nodes with a quorum served reads and writes; nodes without one acknowledged nothing"),
+        )
         copies, need_most, _ = chaos.cluster_quorum()
         if self.is_timed and need_most < copies:
             check_bystanders(chaos, load.rows(), self.finding("while only one node failed, the others gave no error"))
@@ -349,11 +379,18 @@ class Audit:
     def check_data(self, nodes, directory):
         """Read all keys through `nodes`, and check the history, which is written to `directory`."""
         load = self.load
-        self.converged_s = converge(nodes[0], self.certain_keys(), self.finding(
-            "replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)"))
+        self.converged_s = converge(
+            nodes[0],
+            self.certain_keys(),
+            self.finding("replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)"),
+        )
         audit_registers(load, nodes, self.finding("registers can be read through every node"))
-        audit_members(load, nodes, self.finding("no acknowledged write was lost (sets, every node)"),
-                      self.finding("no deleted or refused value reappeared (sets, every node)"))
+        audit_members(
+            load,
+            nodes,
+            self.finding("no acknowledged write was lost (sets, every node)"),
+            self.finding("no deleted or refused value reappeared (sets, every node)"),
+        )
         audit_causal(load, nodes, self.finding("no acknowledged causal update was lost (every node)"))
         audit_sequences(load, nodes, self.finding("each session's last acknowledged write is visible (every node)"))
         audit_counters(load, nodes, self.finding("every acknowledged increment counts exactly once (every node)"))
@@ -364,12 +401,16 @@ class Audit:
         if load.regional:
             self.check_regional(load.regional, nodes)
         converge(nodes[-1], self.all_keys(), self.finding("replicas hold the same versions of every key (RF.EXPLAIN)"))
-        check_linearizable(load.registers.histories, self.checker, os.path.join(directory, "history"), self.finding(
-            "SET, GET and DEL are linearizable (check_history)"))
+        check_linearizable(
+            load.registers.histories,
+            self.checker,
+            os.path.join(directory, "history"),
+            self.finding("SET, GET and DEL are linearizable (check_history)"),
+        )
 
     def check_transactions(self, records, nodes):
         for node in nodes:
-            (_, _, balances), = read_all(node, [("MGET", *records.accounts)])
+            ((_, _, balances),) = read_all(node, [("MGET", *records.accounts)])
             records.totals.append((total_of(balances), node.name))
         check_holds(records.holds, self.finding("the lock never had two holders"))
         check_ids(records.ids, self.finding("INCR returned unique, increasing ids"))
@@ -381,15 +422,24 @@ class Audit:
         self.findings.append(records.set_finding)
         audit_sets(records, nodes, records.set_finding)
         if not self.chaos.copies:  # Their collections are still needed.
-            self.pages = audit_pages(records, nodes, os.path.join(os.path.dirname(self.checker), "list_pages"),
-                                     self.finding("no page of a deleted collection is left (list_pages)"))
+            self.pages = audit_pages(
+                records,
+                nodes,
+                os.path.join(os.path.dirname(self.checker), "list_pages"),
+                self.finding("no page of a deleted collection is left (list_pages)"),
+            )
 
     def check_regional(self, records, nodes):
-        check_regional_phases(self.chaos, records.rows(), self.finding("regions with a majority served regional requests"))
+        check_regional_phases(
+            self.chaos, records.rows(), self.finding("regions with a majority served regional requests")
+        )
         values = converge_regional(records, nodes, self.finding("convergent collections are equal on every node"))
-        records.check(values, time.monotonic_ns(),
-                      self.finding("convergent collections lost no element, and no removed one returned"),
-                      self.finding("every acknowledged HINCRBY counts exactly once"))
+        records.check(
+            values,
+            time.monotonic_ns(),
+            self.finding("convergent collections lost no element, and no removed one returned"),
+            self.finding("every acknowledged HINCRBY counts exactly once"),
+        )
 
     def certain_keys(self):
         keys = list(self.load.registers.certain_keys())

@@ -16,7 +16,7 @@ from tests.support.processes import tail
 from tests.support.resp import served
 from tests.support.waiting import wait_until
 
-WHOLE_S = 60   # Time limit for the cluster to become healthy and finish handoff after healing.
+WHOLE_S = 60  # Time limit for the cluster to become healthy and finish handoff after healing.
 # Time for failure detection (peer-alive-ms plus one request) before progress is required.
 GRACE_S = 1.8
 PROGRESS_S = 10  # A phase is extended up to this long to wait for progress on a busy machine.
@@ -27,13 +27,13 @@ class Phase:
 
     def __init__(self, description, begin):
         self.description = description
-        self.begin = begin     # When fault injection started.
-        self.applied = begin   # When the faults were all in effect.
-        self.end = begin       # When the next phase started.
-        self.serves = ()       # Indexes of nodes that must complete reads and writes.
-        self.refuses = ()      # Indexes of nodes that must not acknowledge any request.
-        self.regional = ()     # Indexes of nodes that must complete regional reads and writes.
-        self.victims = set()   # Indexes of the nodes that faults have hit since the cluster was last healthy.
+        self.begin = begin  # When fault injection started.
+        self.applied = begin  # When the faults were all in effect.
+        self.end = begin  # When the next phase started.
+        self.serves = ()  # Indexes of nodes that must complete reads and writes.
+        self.refuses = ()  # Indexes of nodes that must not acknowledge any request.
+        self.regional = ()  # Indexes of nodes that must complete regional reads and writes.
+        self.victims = set()  # Indexes of the nodes that faults have hit since the cluster was last healthy.
         self.is_calm = False
         self.waited_until = None  # When the wait for progress ended. The phase itself lasts until the next one begins.
 
@@ -135,7 +135,8 @@ class Chaos:
 
     def is_waiting(self, phase, now):
         return phase.unserved(self.load.rows(), now) or (
-            phase.regional and phase.unserved(self.load.regional.rows(), now, phase.regional))
+            phase.regional and phase.unserved(self.load.regional.rows(), now, phase.regional)
+        )
 
     def stay(self, seconds):
         """Wait for `seconds`. Raise Failed if a node exits unexpectedly."""
@@ -160,8 +161,12 @@ class Chaos:
                 self.say(f"the cluster is healthy, {took:.1f} s after healing began")
         if self.copies:
             self.copies.collect_canaries(renews=True)
-        with self.phase(description, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds,
-                        regional=self.everyone) as phase:
+        with self.phase(
+            description,
+            serves=self.everyone,
+            seconds=self.calm_s if seconds is None else seconds,
+            regional=self.everyone,
+        ) as phase:
             phase.is_calm = True  # Its victims stay, because their clients may still hold broken connections.
 
     # --- faults
@@ -179,13 +184,13 @@ class Chaos:
         self.hit(*sorted(set(self.everyone).intersection(*self.cuts))[:1])
         self.cluster.apply_cuts(self.cuts)
         sort = "dropped" if how == "drop" else "rejected with a reset"
-        self.say(f"packets {sort}: " + ", ".join(
-            f"{self.name(a)} -> {self.name(b)}" for a, b in sorted(pairs)))
+        self.say(f"packets {sort}: " + ", ".join(f"{self.name(a)} -> {self.name(b)}" for a, b in sorted(pairs)))
 
     def split(self, *groups, how="drop"):
         """Cut all links between groups, in both directions."""
-        self.cut([(a, b) for group in groups for a in group for other in groups if other is not group
-                  for b in other], how)
+        self.cut(
+            [(a, b) for group in groups for a in group for other in groups if other is not group for b in other], how
+        )
 
     def pause(self, index):
         self.hit(index)
@@ -248,9 +253,13 @@ class Chaos:
         return self._start_command(by, "leave", "--force", self.name(index))
 
     def _start_command(self, by, name, *words):
-        return subprocess.Popen([self.cluster.binary, name, "-h", by.host, "-p", str(by.port), *words],
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                                env={**os.environ, "REDISCLI_AUTH": self.cluster.password})
+        return subprocess.Popen(
+            [self.cluster.binary, name, "-h", by.host, "-p", str(by.port), *words],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            env={**os.environ, "REDISCLI_AUTH": self.cluster.password},
+        )
 
     def finish_leaving(self):
         """Wait for all leaving nodes to exit. Retry a failed `ringfort leave` through another
@@ -275,7 +284,9 @@ class Chaos:
         self.leaving = {}
 
     def _run_commands(self, *commands):
-        for words, process in [(words, self._start_command(self.nodes[self.everyone[0]], *words)) for words in commands]:
+        for words, process in [
+            (words, self._start_command(self.nodes[self.everyone[0]], *words)) for words in commands
+        ]:
             output, _ = process.communicate(timeout=2 * WHOLE_S)
             check(process.returncode == 0, f"ringfort {' '.join(words)} failed: {output}")
             self.say(f"ringfort {' '.join(words)} has finished")
@@ -289,7 +300,9 @@ class Chaos:
         def are_down():
             """A node that dies behind a cut closes no connection, so it counts as alive until a timeout."""
             status = self.nodes[self.everyone[0]].status()
-            return status is not None and not any(member["live"] and member["name"] in names for member in status["members"])
+            return status is not None and not any(
+                member["live"] and member["name"] in names for member in status["members"]
+            )
 
         wait_until(are_down, f"{self.name(self.everyone[0])} reports {', '.join(sorted(names))} as down", WHOLE_S)
         self._run_commands(*(("remove", "--force", self.name(index)) for index in gone))
@@ -363,8 +376,11 @@ class Chaos:
     def wait_increments(self, count):
         """Wait until the backup has stored `count` more increments that read no partition whole."""
         goal = self.copies.increments_count() + count
-        wait_until(lambda: self.copies.increments_count() >= goal,
-                   lambda: f"the backup stores an increment:\n{tail(self.copies.backup.log)}", WHOLE_S)
+        wait_until(
+            lambda: self.copies.increments_count() >= goal,
+            lambda: f"the backup stores an increment:\n{tail(self.copies.backup.log)}",
+            WHOLE_S,
+        )
 
     def heal(self):
         """Remove all active faults."""

@@ -82,12 +82,11 @@ def outcome_of(reply):
 
 
 class Session:
-    """One client's connections, at most one per node. request() does not raise on network faults.
-    """
+    """One client's connections, at most one per node. request() does not raise on network faults."""
 
     def __init__(self, nodes, password, timeout):
         self.links = [Link(node.host, node.port, password, timeout) for node in nodes]
-        self.rows = []   # (invoked ns, answered ns, node index, is a write, outcome)
+        self.rows = []  # (invoked ns, answered ns, node index, is a write, outcome)
         self.answered = 0  # Monotonic time in ns at which the last request ended.
 
     def request(self, node, is_write, *arguments):

@@ -80,20 +80,24 @@ def check_list_history(history, finding):
         graph.prepare()
     except graphlib.CycleError as error:
         cycle = [history[step] for step in error.args[1][1:] if isinstance(step, int)]
-        finding.object("each of these transactions must precede the next, and the last the first:\n" + "\n".join(
-            f"{one.invoked} to {one.answered}: appends {one.appends}, reads {[read[:2] for read in one.reads]}"
-            for one in cycle))
+        finding.object(
+            "each of these transactions must precede the next, and the last the first:\n"
+            + "\n".join(
+                f"{one.invoked} to {one.answered}: appends {one.appends}, reads {[read[:2] for read in one.reads]}"
+                for one in cycle
+            )
+        )
 
 
 class Queue:
     """What the producers and consumers of the queue have observed."""
 
     def __init__(self):
-        self.pushed = {}     # Element -> the outcome of its push.
-        self.popped = []     # The replies of BRPOP.
-        self.moved = []      # (destination, element) for each reply of BLMOVE.
+        self.pushed = {}  # Element -> the outcome of its push.
+        self.popped = []  # The replies of BRPOP.
+        self.moved = []  # (destination, element) for each reply of BLMOVE.
         self.uncertain = []  # The times of the uncertain calls of BRPOP. Each may have taken one element.
-        self.stored = []     # (key, element) for all lists of the workload after the run.
+        self.stored = []  # (key, element) for all lists of the workload after the run.
 
 
 def check_queue(queue, finding):
@@ -110,7 +114,9 @@ def check_queue(queue, finding):
         finding.object(f"BLMOVE returned {element}, which is not in {destination}")
     lost = [element for element, outcome in queue.pushed.items() if outcome == OK and element not in found]
     if len(lost) > len(queue.uncertain):
-        finding.object(f"{len(lost)} elements are lost, but only {len(queue.uncertain)} pops were uncertain: {lost[:10]}")
+        finding.object(
+            f"{len(lost)} elements are lost, but only {len(queue.uncertain)} pops were uncertain: {lost[:10]}"
+        )
 
 
 def check_sets(places, contents, finding):

@@ -16,9 +16,9 @@ from tests.support.checks import Failed, shown
 from tests.support.resp import Error
 
 ELEMENT_SIZE = 900  # Four elements fill a page.
-LISTS = 2           # The lists that are in use at a time.
+LISTS = 2  # The lists that are in use at a time.
 LIST_LENGTH_MIN, LIST_LENGTH_MAX = 12, 60
-BATCH = 24          # The elements of one push to the queue.
+BATCH = 24  # The elements of one push to the queue.
 BLOCK_S = 0.5
 MEMBERS_PER_CLIENT = 20
 PACE_S = 0.01
@@ -69,8 +69,10 @@ class CollectionClient(threading.Thread):
         """Send one command alone, or several in MULTI. Return (outcome, replies, invoked ns)."""
         is_multi = len(commands) > 1
         outcome, reply, invoked = self.session.request_all(
-            self.random.randrange(len(self.load.nodes)), True,
-            [("MULTI",), *commands, ("EXEC",)] if is_multi else commands)
+            self.random.randrange(len(self.load.nodes)),
+            True,
+            [("MULTI",), *commands, ("EXEC",)] if is_multi else commands,
+        )
         replies = reply if is_multi and outcome == OK else [reply]
         for one in replies:
             if isinstance(one, Error) and ("corrupt" in one or (outcome == OK and "no such key" not in one)):
@@ -118,9 +120,13 @@ class ListClient(CollectionClient):
     def transact(self, names, are_appends):
         """Append to or read each list, in one transaction."""
         element = next(self.elements)
-        outcome, replies, invoked = self.send(*(
-            ("RPUSHX", key, padded(element)) if is_append else ("LRANGE", key, 0, -1)
-            for name, is_append in zip(names, are_appends) for key in names_of(name)))
+        outcome, replies, invoked = self.send(
+            *(
+                ("RPUSHX", key, padded(element)) if is_append else ("LRANGE", key, 0, -1)
+                for name, is_append in zip(names, are_appends)
+                for key in names_of(name)
+            )
+        )
         if outcome != OK:
             self.record(outcome, invoked, [(name, element, None) for name in itertools.compress(names, are_appends)])
             return
@@ -207,7 +213,7 @@ class SetClient(CollectionClient):
 
     def __init__(self, load, records, number):
         super().__init__(load, records, number)
-        self.places = {}   # See check_sets.
+        self.places = {}  # See check_sets.
         self.present = {}  # Member -> its key, if that is certain.
 
     def step(self):
@@ -244,8 +250,14 @@ class SetClient(CollectionClient):
         outcome, replies, _ = self.send(*(("SMEMBERS", key) for key in keys))
         if outcome == OK:
             own = f"{self.number}-"
-            check_sets(self.places, {key: [member for member in map(unpadded, values) if member.startswith(own)]
-                                     for key, values in zip(keys, replies)}, self.records.set_finding)
+            check_sets(
+                self.places,
+                {
+                    key: [member for member in map(unpadded, values) if member.startswith(own)]
+                    for key, values in zip(keys, replies)
+                },
+                self.records.set_finding,
+            )
 
 
 class Collections:
@@ -255,7 +267,7 @@ class Collections:
 
     def __init__(self, load, first_number):
         self.prefix = prefix = load.prefix
-        self.lists = set()    # The lists that are in use.
+        self.lists = set()  # The lists that are in use.
         self.deleted = set()  # The lists for which a DEL was sent.
         self.all_lists = []
         self.history = []
@@ -269,10 +281,18 @@ class Collections:
 
     def places(self):
         """Return the allowed places of all set members (see check_sets)."""
-        return {member: places for client in self.clients if isinstance(client, SetClient)
-                for member, places in client.places.items()}
+        return {
+            member: places
+            for client in self.clients
+            if isinstance(client, SetClient)
+            for member, places in client.places.items()
+        }
 
     def keys(self):
         """Return all keys that the workloads may have written."""
-        return [*(key for name in self.all_lists for key in names_of(name)), *self.queue_keys, *self.set_keys,
-                self.copy_key]
+        return [
+            *(key for name in self.all_lists for key in names_of(name)),
+            *self.queue_keys,
+            *self.set_keys,
+            self.copy_key,
+        ]

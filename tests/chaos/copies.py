@@ -24,7 +24,9 @@ from tests.support.waiting import wait_until
 EVERY_MS = 400
 TICK_S = 0.05
 CANARIES = [f"canary:{number}" for number in range(64)]
-SUMMARY = re.compile(r"is complete: (an increment of )?(?:resumed with )?(\d+) keys(?: \((\d+) partitions were read whole\))?.* as of (\S+)")
+SUMMARY = re.compile(
+    r"is complete: (an increment of )?(?:resumed with )?(\d+) keys(?: \((\d+) partitions were read whole\))?.* as of (\S+)"
+)
 
 
 def has_redis():
@@ -53,10 +55,12 @@ class Tool(Node):
 
     def start(self, node):
         self.offset, self.is_killed = len(read_text(self.log)), False
-        self.launch(self.command(node), ["setpriv", "--pdeathsig", "KILL"], env={**os.environ, "REDISCLI_AUTH": self.password})
+        self.launch(
+            self.command(node), ["setpriv", "--pdeathsig", "KILL"], env={**os.environ, "REDISCLI_AUTH": self.password}
+        )
 
     def output(self):
-        return read_text(self.log)[self.offset:]
+        return read_text(self.log)[self.offset :]
 
 
 class Copies:
@@ -69,13 +73,28 @@ class Copies:
         self.cluster, self.load = cluster, load
         self.directory = os.path.join(cluster.directory, f"copies-{load.prefix.split(':')[1]}")
         self.location, self.export = self.path("backup"), self.path("export.rdb")
-        self.backup = Tool("the backup", self.path("backup.log"), lambda node: [
-            cluster.nodes[0].binary, "backup", "-h", node.host, "-p", str(node.port), "--every", f"{EVERY_MS * load.slowdown}ms",
-            "--export", self.export, self.location], cluster.password)
+        self.backup = Tool(
+            "the backup",
+            self.path("backup.log"),
+            lambda node: [
+                cluster.nodes[0].binary,
+                "backup",
+                "-h",
+                node.host,
+                "-p",
+                str(node.port),
+                "--every",
+                f"{EVERY_MS * load.slowdown}ms",
+                "--export",
+                self.export,
+                self.location,
+            ],
+            cluster.password,
+        )
         self.followers = {}  # Tool -> the port of its target.
         self.records = self.target = None
         self.canaries_count = 0
-        self.exits = []      # A description of each exit that no fault explains.
+        self.exits = []  # A description of each exit that no fault explains.
         self.stopping, self.lock = threading.Event(), threading.Lock()
         self.cleanup = contextlib.ExitStack()
 
@@ -104,22 +123,39 @@ class Copies:
         self.cleanup.__exit__(*failure)
 
     def add_follower(self, name, port):
-        self.followers[Tool(f"the follower into {name}", self.path(f"{name}.log"), lambda node: [
-            *follow_command(self.cluster.nodes[0].binary), "-p", str(port), "--temp-dir", self.directory,
-            f"redis://:{self.cluster.password}@{node.host}:{node.port}"])] = port
+        self.followers[
+            Tool(
+                f"the follower into {name}",
+                self.path(f"{name}.log"),
+                lambda node: [
+                    *follow_command(self.cluster.nodes[0].binary),
+                    "-p",
+                    str(port),
+                    "--temp-dir",
+                    self.directory,
+                    f"redis://:{self.cluster.password}@{node.host}:{node.port}",
+                ],
+            )
+        ] = port
 
     def begin(self):
         """Make the first copies, so that all later writes must arrive as changes."""
         with contextlib.closing(self.cluster.nodes[0].link(60)) as link:
             for command in self.records.first_commands():
-                wait_until(lambda command=command: not str(link.call(*command)).startswith(("TRYAGAIN", "UNCERTAIN")), "a write is served")
+                wait_until(
+                    lambda command=command: not str(link.call(*command)).startswith(("TRYAGAIN", "UNCERTAIN")),
+                    "a write is served",
+                )
         supervisor = threading.Thread(target=self.supervise, daemon=True)
         supervisor.start()
         self.cleanup.callback(supervisor.join)
         self.cleanup.callback(self.stopping.set)
         wait_until(self.summaries, lambda: f"the first snapshot is stored:\n{tail(self.backup.log)}")
         for follower in self.followers:
-            wait_until(lambda log=follower.log: "has caught up" in read_text(log), lambda log=follower.log: f"it catches up:\n{tail(log)}")
+            wait_until(
+                lambda log=follower.log: "has caught up" in read_text(log),
+                lambda log=follower.log: f"it catches up:\n{tail(log)}",
+            )
 
     def collect_canaries(self, renews):
         """Count the canaries that are left in the targets, and delete or renew them. The source lacks these keys, so a
@@ -140,15 +176,22 @@ class Copies:
                 for tool in self.tools():
                     if tool.process is None or (tool.should_run and not tool.is_running()):
                         self.note_exit(tool)
-                        tool.start(choice.choice([node for node in self.cluster.members() if node.should_run] or self.cluster.nodes))
+                        tool.start(
+                            choice.choice(
+                                [node for node in self.cluster.members() if node.should_run] or self.cluster.nodes
+                            )
+                        )
         for tool in self.tools():
             if tool.process is not None:
                 tool.kill()
 
     def note_exit(self, tool):
         """A follower may fail until it has reached its first node. Nothing else ends a tool by itself."""
-        if tool.process is not None and not tool.is_killed and (
-                tool is self.backup or tool.process.returncode != 1 or "Following" in tool.output()):
+        if (
+            tool.process is not None
+            and not tool.is_killed
+            and (tool is self.backup or tool.process.returncode != 1 or "Following" in tool.output())
+        ):
             self.exits.append(f"{tool.name} exited with status {tool.process.returncode}:\n{tail(tool.log, 6)}")
 
     def keep_export(self):
@@ -165,8 +208,10 @@ class Copies:
 
     def summaries(self):
         """Return {time: (whether it is an increment with keys and without whole partitions)} for the reported snapshots."""
-        return {time: bool(increment) and int(keys) > 0 and not whole
-                for increment, keys, whole, time in SUMMARY.findall(read_text(self.backup.log))}
+        return {
+            time: bool(increment) and int(keys) > 0 and not whole
+            for increment, keys, whole, time in SUMMARY.findall(read_text(self.backup.log))
+        }
 
     def read_unevenly(self):
         """Return the times of the snapshots that were finished although a member was lost. Their exports can differ by the
@@ -176,7 +221,12 @@ class Copies:
             summary = SUMMARY.search(line)
             if summary and has_lost:
                 times.add(summary[4])
-            has_lost = "warning: lost " in line or has_lost and not summary and not re.search("starting again|cannot be finished", line)
+            has_lost = (
+                "warning: lost " in line
+                or has_lost
+                and not summary
+                and not re.search("starting again|cannot be finished", line)
+            )
         return times
 
     def increments_count(self):
@@ -192,13 +242,17 @@ class Copies:
 
     def finish(self, tool):
         """Interrupt a tool for good, and return its exit status."""
+
         def interrupts():
             with self.lock:
-                is_ready = tool.is_running() and not tool.is_killed and re.search("Following|is complete", tool.output())
+                is_ready = (
+                    tool.is_running() and not tool.is_killed and re.search("Following|is complete", tool.output())
+                )
                 if is_ready:
                     tool.should_run = False
                     tool.signal(signal.SIGINT)
                 return is_ready
+
         wait_until(interrupts, lambda: f"{tool.name} has started:\n{tail(tool.log)}")
         tool.wait_end(status=None)
         return tool.process.returncode

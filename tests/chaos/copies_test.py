@@ -27,7 +27,7 @@ OPTIONS = {"partitions": 16, "cache-bytes": "16mb"}
 def falsified_snapshots_are_detected(copies):
     true = read_rdb(max(glob.glob(copies.path("*Z.rdb"))))
     cash, hashes = (0, BANK_CASH.encode()), [(0, name.encode()) for name in BANK_HASHES]
-    accounts, = (true[key] for key in hashes if key in true)
+    (accounts,) = (true[key] for key in hashes if key in true)
     kind, _, amount = true[cash]
     _, ledger, transfers = copies.records.transfers[-1]
 
@@ -40,13 +40,15 @@ def falsified_snapshots_are_detected(copies):
     def recent(contents, finding):
         check_recent("", contents, copies.records.transfers, float("inf"), finding)
 
-    falsified = [("a lost key", equal, {key: entry for key, entry in true.items() if key != cash}),
-                 ("a deleted key", equal, {**true, (KEPT, b"deleted"): true[cash]}),
-                 ("another TTL", equal, {**true, cash: (kind, 1, amount)}),
-                 ("half a transfer", balanced, {**true, cash: (kind, -1, b"%d" % (int(amount) + 1))}),
-                 ("half a transaction", balanced, {**true, (0, b"other"): (kind, -1, b"1")}),
-                 ("half a RENAME", balanced, {**true, **dict.fromkeys(hashes, accounts)}),
-                 ("a lost transfer", recent, {**true, (0, ledger): (kind, -1, b"%d" % (transfers - 1))})]
+    falsified = [
+        ("a lost key", equal, {key: entry for key, entry in true.items() if key != cash}),
+        ("a deleted key", equal, {**true, (KEPT, b"deleted"): true[cash]}),
+        ("another TTL", equal, {**true, cash: (kind, 1, amount)}),
+        ("half a transfer", balanced, {**true, cash: (kind, -1, b"%d" % (int(amount) + 1))}),
+        ("half a transaction", balanced, {**true, (0, b"other"): (kind, -1, b"1")}),
+        ("half a RENAME", balanced, {**true, **dict.fromkeys(hashes, accounts)}),
+        ("a lost transfer", recent, {**true, (0, ledger): (kind, -1, b"%d" % (transfers - 1))}),
+    ]
     for name, judge, contents in falsified:
         before, after = Finding(name), Finding(name)
         judge(true, before)
@@ -60,8 +62,16 @@ def main():
     enter_user_namespace()
     script = SCRIPTS["copies"]
     with own_cluster(binary, 3, script.needs, OPTIONS, checker, script.spares) as cluster:
-        run = run_script(script, cluster, SEED, PHASE_S, checker, "3 nodes", f"./dev chaos --size 3 --seed {SEED} copies",
-                         calm_s=CALM_S)
+        run = run_script(
+            script,
+            cluster,
+            SEED,
+            PHASE_S,
+            checker,
+            "3 nodes",
+            f"./dev chaos --size 3 --seed {SEED} copies",
+            calm_s=CALM_S,
+        )
         print("\n".join(run.lines()), flush=True)
         check(run.is_passed(), "the script passes")
         falsified_snapshots_are_detected(run.chaos.copies)

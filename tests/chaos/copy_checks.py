@@ -24,8 +24,15 @@ from tests.support.waiting import wait_until
 FOLLOW_S = 60
 DAMAGE_ROUNDS = 2
 BATCH = 200
-READS = {"string": ("GET",), "list": ("LRANGE", 0, -1), "set": ("SMEMBERS",), "hash": ("HGETALL",),
-         "zset": ("ZRANGE", 0, -1, "WITHSCORES"), "stream": ("XINFO",), "none": ("EXISTS",)}
+READS = {
+    "string": ("GET",),
+    "list": ("LRANGE", 0, -1),
+    "set": ("SMEMBERS",),
+    "hash": ("HGETALL",),
+    "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    "stream": ("XINFO",),
+    "none": ("EXISTS",),
+}
 
 
 # --- contents
@@ -33,7 +40,7 @@ READS = {"string": ("GET",), "list": ("LRANGE", 0, -1), "set": ("SMEMBERS",), "h
 
 def call_all(link, commands):
     """Pipeline commands that only read, and repeat those that are refused."""
-    replies = [reply for at in range(0, len(commands), BATCH) for reply in link.pipeline(commands[at:at + BATCH])]
+    replies = [reply for at in range(0, len(commands), BATCH) for reply in link.pipeline(commands[at : at + BATCH])]
     return [served(link, *command) if isinstance(reply, Error) else reply for command, reply in zip(commands, replies)]
 
 
@@ -44,26 +51,50 @@ def comparable(link, key, kind, reply, has_field_ttls):
     if kind == "zset":
         return dict(zip(reply[::2], map(float, reply[1::2])))
     if kind == "hash":
-        times = served(link, "HPEXPIRETIME", key, "FIELDS", len(reply) // 2, *reply[::2]) if has_field_ttls and reply else []
+        times = (
+            served(link, "HPEXPIRETIME", key, "FIELDS", len(reply) // 2, *reply[::2])
+            if has_field_ttls and reply
+            else []
+        )
         return dict(zip(reply[::2], zip(reply[1::2], [max(one, 0) for one in times] or [0] * len(reply))))
     if kind == "stream":
         stream = fields(reply)
-        return [*stream["entries"], stream["last-generated-id"], stream["entries-added"], *(
-            (group["name"], group["last-delivered-id"], group["pending"], sorted(fields(one)["name"] for one in group["consumers"]))
-            for group in map(fields, stream["groups"]))]
+        return [
+            *stream["entries"],
+            stream["last-generated-id"],
+            stream["entries-added"],
+            *(
+                (
+                    group["name"],
+                    group["last-delivered-id"],
+                    group["pending"],
+                    sorted(fields(one)["name"] for one in group["consumers"]),
+                )
+                for group in map(fields, stream["groups"])
+            ),
+        ]
     return reply
 
 
 def read_server(link, has_field_ttls):
     """Return the contents of a server whose data does not change."""
     with contextlib.closing(link):
-        contents = {LIBRARIES: ("", -1, {fields(one)["library_code"] for one in served(link, "FUNCTION", "LIST", "WITHCODE")})}
+        contents = {
+            LIBRARIES: ("", -1, {fields(one)["library_code"] for one in served(link, "FUNCTION", "LIST", "WITHCODE")})
+        }
         for database in DATABASES:
             served(link, "SELECT", database)
             keys = served(link, "KEYS", "*")
             kinds, expiries = (call_all(link, [(name, key) for key in keys]) for name in ("TYPE", "PEXPIRETIME"))
-            replies = call_all(link, [("XINFO", "STREAM", key, "FULL", "COUNT", 0) if kind == "stream" else
-                                      (READS[kind][0], key, *READS[kind][1:]) for key, kind in zip(keys, kinds)])
+            replies = call_all(
+                link,
+                [
+                    ("XINFO", "STREAM", key, "FULL", "COUNT", 0)
+                    if kind == "stream"
+                    else (READS[kind][0], key, *READS[kind][1:])
+                    for key, kind in zip(keys, kinds)
+                ],
+            )
             for key, kind, expiry_ms, reply in zip(keys, kinds, expiries, replies):
                 contents[database, key] = (kind, expiry_ms, comparable(link, key, kind, reply, has_field_ttls))
         return contents
@@ -75,7 +106,9 @@ def unexpired(contents, when):
     kept = {}
     for key, (kind, expiry_ms, value) in contents.items():
         if kind == HASH_WITH_TTLS:
-            kind, value = HASH, {field: one for field, one in value.items() if isinstance(one, bytes) or one[1] > now_ms}
+            kind, value = HASH, {
+                field: one for field, one in value.items() if isinstance(one, bytes) or one[1] > now_ms
+            }
         if not 0 <= expiry_ms <= now_ms and value != {}:
             kept[key] = (kind, expiry_ms, value)
     return kept
@@ -93,8 +126,11 @@ def described(entry, other):
 
 
 def differences(contents, expected):
-    return [f"{key} is {described(contents.get(key), expected.get(key))}, not {described(expected.get(key), contents.get(key))}"
-            for key in sorted(contents.keys() | expected.keys()) if contents.get(key) != expected.get(key)]
+    return [
+        f"{key} is {described(contents.get(key), expected.get(key))}, not {described(expected.get(key), contents.get(key))}"
+        for key in sorted(contents.keys() | expected.keys())
+        if contents.get(key) != expected.get(key)
+    ]
 
 
 def check_equal_contents(what, contents, expected, finding):
@@ -109,10 +145,16 @@ def check_equal_contents(what, contents, expected, finding):
 
 def check_banks(what, contents, accounts, finding):
     """The money of the tellers, and that in the `accounts` of transactions.py, must each add up to zero."""
+
     def value(key, default):
         return contents.get((0, key.encode()), (None, None, default))[2]
+
     hashes = [value(key, None) for key in BANK_HASHES if value(key, None)]
-    total = sum(int(amount) for one in hashes for amount in one.values()) + sum(value(BANK_SCORES, {}).values()) + int(value(BANK_CASH, 0))
+    total = (
+        sum(int(amount) for one in hashes for amount in one.values())
+        + sum(value(BANK_SCORES, {}).values())
+        + int(value(BANK_CASH, 0))
+    )
     other_total = sum(int(value(key, 0)) for key in accounts)
     finding.looked += 1
     if (len(hashes), total, other_total) != (1, 0, 0):
@@ -138,29 +180,55 @@ class CopyAudit:
         self.last = None  # The contents of the last snapshot.
 
     def tool(self, *words, password=""):
-        result = subprocess.run([self.copies.cluster.binary, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                                errors="replace", check=False, timeout=600, env={**os.environ, "REDISCLI_AUTH": password})
+        result = subprocess.run(
+            [self.copies.cluster.binary, *words],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+            check=False,
+            timeout=600,
+            env={**os.environ, "REDISCLI_AUTH": password},
+        )
         return result.returncode, result.stdout
 
     def require(self, *words, statuses=(0,), password=""):
         status, output = self.tool(*words, password=password)
-        check(status in statuses and "corrupt" not in output, f"ringfort {' '.join(words)} has the status {status}:\n{output[-2000:]}")
+        check(
+            status in statuses and "corrupt" not in output,
+            f"ringfort {' '.join(words)} has the status {status}:\n{output[-2000:]}",
+        )
         return output
 
     def keys_with_siblings(self):
         with contextlib.closing(self.source.link(60)) as link:
-            return [key for key in served(link, "KEYS", "*:causal:*") if len(fields(served(link, "RF.GET", key))["siblings"]) > 1]
+            return [
+                key
+                for key in served(link, "KEYS", "*:causal:*")
+                if len(fields(served(link, "RF.GET", key))["siblings"]) > 1
+            ]
 
     def is_expected(self, tool, status):
         """The load can end with siblings, which an export and a follower leave out. They must then name those keys."""
-        return status == 0 or status == 3 and any(f'"{key.decode()}": only the newest sibling' in tail(tool.log, 100)
-                                                  for key in self.keys_with_siblings())
+        return (
+            status == 0
+            or status == 3
+            and any(
+                f'"{key.decode()}": only the newest sibling' in tail(tool.log, 100) for key in self.keys_with_siblings()
+            )
+        )
 
     def read(self, link):
         """Return the contents of a server, without the list in which a follower keeps the keys that have siblings."""
-        return {name: entry for name, entry in read_server(link, self.records.has_field_ttls).items()
-                if name == LIBRARIES or not (name[1].startswith(b"ringfort:work-list:") and
-                                             entry[2] <= {b"m" + key for key in self.keys_with_siblings()})}
+        return {
+            name: entry
+            for name, entry in read_server(link, self.records.has_field_ttls).items()
+            if name == LIBRARIES
+            or not (
+                name[1].startswith(b"ringfort:work-list:")
+                and entry[2] <= {b"m" + key for key in self.keys_with_siblings()}
+            )
+        }
 
     def export(self, when):
         """Export a snapshot of the backup, and return the path. Siblings make the exit status 3."""
@@ -173,7 +241,9 @@ class CopyAudit:
         self.check_followers()
         # The second snapshot from now begins after the last write.
         stored = len(copies.summaries())
-        wait_until(lambda: len(copies.summaries()) >= stored + 2, lambda: f"the backup goes on:\n{tail(copies.backup.log)}")
+        wait_until(
+            lambda: len(copies.summaries()) >= stored + 2, lambda: f"the backup goes on:\n{tail(copies.backup.log)}"
+        )
         running = self.finding("the backup and the followers outlived every fault of the cluster")
         running.looked = len(copies.tools())
         if not self.is_expected(copies.backup, copies.finish(copies.backup)):
@@ -242,7 +312,9 @@ class CopyAudit:
         for when in times:
             what, contents = f"the snapshot of {when}", read_rdb(self.export(when))
             if os.path.exists(copies.export_of(when)) and when not in uneven:
-                check_equal_contents(what, unexpired(contents, when), unexpired(read_rdb(copies.export_of(when)), when), equal)
+                check_equal_contents(
+                    what, unexpired(contents, when), unexpired(read_rdb(copies.export_of(when)), when), equal
+                )
                 increments.looked += summaries.get(when, False)
                 seen |= {(kind, expiry_ms > 0) for kind, expiry_ms, _ in contents.values()}
             check_banks(what, contents, accounts, balanced)
@@ -265,15 +337,23 @@ class CopyAudit:
 
     def check_restores(self, times):
         copies = self.copies
-        check_equal_contents("the last snapshot", self.restore(times[-1]), self.last, self.finding(
-            "a restore of the last snapshot equals the source"))
+        check_equal_contents(
+            "the last snapshot",
+            self.restore(times[-1]),
+            self.last,
+            self.finding("a restore of the last snapshot equals the source"),
+        )
         finding = self.finding("a restore of an earlier increment equals its export in a Redis server")
-        increments = [when for when, is_true in copies.summaries().items() if is_true and os.path.exists(copies.export_of(when))]
+        increments = [
+            when for when, is_true in copies.summaries().items() if is_true and os.path.exists(copies.export_of(when))
+        ]
         increments = sorted(set(increments) - copies.read_unevenly())
         for when in self.random.sample(increments, min(len(increments), 1)):
             redis, port = start_redis(copies.directory, "--dbfilename", os.path.basename(copies.export_of(when)))
             try:
-                check_equal_contents(f"the snapshot of {when}", self.restore(when), self.read(local_link(port)), finding)
+                check_equal_contents(
+                    f"the snapshot of {when}", self.restore(when), self.read(local_link(port)), finding
+                )
             finally:
                 stop(redis)
 
@@ -282,13 +362,29 @@ class CopyAudit:
         location = self.copies.location
         finding = self.finding("--verify accepts the backup, and finds each damaged or missing file")
         # A new chain, because the latest snapshot is also decoded, which would find most damage to its own.
-        self.require("backup", "-h", self.source.host, "-p", str(self.source.port), "--full", location, password=self.source.password)
+        self.require(
+            "backup",
+            "-h",
+            self.source.host,
+            "-p",
+            str(self.source.port),
+            "--full",
+            location,
+            password=self.source.password,
+        )
         self.require("backup", "--verify", location)
         files = [path for when in times for path in self.files_of(when)]
-        trials = [(self.random.choice([path for path in files if path.endswith(kind)]), damage)
-                  for kind in (".data", ".snapshot") * DAMAGE_ROUNDS for damage in ("changed", "cut off", "removed")]
-        trials += [(path, "removed") for path in files if path.endswith(".snapshot") and not any(
-            "".join(os.path.basename(path).split("-")[1:3]) in other for other in os.listdir(location))]
+        trials = [
+            (self.random.choice([path for path in files if path.endswith(kind)]), damage)
+            for kind in (".data", ".snapshot") * DAMAGE_ROUNDS
+            for damage in ("changed", "cut off", "removed")
+        ]
+        trials += [
+            (path, "removed")
+            for path in files
+            if path.endswith(".snapshot")
+            and not any("".join(os.path.basename(path).split("-")[1:3]) in other for other in os.listdir(location))
+        ]
         for path, damage in trials:
             with damaged(path, damage, self.copies.path("intact"), self.random):
                 status, output = self.tool("backup", "--verify", location)

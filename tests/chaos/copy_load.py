@@ -21,8 +21,8 @@ WRITERS, TELLERS = 3, 2
 PACE_S = 0.01
 SHORT_TTL_MS = 1500
 FAR_MS = 4_000_000_000_000
-ELEMENT_SIZE = 300   # About a dozen elements fill a page.
-KEYS_IN_USE = 3      # For each type and database.
+ELEMENT_SIZE = 300  # About a dozen elements fill a page.
+KEYS_IN_USE = 3  # For each type and database.
 WRITES_PER_KEY = 250  # The oldest keys go out of use after this many commands.
 OLD_KEYS = 40
 ACCOUNTS = 200
@@ -31,8 +31,18 @@ BANK_HASHES, BANK_SCORES, BANK_CASH = ("bank:a", "bank:b"), "bank:scores", "bank
 REQUIRED = ("SET", "APPEND", "HSET", "HDEL", "SADD", "SREM", "ZADD", "RPUSH", "XADD", "DEL", "RENAME", "PEXPIREAT")
 REQUIRED_TIMES = 2
 # The errors that random commands on random keys can cause.
-EXPECTED = (*REFUSALS, "UNCERTAIN", "WRONGTYPE", "NOGROUP", "BUSYGROUP", "ERR no such key", "ERR index out of range",
-            "ERR source and destination", "ERR Library not found", "ERR value is not an integer")
+EXPECTED = (
+    *REFUSALS,
+    "UNCERTAIN",
+    "WRONGTYPE",
+    "NOGROUP",
+    "BUSYGROUP",
+    "ERR no such key",
+    "ERR index out of range",
+    "ERR source and destination",
+    "ERR Library not found",
+    "ERR value is not an integer",
+)
 
 # The hash of accounts has one of two names.
 TRANSFER = """
@@ -99,8 +109,19 @@ class Teller(CopyClient):
     def step(self):
         keys = (*BANK_HASHES, BANK_SCORES, BANK_CASH, ledger(self.number))
         source, target = (account(self.random.randrange(ACCOUNTS)) for _ in range(2))
-        transfers = self.send(0, ("EVAL", TRANSFER, len(keys), *keys, source, target, self.random.randint(1, 99),
-                                  int(self.random.random() < 0.1)))
+        transfers = self.send(
+            0,
+            (
+                "EVAL",
+                TRANSFER,
+                len(keys),
+                *keys,
+                source,
+                target,
+                self.random.randint(1, 99),
+                int(self.random.random() < 0.1),
+            ),
+        )
         if transfers is not None:
             self.records.transfers.append((time.time_ns(), ledger(self.number).encode(), transfers))
         self.load.stopping.wait(2 * PACE_S)
@@ -131,16 +152,30 @@ class Writer(CopyClient):
 
     def members(self):
         """Return one member or many, out of a range that makes removals hit."""
-        return [f"{number}".ljust(ELEMENT_SIZE, "m") for number in self.random.sample(range(100), self.random.choice((1, 2, 30)))]
+        return [
+            f"{number}".ljust(ELEMENT_SIZE, "m")
+            for number in self.random.sample(range(100), self.random.choice((1, 2, 30)))
+        ]
 
     def expiry_ms(self):
         return self.random.choice((FAR_MS, time.time_ns() // 1_000_000)) + self.random.randrange(SHORT_TTL_MS)
 
     def on_string(self, key, is_quorum):
         once = f"once:{next(self.records.commands)}"
-        choices = [("SET", key, self.noise()), ("SET", once, self.noise(20), "PXAT", self.expiry_ms()), ("INCRBY", key + ":count", 3)]
-        return choices + ([] if is_quorum else [("APPEND", key, self.noise(20000)), ("SETBIT", key, self.random.randrange(10 ** 6), 1),
-                                                ("MSET", once, 1, key, 2)])
+        choices = [
+            ("SET", key, self.noise()),
+            ("SET", once, self.noise(20), "PXAT", self.expiry_ms()),
+            ("INCRBY", key + ":count", 3),
+        ]
+        return choices + (
+            []
+            if is_quorum
+            else [
+                ("APPEND", key, self.noise(20000)),
+                ("SETBIT", key, self.random.randrange(10**6), 1),
+                ("MSET", once, 1, key, 2),
+            ]
+        )
 
     def on_hash(self, key, is_quorum):
         members = self.members()
@@ -155,31 +190,57 @@ class Writer(CopyClient):
 
     def on_zset(self, key, _):
         members = self.members()
-        return [("ZADD", key, *(word for member in members for word in (self.random.random(), member)))] * 2 + [("ZREM", key, *members)]
+        return [("ZADD", key, *(word for member in members for word in (self.random.random(), member)))] * 2 + [
+            ("ZREM", key, *members)
+        ]
 
     def on_list(self, key, _):
         elements = [self.noise() for _ in self.members()]
-        return [("RPUSH", key, *elements), ("LPUSH", key, *elements), ("LPOP", key, 15), ("LSET", key, 3, self.noise()),
-                ("LTRIM", key, 2, -3)]
+        return [
+            ("RPUSH", key, *elements),
+            ("LPUSH", key, *elements),
+            ("LPOP", key, 15),
+            ("LSET", key, 3, self.noise()),
+            ("LTRIM", key, 2, -3),
+        ]
 
     def on_stream(self, key, _):
         return [("XADD", key, "*", "field", self.noise(2000))] * 2 + [
-            ("XTRIM", key, "MAXLEN", 2), ("XGROUP", "CREATE", key, "group", 0, "MKSTREAM"),
-            ("XREADGROUP", "GROUP", "group", self.number, "COUNT", 2, "STREAMS", key, ">")]
+            ("XTRIM", key, "MAXLEN", 2),
+            ("XGROUP", "CREATE", key, "group", 0, "MKSTREAM"),
+            ("XREADGROUP", "GROUP", "group", self.number, "COUNT", 2, "STREAMS", key, ">"),
+        ]
 
     def on_any(self, key, other, is_quorum):
-        choices = [("DEL", key), ("DEL", f"once:{next(self.records.commands) - self.random.randrange(300)}"),
-                   ("PEXPIREAT", key, self.expiry_ms()), ("PERSIST", key), ("DEL", f"old:{self.random.randrange(OLD_KEYS)}")]
-        return choices + ([] if is_quorum else [("RENAME", key, other), ("RENAME", key, f"once:{next(self.records.commands)}"),
-                                                ("COPY", key, other, "REPLACE"), ("MOVE", key, self.random.choice((KEPT, FLUSHED)))])
+        choices = [
+            ("DEL", key),
+            ("DEL", f"once:{next(self.records.commands) - self.random.randrange(300)}"),
+            ("PEXPIREAT", key, self.expiry_ms()),
+            ("PERSIST", key),
+            ("DEL", f"old:{self.random.randrange(OLD_KEYS)}"),
+        ]
+        return choices + (
+            []
+            if is_quorum
+            else [
+                ("RENAME", key, other),
+                ("RENAME", key, f"once:{next(self.records.commands)}"),
+                ("COPY", key, other, "REPLACE"),
+                ("MOVE", key, self.random.choice((KEPT, FLUSHED))),
+            ]
+        )
 
     def on_large(self):
         """Change one of the values that a follower copies from a snapshot, or a function library."""
         name, number = self.random.choice(("huge:a", "huge:b")), self.random.randrange(3)
         code = f"#!lua name=library{number}\nredis.register_function('f{number}', function() return {self.random.random()} end)"
-        return [("HSET", name, self.random.randrange(60), self.noise()), ("RENAMENX", name, "huge:a" if name == "huge:b" else "huge:b"),
-                ("SETBIT", "sparse", 20_000_000 + self.random.randrange(10 ** 5), 1),
-                ("FUNCTION", "LOAD", "REPLACE", code), ("FUNCTION", "DELETE", f"library{number}")]
+        return [
+            ("HSET", name, self.random.randrange(60), self.noise()),
+            ("RENAMENX", name, "huge:a" if name == "huge:b" else "huge:b"),
+            ("SETBIT", "sparse", 20_000_000 + self.random.randrange(10**5), 1),
+            ("FUNCTION", "LOAD", "REPLACE", code),
+            ("FUNCTION", "DELETE", f"library{number}"),
+        ]
 
 
 class CopyLoad:
@@ -201,8 +262,14 @@ class CopyLoad:
         """Return the commands that create the bank, the large hash and the keys that are only deleted. They can be repeated."""
         noise = random.Random(self.load.seed)
         accounts = [account(number) for number in range(ACCOUNTS)]
-        return [("HSET", BANK_HASHES[0], *(word for name in accounts for word in (name, 0))),
-                ("ZADD", BANK_SCORES, *(word for name in accounts for word in (0, name))), ("SELECT", KEPT),
-                *(("HSET", "huge:a", f"wide:{number}", noise.randbytes(50000)) for number in range(45)),
-                *(command for database in DATABASES[1:] for command in [
-                    ("SELECT", database), *(("SET", f"old:{number}", number) for number in range(OLD_KEYS))])]
+        return [
+            ("HSET", BANK_HASHES[0], *(word for name in accounts for word in (name, 0))),
+            ("ZADD", BANK_SCORES, *(word for name in accounts for word in (0, name))),
+            ("SELECT", KEPT),
+            *(("HSET", "huge:a", f"wide:{number}", noise.randbytes(50000)) for number in range(45)),
+            *(
+                command
+                for database in DATABASES[1:]
+                for command in [("SELECT", database), *(("SET", f"old:{number}", number) for number in range(OLD_KEYS))]
+            ),
+        ]

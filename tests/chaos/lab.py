@@ -45,11 +45,18 @@ def enter_user_namespace():
     if os.geteuid() == 0:
         return
     command = ["unshare", "--user", "--map-root-user", "--net", *own_command()]
-    probe = subprocess.run(["unshare", "--user", "--map-root-user", "--net", "true"], check=False,
-                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    probe = subprocess.run(
+        ["unshare", "--user", "--map-root-user", "--net", "true"],
+        check=False,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
     if probe.returncode != 0:
-        raise CannotBuild("the chaos tests create network namespaces, which requires root or permission "
-                          f"to create user namespaces: {probe.stdout.strip()}")
+        raise CannotBuild(
+            "the chaos tests create network namespaces, which requires root or permission "
+            f"to create user namespaces: {probe.stdout.strip()}"
+        )
     sys.stdout.flush()
     os.execvp(command[0], command)
 
@@ -70,12 +77,15 @@ def _new_namespace():
             result.append(os.strerror(ctypes.get_errno()))
         else:
             result.append(os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC))
+
     thread = threading.Thread(target=make)
     thread.start()
     thread.join()
     if isinstance(result[0], str):
-        raise CannotBuild("cannot create a network namespace (it needs CAP_NET_ADMIN "
-                          f"and CAP_SYS_ADMIN; in a container: --privileged): {result[0]}")
+        raise CannotBuild(
+            "cannot create a network namespace (it needs CAP_NET_ADMIN "
+            f"and CAP_SYS_ADMIN; in a container: --privileged): {result[0]}"
+        )
     return result[0]
 
 
@@ -94,8 +104,14 @@ class Namespace:
 
     def run(self, *command, text=None):
         try:
-            result = subprocess.run([*self.prefix(), *command], input=text, stdout=subprocess.PIPE,
-                                    stderr=subprocess.STDOUT, text=True, check=False)
+            result = subprocess.run(
+                [*self.prefix(), *command],
+                input=text,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+                check=False,
+            )
         except FileNotFoundError as missing:
             raise CannotBuild(f"{missing.filename} is not installed (Debian package util-linux)") from None
         if result.returncode != 0:
@@ -136,8 +152,9 @@ class Lab:
 
     def connect(self, index, space):
         """Connect a namespace to the switch, with the address of `index`."""
-        self.switch.run("ip", "link", "add", f"port{index + 1}", "type", "veth", "peer", "name", "eth0",
-                        "netns", space.path())
+        self.switch.run(
+            "ip", "link", "add", f"port{index + 1}", "type", "veth", "peer", "name", "eth0", "netns", space.path()
+        )
         self.switch.run("ip", "link", "set", f"port{index + 1}", "master", "bridge", "up")
         space.run("ip", "link", "set", "lo", "up")
         space.run("ip", "address", "add", f"{self.address(index)}/24", "dev", "eth0")
@@ -155,8 +172,15 @@ class Lab:
                     rules.append(f"{match} tcp flags & rst == rst accept")
                     rules.append(f"{match} meta l4proto tcp reject with tcp reset")
                 rules.append(f"{match} drop")
-            lines = ["delete table inet chaos", "table inet chaos {", "chain in {",
-                     "type filter hook input priority 0; policy accept;", *rules, "}", "}"]
+            lines = [
+                "delete table inet chaos",
+                "table inet chaos {",
+                "chain in {",
+                "type filter hook input priority 0; policy accept;",
+                *rules,
+                "}",
+                "}",
+            ]
             space.run("nft", "-f", "-", text="\n".join(lines) + "\n")
 
     def lead(self, index, rules):

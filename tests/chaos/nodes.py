@@ -62,8 +62,13 @@ class LabNode(ChaosNode):
 
     def __init__(self, cluster, index):
         name = f"n{index + 1}"
-        super().__init__(index, name, os.path.join(cluster.directory, f"{name}.log"),
-                         (cluster.lab.address(index), CLIENT_PORT), cluster.password)
+        super().__init__(
+            index,
+            name,
+            os.path.join(cluster.directory, f"{name}.log"),
+            (cluster.lab.address(index), CLIENT_PORT),
+            cluster.password,
+        )
         self.cluster = cluster
         self.binary = cluster.binary  # The program of the next start.
         self.directory = os.path.join(cluster.directory, self.name)
@@ -78,9 +83,12 @@ class LabNode(ChaosNode):
 
     def command(self):
         options = {
-            "node-name": self.name, "data-dir": self.directory,
-            "client-listen": f"{self.host}:{CLIENT_PORT}", "peer-listen": f"{self.host}:{PEER_PORT}",
-            "secret-file": self.cluster.secret, "requirepass": self.cluster.password,
+            "node-name": self.name,
+            "data-dir": self.directory,
+            "client-listen": f"{self.host}:{CLIENT_PORT}",
+            "peer-listen": f"{self.host}:{PEER_PORT}",
+            "secret-file": self.cluster.secret,
+            "requirepass": self.cluster.password,
             **self.cluster.options,
         }
         if self.region:
@@ -92,9 +100,9 @@ class LabNode(ChaosNode):
         elif self.cluster.begins > 1:
             options["initial-members"] = ",".join(
                 f"{node.name}@{node.host}:{PEER_PORT}" + (f" rack={node.rack()}" if node.region else "")
-                for node in self.cluster.nodes[:self.cluster.begins])
-        return [self.binary, "server",
-                *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
+                for node in self.cluster.nodes[: self.cluster.begins]
+            )
+        return [self.binary, "server", *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
 
     def skewed(self):
         """Return the command prefix that preloads the clock skew library."""
@@ -104,8 +112,7 @@ class LabNode(ChaosNode):
         return ["env", f"RINGFORT_SKEW_FILE={self.clock}", f"LD_PRELOAD={' '.join(filter(None, libraries))}"]
 
     def start(self):
-        """Start the node. Call only from the main thread: the process dies with its parent thread.
-        """
+        """Start the node. Call only from the main thread: the process dies with its parent thread."""
         check(not self.should_run, f"{self.name} is already running")
         space = self.cluster.lab.spaces[self.index]
         self.launch([*self.skewed(), *self.command()], [*space.prefix(), "setpriv", "--pdeathsig", "KILL"])
@@ -138,8 +145,7 @@ def write(path, text):
 
 def can_freeze():
     """Return whether cgroups can be created. Root in a user namespace cannot create them."""
-    return any(os.path.exists(os.path.join(root, "cgroup.procs")) and os.access(root, os.W_OK)
-               for root in FREEZERS)
+    return any(os.path.exists(os.path.join(root, "cgroup.procs")) and os.access(root, os.W_OK) for root in FREEZERS)
 
 
 def make_freezer(name):
@@ -178,13 +184,17 @@ class Proxy:
         self.delays_ms = {}  # The permanent delay of each link between regions.
         with open(log_path, "ab") as log:
             self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *module_command("tests.chaos.proxy")], cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                stderr=log, text=True)
+                ["setpriv", "--pdeathsig", "KILL", *module_command("tests.chaos.proxy")],
+                cwd=ROOT,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                text=True,
+            )
         self.log = log_path
 
     def name(self, a, b):
-        """Return the name of the link between two nodes. The node whose name sorts first connects.
-        """
+        """Return the name of the link between two nodes. The node whose name sorts first connects."""
         return "-".join(sorted((self.names[a], self.names[b])))
 
     def tell(self, **command):
@@ -241,8 +251,9 @@ class Cluster:
                     continue  # The proxy would slow down the regional requests.
                 name, host = self.proxy.name(dialer, acceptor), self.lab.address(dialer)
                 to, port = self.lab.address(acceptor), PROXY_PORT + acceptor
-                self.proxy.tell(link=name, listen=[host, port], to=[to, PEER_PORT],
-                                namespace=self.lab.spaces[dialer].path())
+                self.proxy.tell(
+                    link=name, listen=[host, port], to=[to, PEER_PORT], namespace=self.lab.spaces[dialer].path()
+                )
                 rules.append(f"ip daddr {to} tcp dport {PEER_PORT} dnat ip to {host}:{port}")
                 self.proxy.links.append(name)
                 self.proxy.delays_ms[name] = WAN_DELAY_MS if self.regions else 0
@@ -256,8 +267,9 @@ class Cluster:
         try:
             self.lab = Lab(self.count)
             if self.has_proxy:
-                self.proxy = Proxy([f"n{index + 1}" for index in range(self.count)],
-                                   os.path.join(self.directory, "proxy.log"))
+                self.proxy = Proxy(
+                    [f"n{index + 1}" for index in range(self.count)], os.path.join(self.directory, "proxy.log")
+                )
                 self.add_links()
             descriptor = os.open(self.secret, os.O_WRONLY | os.O_CREAT, 0o600)
             with os.fdopen(descriptor, "w") as file:
@@ -282,16 +294,24 @@ class Cluster:
         for node in self.members():
             node.check_alive()
             status = node.status()
-            if (status is None or not status["serving"] or
-                    status["partitions_reachable"] != status["partitions"] or
-                    status["partitions_moving"] > 0 or names != sorted(member["name"] for member in status["members"]) or
-                    not all(member["live"] and member["partitions"] > 0 for member in status["members"])):
+            if (
+                status is None
+                or not status["serving"]
+                or status["partitions_reachable"] != status["partitions"]
+                or status["partitions_moving"] > 0
+                or names != sorted(member["name"] for member in status["members"])
+                or not all(member["live"] and member["partitions"] > 0 for member in status["members"])
+            ):
                 return False
         return True
 
     def wait_whole(self, seconds):
-        wait_until(self.is_whole, lambda: "every node serves and sees all others alive:\n" + "\n".join(
-            f"{node.name}: {node.status()}\n{tail(node.log, 10)}" for node in self.members()), seconds)
+        wait_until(
+            self.is_whole,
+            lambda: "every node serves and sees all others alive:\n"
+            + "\n".join(f"{node.name}: {node.status()}\n{tail(node.log, 10)}" for node in self.members()),
+            seconds,
+        )
 
     def apply_cuts(self, cuts):
         self.lab.apply(cuts)

@@ -32,7 +32,7 @@ import sys
 from tests.chaos.sockets import connections
 
 READ_SIZE = 64 * 1024
-QUEUE_MAX = 256        # Chunks in flight per direction before reading pauses.
+QUEUE_MAX = 256  # Chunks in flight per direction before reading pauses.
 # The replication and anti-entropy message types; see quorum/record/message_table.h.
 IDEMPOTENT = frozenset(range(16, 25))
 MARK = 0x5246  # Socket mark that exempts the proxy's own connections from redirection.
@@ -79,8 +79,10 @@ class Pair:
         self.writers = {"dialer": dialer[1], "acceptor": acceptor[1]}
         self.closed = set()  # Sides to which nothing more is forwarded.
         loop = asyncio.get_running_loop()
-        self.tasks = [loop.create_task(self.pump(dialer[0], "acceptor")),
-                      loop.create_task(self.pump(acceptor[0], "dialer"))]
+        self.tasks = [
+            loop.create_task(self.pump(dialer[0], "acceptor")),
+            loop.create_task(self.pump(acceptor[0], "dialer")),
+        ]
 
     async def pump(self, reader, side):
         queue = asyncio.Queue(QUEUE_MAX)
@@ -126,7 +128,7 @@ class Pair:
         while at < len(data) and side not in self.closed:
             settings = self.link.settings
             size = settings["chunk"] or len(data)
-            chunk_data = data[at:at + size]
+            chunk_data = data[at : at + size]
             writer.write(chunk_data)
             await writer.drain()
             at += len(chunk_data)
@@ -158,8 +160,7 @@ class Pair:
 class Link:
     """The connections from one node to another, and their fault settings."""
 
-    QUIET = {"delay_ms": 0, "jitter_ms": 0, "bytes_per_second": 0, "chunk": 0, "duplicate": 0.0,
-             "reorder": 0.0}
+    QUIET = {"delay_ms": 0, "jitter_ms": 0, "bytes_per_second": 0, "chunk": 0, "duplicate": 0.0, "reorder": 0.0}
 
     def __init__(self, name, to, namespace=None):
         self.name = name
@@ -170,8 +171,7 @@ class Link:
         self.rng = random.Random(self.name)
 
     def delay(self):
-        return max(0, self.settings["delay_ms"] +
-                   self.rng.uniform(-1, 1) * self.settings["jitter_ms"]) / 1000
+        return max(0, self.settings["delay_ms"] + self.rng.uniform(-1, 1) * self.settings["jitter_ms"]) / 1000
 
     def socket(self):
         """Create a socket in this link's namespace. The calling thread stays in that namespace."""
@@ -210,6 +210,7 @@ async def open_shared_listener(links, pids, to):
         port = writer.get_extra_info("peername")[1]
         link = next((link for pid, link in behind.items() if port in dict(connections(pid))), Link("unknown", to))
         await link.on_dial(reader, writer)
+
     server = await asyncio.start_server(on_dial, to[0])
     return server.sockets[0].getsockname()[1]
 
@@ -241,8 +242,7 @@ async def execute(links, command):
 async def main():
     links = {}
     reader = asyncio.StreamReader()
-    await asyncio.get_running_loop().connect_read_pipe(
-        lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     while True:
         line = await reader.readline()
         if not line:

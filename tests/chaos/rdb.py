@@ -18,15 +18,15 @@ def decompress(data):
     while at < len(data):
         size, low = data[at] >> 5, data[at] & 0x1F
         if size == 0:
-            out += data[at + 1:at + low + 2]
+            out += data[at + 1 : at + low + 2]
             at += low + 2
             continue
         if size == 7:
             at += 1
             size += data[at]
         start = len(out) - (low << 8 | data[at + 1]) - 1
-        pattern = out[start:start + size + 2]
-        out += (pattern * ((size + 2) // len(pattern) + 1))[:size + 2]
+        pattern = out[start : start + size + 2]
+        out += (pattern * ((size + 2) // len(pattern) + 1))[: size + 2]
         at += 2
     return bytes(out)
 
@@ -39,7 +39,7 @@ class Parser:
 
     def take(self, size):
         self.at += size
-        return self.data[self.at - size:self.at]
+        return self.data[self.at - size : self.at]
 
     def length(self):
         first = self.take(1)[0]
@@ -65,13 +65,18 @@ class Parser:
 
     def stream(self):
         """Return the listpacks, which are not decoded, the counters and ids, and the consumer groups."""
+
         def pending():
             return self.many(lambda: self.take(24), self.length)
 
         def consumers():
             return self.many(self.string, self.time, lambda: self.many(lambda: self.take(16)))
-        return [*self.many(self.string, self.string), *(self.length() for _ in range(8)),
-                *self.many(self.string, self.length, self.length, self.length, pending, consumers)]
+
+        return [
+            *self.many(self.string, self.string),
+            *(self.length() for _ in range(8)),
+            *self.many(self.string, self.length, self.length, self.length, pending, consumers),
+        ]
 
     def value(self, kind):
         if kind == STRING:
@@ -84,8 +89,10 @@ class Parser:
             return dict(self.many(self.string, lambda: struct.unpack("<d", self.take(8))[0]))
         if kind == HASH_WITH_TTLS:
             first_ms = self.time()
-            return {field: (value, first_ms + ttl - 1) if ttl else value
-                    for ttl, field, value in self.many(self.length, self.string, self.string)}
+            return {
+                field: (value, first_ms + ttl - 1) if ttl else value
+                for ttl, field, value in self.many(self.length, self.string, self.string)
+            }
         if kind == STREAM:
             return self.stream()
         raise Failed(f"an RDB file has the unexpected type {kind} at offset {self.at}")

@@ -46,8 +46,7 @@ class Registers:
         place = random.randrange(len(self.active))
         with self.lock:
             key = self.active[place]
-            if (len(self.histories[key]) >= self.OPERATIONS_MAX or
-                    self.unknown[key] >= self.UNKNOWN_MAX):
+            if len(self.histories[key]) >= self.OPERATIONS_MAX or self.unknown[key] >= self.UNKNOWN_MAX:
                 key = self.active[place] = self._fresh()
         return key
 

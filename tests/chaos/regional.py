@@ -19,17 +19,20 @@ OPTIONS = {f"db.{DATABASE}.consistency": "quorum", f"db.{DATABASE}.scope": "regi
 PACE_S = 0.02
 SIZE_MAX = 30  # A client that reads a larger collection removes from it.
 # The commands that add, remove and read. * stands for the element.
-TYPES = {"set": (("SADD", "*"), "SREM", ("SMEMBERS",)),
-         "hash": (("HSET", "*", 1), "HDEL", ("HKEYS",)),
-         "zset": (("ZADD", 1, "*"), "ZREM", ("ZRANGE", 0, -1))}
+TYPES = {
+    "set": (("SADD", "*"), "SREM", ("SMEMBERS",)),
+    "hash": (("HSET", "*", 1), "HDEL", ("HKEYS",)),
+    "zset": (("ZADD", 1, "*"), "ZREM", ("ZRANGE", 0, -1)),
+}
 
 # `answered` is infinite if the outcome is unknown. The region of a final read is None.
 Request = collections.namedtuple("Request", "region invoked answered reply")
 
 
 def must_see(read, write, lost):
-    return write.answered < read.invoked and (read.region == write.region or
-                                              read.region is None and write.region not in lost)
+    return write.answered < read.invoked and (
+        read.region == write.region or read.region is None and write.region not in lost
+    )
 
 
 def check_elements(adds, removals, reads, lost, finding):
@@ -43,8 +46,11 @@ def check_elements(adds, removals, reads, lost, finding):
             elif any(one.reply == 1 and must_see(read, one, lost) for one in removals.get(element, ())):
                 finding.object(f"{element} has returned {where} after its removal")
         for element, add in adds.items():
-            if element not in read.reply and must_see(read, add, lost) and not any(
-                    one.invoked < read.answered for one in removals.get(element, ())):
+            if (
+                element not in read.reply
+                and must_see(read, add, lost)
+                and not any(one.invoked < read.answered for one in removals.get(element, ()))
+            ):
                 finding.object(f"{element}, added in {add.region} and never removed, is missing {where}")
 
 
@@ -138,7 +144,12 @@ class Regional:
     def check(self, values, now, elements, total):
         """Check all replies, and the final `values` that were read at `now`, for two findings."""
         for kind, value in zip(TYPES, values):
-            check_elements(self.adds[kind], self.removals[kind], [*self.reads[kind], Request(None, now, now, value)],
-                           self.lost, elements)
+            check_elements(
+                self.adds[kind],
+                self.removals[kind],
+                [*self.reads[kind], Request(None, now, now, value)],
+                self.lost,
+                elements,
+            )
         replies = [one for one in self.increments if one.reply is not None]
         check_total(self.increments, [*replies, Request(None, now, now, values[-1])], self.lost, total)

@@ -29,14 +29,18 @@ def phase_table(chaos, rows):
     """Yield the request counts by outcome and the longest stall, per phase and node."""
     yield f"{'':5}{'phase, node':34}{'ok':>8}{'refused':>9}{'uncertain':>11}{'not sent':>11}{'longest stall':>15}"
     for number, phase in enumerate(chaos.phases, 1):
-        yield (f"{number:3}. {phase.description} ({(phase.begin - chaos.began) / 1e9:.2f} s to "
-               f"{(phase.end - chaos.began) / 1e9:.2f} s)")
+        yield (
+            f"{number:3}. {phase.description} ({(phase.begin - chaos.began) / 1e9:.2f} s to "
+            f"{(phase.end - chaos.began) / 1e9:.2f} s)"
+        )
         inside = [row for row in rows if phase.begin <= row[1] <= phase.end]
         for index in range(len(chaos.nodes)):
             mine = [row for row in inside if row[2] == index]
             counts = {outcome: sum(row[4] == outcome for row in mine) for outcome in OUTCOMES}
-            yield (f"{'':9}{chaos.name(index):30}{counts[OK]:8}{counts[REFUSED]:9}{counts[UNCERTAIN]:11}"
-                   f"{counts[UNREACHED]:11}{longest_stall_ms(mine, phase.begin, phase.end):12.0f} ms")
+            yield (
+                f"{'':9}{chaos.name(index):30}{counts[OK]:8}{counts[REFUSED]:9}{counts[UNCERTAIN]:11}"
+                f"{counts[UNREACHED]:11}{longest_stall_ms(mine, phase.begin, phase.end):12.0f} ms"
+            )
 
 
 def timeline(chaos, rows):
@@ -55,11 +59,11 @@ def timeline(chaos, rows):
     for second in range(0, int((end - begin) / 1e9) + 1, max(1, round(bucket * 10 / 1e9))):
         place = int(second * 1e9) // bucket
         text = f"{second}s"
-        scale[place:place + len(text)] = text
+        scale[place : place + len(text)] = text
     for number, phase in enumerate(chaos.phases, 1):
         place = (phase.begin - begin) // bucket
         text = f"|{number}"
-        marks[place:place + len(text)] = text
+        marks[place : place + len(text)] = text
     yield f"  {'time':6}{''.join(scale).rstrip()}"
     yield f"  {'phase':6}{''.join(marks).rstrip()}"
     for index in range(len(chaos.nodes)):
@@ -68,8 +72,10 @@ def timeline(chaos, rows):
             shade = SHADES[min(len(SHADES) - 1, good * len(SHADES) // (most + 1))]
             cells.append(shade if good else "!" if bad else " ")
         yield f"  {chaos.name(index):6}{''.join(cells)}"
-    yield (f"  {bucket / 1e6:.0f} ms per column: `{SHADES[-1]}` up to {most} successful requests, `{SHADES[0]}` few, "
-           "`!` only failed requests, blank: no replies")
+    yield (
+        f"  {bucket / 1e6:.0f} ms per column: `{SHADES[-1]}` up to {most} successful requests, `{SHADES[0]}` few, "
+        "`!` only failed requests, blank: no replies"
+    )
 
 
 def totals(rows):
@@ -77,8 +83,7 @@ def totals(rows):
 
 
 def report(script, run, again):
-    """Yield the lines of the report for a runner.Run. `again` is the command that replays the run.
-    """
+    """Yield the lines of the report for a runner.Run. `again` is the command that replays the run."""
     chaos, audit = run.chaos, run.audit
     rows = run.load.rows()
     counts = totals(rows)
@@ -87,8 +92,7 @@ def report(script, run, again):
     yield ""
     yield "Events"
     for when, message in chaos.events:
-        yield from textwrap.wrap(f"{(when - chaos.began) / 1e9:8.2f} s  {message}", WIDTH,
-                                 subsequent_indent=" " * 12)
+        yield from textwrap.wrap(f"{(when - chaos.began) / 1e9:8.2f} s  {message}", WIDTH, subsequent_indent=" " * 12)
     yield ""
     yield "Client requests"
     yield from phase_table(chaos, rows)
@@ -100,9 +104,11 @@ def report(script, run, again):
     yield "Throughput per node"
     yield from timeline(chaos, rows)
     yield ""
-    yield (f"{len(rows)} requests: {counts[OK]} succeeded, {counts[REFUSED]} refused, "
-           f"{counts[UNCERTAIN]} uncertain, {counts[UNREACHED]} not sent; healthy at most "
-           f"{chaos.healed_s:.1f} s after healing began, converged {audit.converged_s:.1f} s after the last phase")
+    yield (
+        f"{len(rows)} requests: {counts[OK]} succeeded, {counts[REFUSED]} refused, "
+        f"{counts[UNCERTAIN]} uncertain, {counts[UNREACHED]} not sent; healthy at most "
+        f"{chaos.healed_s:.1f} s after healing began, converged {audit.converged_s:.1f} s after the last phase"
+    )
     yield ""
     yield "Checks"
     for finding in audit.findings:

@@ -38,28 +38,55 @@ class Run:
 
 
 def own_cluster(binary, count, needs, options, checker, spares=0, regions=None):
-    """Return a new Cluster that supports the faults in `needs`. skew.so must be next to `checker`.
-    """
+    """Return a new Cluster that supports the faults in `needs`. skew.so must be next to `checker`."""
     library = os.path.join(os.path.dirname(checker), "skew.so")
     if "plaintext" in needs:
         options = {**options, "secret-file": "", "allow-open": "yes"}
     if "copies" in needs:
         options = {**COPY_OPTIONS, "partitions": 64, **options}  # More would leave time for few snapshots.
-    return Cluster(binary, count, options, has_proxy="proxy" in needs,
-                   skew_library=library if "clocks" in needs else None, spares=spares, regions=regions)
+    return Cluster(
+        binary,
+        count,
+        options,
+        has_proxy="proxy" in needs,
+        skew_library=library if "clocks" in needs else None,
+        spares=spares,
+        regions=regions,
+    )
 
 
-def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None, transactions=True,
-               collections=False, pace_s=PACE_S, slowdown=1):
+def run_script(
+    script,
+    cluster,
+    seed,
+    phase_s,
+    checker,
+    how,
+    again,
+    calm_s=None,
+    transactions=True,
+    collections=False,
+    pace_s=PACE_S,
+    slowdown=1,
+):
     """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
     raised. `slowdown` multiplies the clients' timeout, and is passed to Load."""
     run = Run(script, seed, how)
     run.again = again
     timeout = 3.0 * slowdown
     pace_s *= 5 if "copies" in script.needs else 1  # Leave CPU for the tools and their clients.
-    run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:",
-                    transactions=transactions, collections=collections, pace_s=pace_s,
-                    regional=bool(script.regions), slowdown=slowdown)
+    run.load = Load(
+        cluster.nodes,
+        seed,
+        cluster.password,
+        timeout,
+        prefix=f"chaos:{secrets.token_hex(4)}:",
+        transactions=transactions,
+        collections=collections,
+        pace_s=pace_s,
+        regional=bool(script.regions),
+        slowdown=slowdown,
+    )
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
@@ -70,7 +97,9 @@ def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None,
                 script.function(chaos)
                 if chaos.copies:
                     records = chaos.copies.records
-                    wait_until(lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}", 3 * WHOLE_S)
+                    wait_until(
+                        lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}", 3 * WHOLE_S
+                    )
             finally:
                 chaos.heal()
                 run.load.stop()

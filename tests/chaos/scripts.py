@@ -36,6 +36,7 @@ def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0, regions=Non
     def register(function):
         SCRIPTS[name] = Script(name, function, nodes_min, needs, begins, spares, regions)
         return function
+
     return register
 
 
@@ -46,7 +47,7 @@ def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0, regions=Non
 def isolate_one(chaos):
     """Drop all packets between one node and the others."""
     chaos.calm()
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     rest = chaos.others(victim)
     serves, refuses = chaos.expectation([victim], rest)
     with chaos.phase(f"{chaos.name(victim)} is isolated", serves, refuses):
@@ -58,7 +59,7 @@ def isolate_one(chaos):
 def isolate_one_with_resets(chaos):
     """Isolate one node, rejecting its packets with TCP resets."""
     chaos.calm()
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     rest = chaos.others(victim)
     serves, refuses = chaos.expectation([victim], rest)
     with chaos.phase(f"{chaos.name(victim)} is isolated by resets", serves, refuses):
@@ -109,7 +110,7 @@ def bridge(chaos):
     chaos.calm()
     order = chaos.pick(chaos.count)
     middle, rest = order[0], order[1:]
-    left, right = rest[:len(rest) // 2], rest[len(rest) // 2:]
+    left, right = rest[: len(rest) // 2], rest[len(rest) // 2 :]
     serves = [middle] + (left + right if chaos.count == 3 else [])
     with chaos.phase(f"{chaos.names(left)} | {chaos.name(middle)} reaches both | {chaos.names(right)}", serves):
         chaos.split(left, right)
@@ -122,8 +123,12 @@ def majorities_ring(chaos):
     chaos.calm()
     order = chaos.pick(chaos.count)
     reach = chaos.count // 4 + (chaos.count % 4 > 2) or 1
-    cuts = [(a, b) for i, a in enumerate(order) for j, b in enumerate(order)
-            if min((i - j) % chaos.count, (j - i) % chaos.count) > reach]
+    cuts = [
+        (a, b)
+        for i, a in enumerate(order)
+        for j, b in enumerate(order)
+        if min((i - j) % chaos.count, (j - i) % chaos.count) > reach
+    ]
     with chaos.phase(f"each node reaches {2 * reach} neighbours in the ring {chaos.names(order)}"):
         chaos.cut(cuts)
     chaos.calm()
@@ -134,8 +139,12 @@ def ring_of_neighbours(chaos):
     """Let every node reach only its two neighbours in a ring."""
     chaos.calm()
     order = chaos.pick(chaos.count)
-    cuts = [(a, b) for i, a in enumerate(order) for j, b in enumerate(order)
-            if a != b and (i - j) % chaos.count not in (1, chaos.count - 1)]
+    cuts = [
+        (a, b)
+        for i, a in enumerate(order)
+        for j, b in enumerate(order)
+        if a != b and (i - j) % chaos.count not in (1, chaos.count - 1)
+    ]
     with chaos.phase(f"ring {chaos.names(order)}"):
         chaos.cut(cuts)
     chaos.calm()
@@ -160,7 +169,7 @@ def one_way(chaos):
 def flapping(chaos):
     """Cut and restore one node's links faster than failure detection can follow."""
     chaos.calm()
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     rest = chaos.others(victim)
     with chaos.phase(f"links of {chaos.name(victim)} flap", seconds=0):
         left = chaos.phase_s
@@ -181,7 +190,7 @@ def flapping(chaos):
 def pause_one(chaos):
     """Pause one node with SIGSTOP, leaving its connections open, then resume it."""
     chaos.calm()
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     serves, _ = chaos.expectation([victim], chaos.others(victim))
     with chaos.phase(f"{chaos.name(victim)} is paused", [n for n in serves if n != victim]):
         chaos.pause(victim)
@@ -192,7 +201,7 @@ def pause_one(chaos):
 def freeze_one(chaos):
     """Pause one node with the cgroup freezer, like a suspended virtual machine."""
     chaos.calm()
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     serves, _ = chaos.expectation([victim], chaos.others(victim))
     with chaos.phase(f"{chaos.name(victim)} is frozen", [n for n in serves if n != victim]):
         chaos.freeze(victim)
@@ -206,7 +215,7 @@ def stutter(chaos):
     with chaos.phase("nodes stutter", seconds=0):
         left = chaos.phase_s
         while left > 0:
-            victim, = chaos.pick()
+            (victim,) = chaos.pick()
             (chaos.resume if victim in chaos.paused else chaos.pause)(victim)
             interval = chaos.random.uniform(0.02, 0.5)
             chaos.stay(interval)
@@ -218,7 +227,7 @@ def stutter(chaos):
 def kill_one(chaos):
     """Kill one node with SIGKILL and restart it later."""
     chaos.calm()
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     serves, _ = chaos.expectation([victim], chaos.others(victim))
     with chaos.phase(f"{chaos.name(victim)} is dead", [n for n in serves if n != victim]):
         chaos.kill(victim)
@@ -242,8 +251,7 @@ def rolling_kill(chaos):
     for victim in chaos.pick(chaos.count):
         serves, _ = chaos.expectation([victim], chaos.others(victim))
         seconds = max(2.5, chaos.phase_s / 2)
-        with chaos.phase(f"{chaos.name(victim)} is dead", [n for n in serves if n != victim],
-                         seconds=seconds):
+        with chaos.phase(f"{chaos.name(victim)} is dead", [n for n in serves if n != victim], seconds=seconds):
             chaos.kill(victim)
         chaos.calm("all nodes are up", seconds=0.5)
     chaos.calm()
@@ -255,8 +263,9 @@ def rolling_restart(chaos):
     chaos.calm()
     for victim in chaos.pick(chaos.count):
         serves, _ = chaos.expectation([victim], chaos.others(victim))
-        with chaos.phase(f"{chaos.name(victim)} is shut down gracefully",
-                         [n for n in serves if n != victim], seconds=2.5):
+        with chaos.phase(
+            f"{chaos.name(victim)} is shut down gracefully", [n for n in serves if n != victim], seconds=2.5
+        ):
             chaos.terminate(victim)
         chaos.calm("all nodes are up", seconds=0.5)
     chaos.calm()
@@ -266,7 +275,7 @@ def rolling_restart(chaos):
 def kill_in_the_minority(chaos):
     """Isolate one node, kill and restart it while it is isolated, then heal the partition."""
     chaos.calm()
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     rest = chaos.others(victim)
     serves, refuses = chaos.expectation([victim], rest)
     with chaos.phase(f"{chaos.name(victim)} is isolated", serves, refuses, seconds=chaos.phase_s / 2):
@@ -309,8 +318,7 @@ def half_close(chaos):
     chaos.calm()
     a, b = chaos.pick(2)
     for side in ("dialer", "acceptor"):
-        with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} is half closed towards the {side}",
-                         chaos.everyone):
+        with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} is half closed towards the {side}", chaos.everyone):
             chaos.half_close(a, b, side)
     chaos.calm()
 
@@ -350,8 +358,7 @@ def clock_skew(chaos):
     chaos.calm()
     a, b = chaos.pick(2)
     for ahead, behind in ((a, b), (b, a)):
-        with chaos.phase(f"{chaos.name(ahead)} is an hour ahead, {chaos.name(behind)} a minute behind",
-                         chaos.everyone):
+        with chaos.phase(f"{chaos.name(ahead)} is an hour ahead, {chaos.name(behind)} a minute behind", chaos.everyone):
             chaos.skew(ahead, 3600)
             chaos.skew(behind, -60)
     chaos.calm()
@@ -371,7 +378,7 @@ def grow_and_shrink(chaos):
             kill_for_a_moment(chaos)
         chaos.calm(f"{index + 1} nodes", seconds=1)
     for left in range(6, 2, -1):
-        victim, = chaos.pick()
+        (victim,) = chaos.pick()
         with chaos.phase(f"{chaos.name(victim)} leaves", chaos.others(victim), seconds=2.5):
             chaos.leave(victim)
         if left == 4:
@@ -381,7 +388,7 @@ def grow_and_shrink(chaos):
 
 
 def kill_for_a_moment(chaos):
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     if victim not in chaos.leaving:
         with chaos.phase(f"{chaos.name(victim)} is killed during handoff", seconds=1):
             chaos.kill(victim)
@@ -393,12 +400,15 @@ def join_in_a_split(chaos):
     chaos.calm()
     newcomer = chaos.count
     for change in ("joins", "leaves"):
-        victim, = chaos.pick()
+        (victim,) = chaos.pick()
         mover = newcomer if change == "joins" else chaos.others(victim)[0]
         rest = chaos.others(victim)
         serves, refuses = chaos.expectation([victim], rest)
-        with chaos.phase(f"{chaos.name(mover)} {change}, {chaos.name(victim)} is isolated",
-                         [index for index in serves if index != mover], refuses):
+        with chaos.phase(
+            f"{chaos.name(mover)} {change}, {chaos.name(victim)} is isolated",
+            [index for index in serves if index != mover],
+            refuses,
+        ):
             chaos.split([victim], rest + [newcomer])
             (chaos.join if change == "joins" else chaos.leave)(mover)
         chaos.calm()
@@ -418,8 +428,9 @@ def members_and_everything(chaos):
 
 
 def change_members(chaos, joins):
-    spare = next((node.index for node in chaos.nodes if not node.should_run and not node.is_member
-                  and not node.has_left), None)
+    spare = next(
+        (node.index for node in chaos.nodes if not node.should_run and not node.is_member and not node.has_left), None
+    )
     if spare is not None and (joins or chaos.count <= 3):
         chaos.join(spare)
     else:
@@ -467,10 +478,12 @@ def copies_and_everything(chaos):
                 change_members(chaos, joins=number != 2)
             if number == 3:
                 fall_behind(chaos)
-            inject_at_random(chaos, NODE_FAULTS + [inject_isolation, inject_flush, inject_tool_fault, inject_tool_fault])
+            inject_at_random(
+                chaos, NODE_FAULTS + [inject_isolation, inject_flush, inject_tool_fault, inject_tool_fault]
+            )
         chaos.calm("no faults", seconds=0)
         chaos.wait_increments(1)
-    victim, = chaos.pick()
+    (victim,) = chaos.pick()
     with chaos.phase(f"{chaos.name(victim)} is isolated, killed and removed", seconds=0):
         chaos.split([victim], chaos.others(victim))
         chaos.wait_increments(1)
@@ -504,7 +517,9 @@ def split_regions(chaos):
     with chaos.phase(f"{name} is cut off", rest, inside, regional=chaos.everyone):
         chaos.split(inside, rest)
     victim = chaos.random.choice(inside)
-    with chaos.phase(f"{name} is cut off, and {chaos.name(victim)} is dead", rest, inside, regional=chaos.others(victim)):
+    with chaos.phase(
+        f"{name} is cut off, and {chaos.name(victim)} is dead", rest, inside, regional=chaos.others(victim)
+    ):
         chaos.kill(victim)
     chaos.calm()
     with chaos.phase("all regions are cut off", refuses=chaos.everyone, regional=chaos.everyone):
@@ -552,17 +567,16 @@ def inject_at_random(chaos, faults):
 
 def inject_cut(chaos):
     a, b = chaos.pick(2)
-    chaos.cut([(a, b)] if chaos.random.random() < 0.5 else [(a, b), (b, a)],
-              chaos.random.choice(["drop", "reset"]))
+    chaos.cut([(a, b)] if chaos.random.random() < 0.5 else [(a, b), (b, a)], chaos.random.choice(["drop", "reset"]))
 
 
 def inject_isolation(chaos):
-    index, = chaos.pick()
+    (index,) = chaos.pick()
     chaos.split([index], chaos.others(index))
 
 
 def inject_pause(chaos):
-    index, = chaos.pick()
+    (index,) = chaos.pick()
     if index in chaos.paused:
         chaos.resume(index)
     elif index not in chaos.dead:
@@ -570,7 +584,7 @@ def inject_pause(chaos):
 
 
 def inject_kill(chaos):
-    index, = chaos.pick()
+    (index,) = chaos.pick()
     if index in chaos.dead:
         chaos.start(index)
     else:

@@ -38,8 +38,17 @@ def run_groups(binary, checker):
         with own_cluster(binary, 3, needs, OPTIONS, checker) as cluster:
             for name in names:
                 again = f"./dev chaos --size 3 --seed {SEED} --phase {PHASE_S} {name}"
-                run = run_script(SCRIPTS[name], cluster, SEED, PHASE_S, checker, "3 nodes, smoke", again,
-                                 calm_s=CALM_S if runs else PHASE_S, collections=not runs)
+                run = run_script(
+                    SCRIPTS[name],
+                    cluster,
+                    SEED,
+                    PHASE_S,
+                    checker,
+                    "3 nodes, smoke",
+                    again,
+                    calm_s=CALM_S if runs else PHASE_S,
+                    collections=not runs,
+                )
                 print("\n".join(run.lines()) + "\n", flush=True)
                 runs.append(run)
                 if name == "isolate-one":
@@ -58,17 +67,18 @@ def inject_violations(run):
 
 
 def weak_quorums_are_detected(binary, checker):
-    """Negative test: the audit must detect that a real cluster with R = W = 1 is not linearizable.
-    """
+    """Negative test: the audit must detect that a real cluster with R = W = 1 is not linearizable."""
     with own_cluster(binary, 3, (), {**OPTIONS, **WEAK_QUORUMS}, checker) as cluster:
-        run = run_script(SCRIPTS["isolate-one"], cluster, SEED, PHASE_S, checker, "weak quorums", "", transactions=False)
+        run = run_script(
+            SCRIPTS["isolate-one"], cluster, SEED, PHASE_S, checker, "weak quorums", "", transactions=False
+        )
         messages = [message for finding in run.audit.findings for message in finding.objections]
-        check(any("NOT LINEARIZABLE" in text for text in messages),
-              f"the checker accepted the history of a cluster with R = W = 1: {run.failure}\n"
-              + "\n".join(run.lines()))
+        check(
+            any("NOT LINEARIZABLE" in text for text in messages),
+            f"the checker accepted the history of a cluster with R = W = 1: {run.failure}\n" + "\n".join(run.lines()),
+        )
         count("chaos_checks_killed", 1)
-        print("isolate-one on a cluster with consistency=quorum, r=1, w=1 was found not to be linearizable",
-              flush=True)
+        print("isolate-one on a cluster with consistency=quorum, r=1, w=1 was found not to be linearizable", flush=True)
 
 
 def main():

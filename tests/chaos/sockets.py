@@ -21,5 +21,8 @@ def connections(pid):
     inodes = socket_inodes(pid)
     with open(f"/proc/{pid}/net/tcp", encoding="ascii") as file:
         rows = [line.split() for line in file.readlines()[1:]]
-    return [(int(row[1].split(":")[1], 16), int(row[2].split(":")[1], 16))
-            for row in rows if row[9] in inodes and row[3] != "0A"]
+    return [
+        (int(row[1].split(":")[1], 16), int(row[2].split(":")[1], 16))
+        for row in rows
+        if row[9] in inodes and row[3] != "0A"
+    ]

@@ -13,8 +13,8 @@ class Transactions:
         self.lock_key = f"{prefix}lock"
         self.id_key = f"{prefix}id"
         self.accounts = [f"{prefix}account:{number}" for number in range(ACCOUNTS)]
-        self.holds = []   # (acquired ns, release sent ns, client). The lock has no TTL.
-        self.ids = []     # (id, invoked ns, answered ns)
+        self.holds = []  # (acquired ns, release sent ns, client). The lock has no TTL.
+        self.ids = []  # (id, invoked ns, answered ns)
         self.totals = []  # (sum of all accounts, node name). A missing account counts as 0.
 
     def keys(self):

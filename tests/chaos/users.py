@@ -32,8 +32,9 @@ class Refused(Failed):
 
 
 def nft(text):
-    result = subprocess.run(["nft", "-f", "-"], input=text, text=True, check=False,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    result = subprocess.run(
+        ["nft", "-f", "-"], input=text, text=True, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+    )
     if result.returncode != 0:
         raise Failed(f"nft: {result.stdout.strip()}")
 
@@ -50,8 +51,10 @@ class UsersNode(ChaosNode):
         self.how = None  # (command, directory) for restarting a killed node.
         status = self.status()
         if status is None:
-            raise Refused(f"{address} does not answer RF.STATUS; is it a node's standalone-mode listener, and is "
-                          "--password correct?")
+            raise Refused(
+                f"{address} does not answer RF.STATUS; is it a node's standalone-mode listener, and is "
+                "--password correct?"
+            )
         me = next(member for member in status["members"] if member["self"])
         self.name = me["name"]
         self.peer_port = int(me["peer"].rpartition(":")[2])
@@ -68,10 +71,11 @@ class UsersNode(ChaosNode):
                 rows = [line.split() for line in file.readlines()[1:]]
         except (FileNotFoundError, PermissionError) as problem:
             raise Refused(f"--pids: cannot inspect process {self.pid}: {problem}") from None
-        if not any(row[9] in own and row[3] == "0A" and int(row[1].split(":")[1], 16) == self.port
-                   for row in rows):
-            raise Refused(f"--pids: process {self.pid} does not listen on port {self.port} of "
-                          f"{self.name}; list the pids in the order of --nodes")
+        if not any(row[9] in own and row[3] == "0A" and int(row[1].split(":")[1], 16) == self.port for row in rows):
+            raise Refused(
+                f"--pids: process {self.pid} does not listen on port {self.port} of "
+                f"{self.name}; list the pids in the order of --nodes"
+            )
 
     def save_command(self):
         proc = f"/proc/{self.pid}"
@@ -124,17 +128,20 @@ class UsersCluster:
             raise Refused(f"--pids must name one process for each of the {len(addresses)} nodes, in their order")
         self.password = password
         self.may_cut = may_cut
-        self.nodes = [UsersNode(index, address, pids[index] if pids else None, password)
-                      for index, address in enumerate(addresses)]
+        self.nodes = [
+            UsersNode(index, address, pids[index] if pids else None, password)
+            for index, address in enumerate(addresses)
+        ]
         status = self.nodes[0].status()
         if len(status["members"]) != len(self.nodes):
             raise Refused(f"the cluster has {len(status['members'])} members: name all of them in --nodes")
         if status["consistency"] != "linearizable":
-            raise Refused(f"the cluster's consistency is '{status['consistency']}', but the checks require "
-                          "'linearizable'")
+            raise Refused(
+                f"the cluster's consistency is '{status['consistency']}', but the checks require " "'linearizable'"
+            )
         self.has_pids = bool(pids)
         self.has_cuts = False
-        self.proxy = None      # Set only for scripts that need the proxy.
+        self.proxy = None  # Set only for scripts that need the proxy.
         self.directory = None  # Created in __enter__, after all arguments are validated.
 
     def members(self):
@@ -142,18 +149,23 @@ class UsersCluster:
 
     def refuse(self, script):
         """Raise Refused if the script cannot run on this cluster."""
-        beyond = script.needs & {"clocks", "copies", "members", "plaintext"} | ({"regions"} if script.regions else set())
+        beyond = script.needs & {"clocks", "copies", "members", "plaintext"} | (
+            {"regions"} if script.regions else set()
+        )
         if beyond:
-            raise Refused(f"{script.name} must start its own cluster ({', '.join(sorted(beyond))}): "
-                          "run it without --nodes")
+            raise Refused(
+                f"{script.name} must start its own cluster ({', '.join(sorted(beyond))}): " "run it without --nodes"
+            )
         if script.needs and not self.has_pids:
             raise Refused(f"{script.name} needs --pids, one for each of --nodes in their order")
         if "freeze" in script.needs and not can_freeze():
             raise Refused(f"{script.name} creates a cgroup: run it as root")
         if script.needs & {"cut", "proxy"}:
             if not self.may_cut:
-                raise Refused(f"{script.name} would put nftables rules on this machine's loopback device, into the "
-                              f"tables inet {TABLE} and {TABLE_OF_PROXY}: pass --i-own-this-machine to allow this")
+                raise Refused(
+                    f"{script.name} would put nftables rules on this machine's loopback device, into the "
+                    f"tables inet {TABLE} and {TABLE_OF_PROXY}: pass --i-own-this-machine to allow this"
+                )
             if os.geteuid() != 0:
                 raise Refused(f"{script.name} sets nftables rules: run it as root")
             if any(node.host != LOOPBACK for node in self.nodes):
@@ -182,9 +194,12 @@ class UsersCluster:
         for node in self.nodes:
             node.check_alive()
             status = node.status()
-            if (status is None or not status["serving"] or
-                    status["partitions_reachable"] != status["partitions"] or
-                    not all(member["live"] for member in status["members"])):
+            if (
+                status is None
+                or not status["serving"]
+                or status["partitions_reachable"] != status["partitions"]
+                or not all(member["live"] for member in status["members"])
+            ):
                 return False
         return True
 
@@ -203,8 +218,11 @@ class UsersCluster:
         self.proxy = Proxy([node.name for node in self.nodes], os.path.join(self.directory, "proxy.log"))
         rules = [f"meta mark {MARK} accept"]
         for acceptor in self.nodes:
-            dialers = {self.proxy.name(node.index, acceptor.index): node.pid
-                       for node in self.nodes if node.name < acceptor.name}
+            dialers = {
+                self.proxy.name(node.index, acceptor.index): node.pid
+                for node in self.nodes
+                if node.name < acceptor.name
+            }
             if dialers:
                 port = self.proxy.tell(door=dialers, to=[LOOPBACK, acceptor.peer_port])
                 rules.append(f"ip daddr {LOOPBACK} tcp dport {acceptor.peer_port} redirect to :{port}")
@@ -212,11 +230,15 @@ class UsersCluster:
         nft(table(TABLE_OF_PROXY, NAT, *rules))
         pairs = {(a.index, b.index): "reset" for a in self.nodes for b in self.nodes if a is not b}
         self.apply_cuts(pairs)
-        wait_until(lambda: not any(self.links(self.nodes[a], self.nodes[b]) for a, b in pairs),
-                   "all existing peer connections are reset")
+        wait_until(
+            lambda: not any(self.links(self.nodes[a], self.nodes[b]) for a, b in pairs),
+            "all existing peer connections are reset",
+        )
         self.apply_cuts({})
-        wait_until(lambda: all(self.proxy.tell(count=link) > 0 for link in self.proxy.links),
-                   "the nodes reconnect through the proxy")
+        wait_until(
+            lambda: all(self.proxy.tell(count=link) > 0 for link in self.proxy.links),
+            "the nodes reconnect through the proxy",
+        )
         self.wait_whole(START_S)
 
     def rules(self, cuts):
@@ -236,8 +258,11 @@ class UsersCluster:
         """Replace all cuts. The rules are written twice to catch connections opened in between."""
         check(self.may_cut, "nftables rules require --i-own-this-machine")
         for _ in range(2 if cuts else 1):
-            nft(table(TABLE, "type filter hook input priority 0; policy accept;", *self.rules(cuts))
-                if cuts else table(TABLE))
+            nft(
+                table(TABLE, "type filter hook input priority 0; policy accept;", *self.rules(cuts))
+                if cuts
+                else table(TABLE)
+            )
             self.has_cuts = bool(cuts)
 
     def restart(self, node):
@@ -252,6 +277,6 @@ class UsersCluster:
         link = self.nodes[0].link(10)
         try:
             for i in range(0, len(keys), 200):
-                link.call("DEL", *keys[i:i + 200])
+                link.call("DEL", *keys[i : i + 200])
         finally:
             link.close()

@@ -30,9 +30,15 @@ class Demo:
         self.started = []
 
     def run(self, *arguments):
-        result = subprocess.run(module_command("tests.chaos", *arguments, *self.tools), cwd=ROOT,
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
-                                timeout=150)
+        result = subprocess.run(
+            module_command("tests.chaos", *arguments, *self.tools),
+            cwd=ROOT,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+            timeout=150,
+        )
         self.started += map(int, re.findall(r"n\d pid (\d+)", result.stdout))
         return result.returncode, result.stdout
 
@@ -57,21 +63,28 @@ def invalid_arguments_are_rejected(demo):
     refused(demo, "--i-own-this-machine", "slow-link", *demo.nodes, *pids)
     refused(demo, "run it without --nodes", "join-in-a-split", *demo.nodes, *pids)
     refused(demo, "needs 5 nodes", "split-2-3", *demo.nodes, *pids, "--i-own-this-machine")
-    refused(demo, "in the order of --nodes", "kill-one", *demo.nodes,
-            "--pids", ",".join(map(str, reversed(demo.pids))))
-    refused(demo, "name all of them", "kill-one", "--nodes", demo.nodes[1].split(",")[0],
-            "--pids", str(demo.pids[0]))
+    refused(demo, "in the order of --nodes", "kill-one", *demo.nodes, "--pids", ",".join(map(str, reversed(demo.pids))))
+    refused(demo, "name all of them", "kill-one", "--nodes", demo.nodes[1].split(",")[0], "--pids", str(demo.pids[0]))
     refused(demo, "require --nodes", "kill-one", *pids)
     refused(demo, "does not answer RF.STATUS", "kill-one", "--nodes", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3")
     check(rules() == "", "no nftables rule was added")
 
 
 def scripts_pass_and_clean_up(demo):
-    status, output = demo.run("kill-in-the-minority", "resets", *demo.nodes, "--pids", demo.pids_text(),
-                            "--i-own-this-machine")
+    status, output = demo.run(
+        "kill-in-the-minority", "resets", *demo.nodes, "--pids", demo.pids_text(), "--i-own-this-machine"
+    )
     check(status == 0, f"both scripts pass:\n{output}")
-    for message in ("kill-in-the-minority: PASSED", "resets: PASSED", "packets dropped:", "all cuts are healed",
-                  "kill -9 of n", "is restarted", "left running", "link n1-n2: reset"):
+    for message in (
+        "kill-in-the-minority: PASSED",
+        "resets: PASSED",
+        "packets dropped:",
+        "all cuts are healed",
+        "kill -9 of n",
+        "is restarted",
+        "left running",
+        "link n1-n2: reset",
+    ):
         check(message in output, f"the report says '{message}':\n{output}")
     check(rules() == "", f"no rule is left: {rules()}")
     check(len(demo.started) == 1, f"one node was restarted: {demo.started}")

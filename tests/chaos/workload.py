@@ -22,8 +22,8 @@ ROAMERS = 2
 REGISTERS = 6
 COUNTERS = 3
 AMOUNT_MAX = 9
-PACE_S = 0.004       # Pause between a client's operations, which leaves CPU for the nodes.
-UNREACHED_S = 0.05   # Pause before a client reconnects.
+PACE_S = 0.004  # Pause between a client's operations, which leaves CPU for the nodes.
+UNREACHED_S = 0.05  # Pause before a client reconnects.
 
 # Relative frequencies of the operations.
 HOME_MIX = {"register": 40, "member": 22, "causal": 12, "sequence": 16, "counter": 10}
@@ -41,8 +41,7 @@ def elements_of(reply):
 
 
 class Client(threading.Thread):
-    """One client thread. Registers, causal sets, counters and sequences are shared between clients.
-    """
+    """One client thread. Registers, causal sets, counters and sequences are shared between clients."""
 
     def __init__(self, load, number, home):
         super().__init__(daemon=True, name=f"client-{number}")
@@ -81,8 +80,12 @@ class Client(threading.Thread):
     def object(self, node, key, message):
         """Record a violation unless `message` is None."""
         if message is not None:
-            self.load.problems.append((time.monotonic_ns(), f"{key} read through "
-                                       f"{self.load.nodes[node].name} by client {self.number} {message}"))
+            self.load.problems.append(
+                (
+                    time.monotonic_ns(),
+                    f"{key} read through " f"{self.load.nodes[node].name} by client {self.number} {message}",
+                )
+            )
 
     def do_register(self, node):
         registers = self.load.registers
@@ -213,11 +216,25 @@ class Client(threading.Thread):
 class Load:
     """All clients of a run. `homes` has the index of each client's node, or None for one that roams."""
 
-    def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True, collections=False,
-                 pace_s=PACE_S, regional=False, homes=None, slowdown=1):
+    def __init__(
+        self,
+        nodes,
+        seed,
+        password="",
+        timeout=3.0,
+        prefix="",
+        transactions=True,
+        collections=False,
+        pace_s=PACE_S,
+        regional=False,
+        homes=None,
+        slowdown=1,
+    ):
         self.nodes = nodes
         self.pace_s = pace_s
-        self.slowdown = slowdown  # It multiplies the pauses of the clients of collections and copies, and those between snapshots.
+        self.slowdown = (
+            slowdown  # It multiplies the pauses of the clients of collections and copies, and those between snapshots.
+        )
         self.seed = seed
         self.password = password
         self.timeout = timeout
@@ -255,5 +272,4 @@ class Load:
 
     def rows(self):
         """Return the requests of all clients (see Session.rows), ordered by reply time."""
-        return sorted((row for client in self.clients for row in client.session.rows),
-                      key=lambda row: row[1])
+        return sorted((row for client in self.clients for row in client.session.rows), key=lambda row: row[1])

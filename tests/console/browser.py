@@ -19,11 +19,24 @@ class Browser:
 
     def __init__(self, directory):
         (commands, self.commands), (self.replies, replies) = os.pipe(), os.pipe()
-        flags = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--no-first-run",
-                 "--disable-background-networking", "--remote-debugging-pipe", f"--user-data-dir={directory}"]
+        flags = [
+            "--headless",
+            "--no-sandbox",
+            "--disable-gpu",
+            "--disable-dev-shm-usage",
+            "--hide-scrollbars",
+            "--no-first-run",
+            "--disable-background-networking",
+            "--remote-debugging-pipe",
+            f"--user-data-dir={directory}",
+        ]
         # Chromium reads commands from descriptor 3 and writes to descriptor 4.
-        self.process = subprocess.Popen(["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 >/dev/null', "sh", *flags],
-                                        stdin=commands, stdout=replies, stderr=subprocess.DEVNULL)
+        self.process = subprocess.Popen(
+            ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 >/dev/null', "sh", *flags],
+            stdin=commands,
+            stdout=replies,
+            stderr=subprocess.DEVNULL,
+        )
         os.close(commands)
         os.close(replies)
         self.input, self.serial, self.session = b"", 0, None
@@ -53,13 +66,19 @@ class Browser:
             self.urls.append(details["request"]["url"])
         elif method in ("Runtime.exceptionThrown", "Runtime.consoleAPICalled"):
             self.problems.append(details)
-        elif method == "Log.entryAdded" and details["entry"]["level"] == "error" and details["entry"]["source"] != "network":
+        elif (
+            method == "Log.entryAdded"
+            and details["entry"]["level"] == "error"
+            and details["entry"]["source"] != "network"
+        ):
             self.problems.append(details["entry"]["text"])
 
     def call(self, method, **parameters):
         self.serial += 1
         command = {"id": self.serial, "method": method, "params": parameters}
-        os.write(self.commands, json.dumps(command | ({"sessionId": self.session} if self.session else {})).encode() + b"\0")
+        os.write(
+            self.commands, json.dumps(command | ({"sessionId": self.session} if self.session else {})).encode() + b"\0"
+        )
         while (message := self._receive()).get("id") != self.serial:
             self._on_event(message.get("method"), message.get("params"))
         check("error" not in message, f"{method}: {message.get('error')}")
@@ -72,7 +91,9 @@ class Browser:
 
     def text(self, selector):
         """Return the text of an element, or "" if the element is missing or invisible."""
-        return self.evaluate(f"(e => e?.checkVisibility() ? e.innerText : '')(document.querySelector({json.dumps(selector)}))")
+        return self.evaluate(
+            f"(e => e?.checkVisibility() ? e.innerText : '')(document.querySelector({json.dumps(selector)}))"
+        )
 
     def wait_for(self, selector, expected):
         def is_shown():
@@ -83,6 +104,7 @@ class Browser:
                 if "navigated" not in str(failure):
                     raise
                 return False  # The page is being reloaded.
+
         wait_until(is_shown, lambda: f"{selector} shows {expected!r}, not {self.text(selector)!r}", 120)
 
     def click(self, selector):
@@ -95,17 +117,23 @@ class Browser:
 
     def screenshot(self, path, width=1360, theme="light", selector=None, above=None):
         """Save a PNG file of the whole page, of the element `selector`, or of the page above the element `above`."""
+
         def resize(height):
-            self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
+            self.call(
+                "Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False
+            )
             self.evaluate("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
+
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": theme}])
         resize(800)
         resize(self.evaluate("document.documentElement.scrollHeight"))
         check(self.evaluate("document.documentElement.scrollWidth") <= width, f"the page fits into {width} pixels")
         part = {}
         if selector or above:
-            x, y, wide, high = self.evaluate("(box => [box.x + scrollX, box.y + scrollY, box.width, box.height])("
-                                             f"document.querySelector({json.dumps(selector or above)}).getBoundingClientRect())")
+            x, y, wide, high = self.evaluate(
+                "(box => [box.x + scrollX, box.y + scrollY, box.width, box.height])("
+                f"document.querySelector({json.dumps(selector or above)}).getBoundingClientRect())"
+            )
             box = (x - MARGIN, y - MARGIN, wide + 2 * MARGIN, high + 2 * MARGIN) if selector else (0, 0, width, y - 1)
             part = {"clip": dict(zip(("x", "y", "width", "height"), map(round, box)), scale=1)}
         path.write_bytes(base64.b64decode(self.call("Page.captureScreenshot", **part)["data"]))

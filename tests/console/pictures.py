@@ -29,8 +29,28 @@ def open_console(cluster, browser):
 def overview(cluster, browser):
     open_console(cluster, browser)
     nodes = ",".join(f"127.0.0.1:{node.port}" for node in cluster.nodes[:6])
-    load = spawn([cluster.binary, "bench", "--nodes", nodes, "--prefix", "user:", "--keys", "20000", "--quiet", "--rate", "450",
-                  "--reads", "75", "--distribution", "zipf", "--duration", "900"], os.path.join(cluster.root, "bench.log"))
+    load = spawn(
+        [
+            cluster.binary,
+            "bench",
+            "--nodes",
+            nodes,
+            "--prefix",
+            "user:",
+            "--keys",
+            "20000",
+            "--quiet",
+            "--rate",
+            "450",
+            "--reads",
+            "75",
+            "--distribution",
+            "zipf",
+            "--duration",
+            "900",
+        ],
+        os.path.join(cluster.root, "bench.log"),
+    )
     try:
         time.sleep(CHART_S + SETTLE_S)
         browser.evaluate(f"range.value = {CHART_S}; range.dispatchEvent(new Event('change'))")
@@ -42,16 +62,41 @@ def overview(cluster, browser):
 
 
 def fill_shop(client):
-    replies = client.pipeline([
-        ("ZADD", "leaderboard:weekly", *[word for i in range(30_000) for word in (i, f"player:{i}")]),
-        ("RPUSH", "queue:mail", *[f'{{"job":{i},"to":"user{i}@example.com"}}' for i in range(20_000)]),
-        ("SADD", "visitors:today", *[f"visitor:{i}" for i in range(20_000)]), ("EXPIRE", "visitors:today", 8 * 3600),
-        *[("XADD", "orders", "*", "customer", 1000 + i, "item", "teapot", "price", "24.50") for i in range(2000)],
-        *[("SET", f"page:/products/{name}", "<p>Tea</p>" * random.randrange(3000, 19_000), "EX", random.randrange(1800, 7000))
-          for name in WARES],
-        ("HSET", "cart:1042", "coupon", "WINTER10", "currency", "GBP", "customer", "Ada Lovelace",
-         "items", '[{"sku":"teapot-07","count":1,"price":24.50}]', "receipt", "%PDF-1.7" + " stream" * 21_000),
-        ("HEXPIRE", "cart:1042", 900, "FIELDS", 1, "coupon"), ("EXPIRE", "cart:1042", 7 * 86400)])
+    replies = client.pipeline(
+        [
+            ("ZADD", "leaderboard:weekly", *[word for i in range(30_000) for word in (i, f"player:{i}")]),
+            ("RPUSH", "queue:mail", *[f'{{"job":{i},"to":"user{i}@example.com"}}' for i in range(20_000)]),
+            ("SADD", "visitors:today", *[f"visitor:{i}" for i in range(20_000)]),
+            ("EXPIRE", "visitors:today", 8 * 3600),
+            *[("XADD", "orders", "*", "customer", 1000 + i, "item", "teapot", "price", "24.50") for i in range(2000)],
+            *[
+                (
+                    "SET",
+                    f"page:/products/{name}",
+                    "<p>Tea</p>" * random.randrange(3000, 19_000),
+                    "EX",
+                    random.randrange(1800, 7000),
+                )
+                for name in WARES
+            ],
+            (
+                "HSET",
+                "cart:1042",
+                "coupon",
+                "WINTER10",
+                "currency",
+                "GBP",
+                "customer",
+                "Ada Lovelace",
+                "items",
+                '[{"sku":"teapot-07","count":1,"price":24.50}]',
+                "receipt",
+                "%PDF-1.7" + " stream" * 21_000,
+            ),
+            ("HEXPIRE", "cart:1042", 900, "FIELDS", 1, "coupon"),
+            ("EXPIRE", "cart:1042", 7 * 86400),
+        ]
+    )
     check(not any(isinstance(reply, Error) for reply in replies), f"the keys are written: {replies}")
 
 
@@ -77,8 +122,10 @@ def keys_and_trace(cluster, browser):
 def body():
     binary = arguments("directory").ringfort
     random.seed(1)
-    for take, nodes, options in ((keys_and_trace, 3, {"partitions": 16, "scrub-bytes-per-second": "64mb"}),
-                                 (overview, 7, {"regions": 3, "db.0.consistency": "quorum", "db.0.scope": "region"})):
+    for take, nodes, options in (
+        (keys_and_trace, 3, {"partitions": 16, "scrub-bytes-per-second": "64mb"}),
+        (overview, 7, {"regions": 3, "db.0.consistency": "quorum", "db.0.scope": "region"}),
+    ):
         with Cluster(binary, nodes, options) as cluster, Browser(os.path.join(cluster.root, "chromium")) as browser:
             take(cluster, browser)
     print(f"The pictures are in {SHOTS}.")

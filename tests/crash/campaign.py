@@ -93,8 +93,7 @@ def work(pipe, programs, directory):
 
 
 def do(rig, what, argument):
-    """Run one job: a fault in --fault syntax, a scenario by its seed, or the listing of all faults.
-    """
+    """Run one job: a fault in --fault syntax, a scenario by its seed, or the listing of all faults."""
     if what == "list":
         return faults.every_fault(rig, argument)
     if what == "fault":
@@ -163,10 +162,12 @@ class Campaign:
         self.told = time.monotonic()
         done = record["size"] - len(record["left"]) - len(self.at_work("fault"))
         to_go = len(record["left"]) * record["seconds"] / max(1, done)
-        print(f"   round {record['round']}: {done} of {record['size']} faults in {record['seconds'] / 60:.1f} min, "
-              f"{to_go / 60:.0f} min to go; {counts.get('power_cuts', 0)} power failures, "
-              f"{counts.get('writes_audited', 0)} writes audited; {len(record['failed'])} faults broke a promise",
-              flush=True)
+        print(
+            f"   round {record['round']}: {done} of {record['size']} faults in {record['seconds'] / 60:.1f} min, "
+            f"{to_go / 60:.0f} min to go; {counts.get('power_cuts', 0)} power failures, "
+            f"{counts.get('writes_audited', 0)} writes audited; {len(record['failed'])} faults broke a promise",
+            flush=True,
+        )
 
     def run(self, lanes_count, place):
         """Run until the time limit. Return the failures."""

@@ -42,8 +42,9 @@ def parse():
         parser.add_argument(name, type=os.path.abspath)
     parser.add_argument("--seed", type=int, default=1, help="seed of the sample that runs without --minutes")
     parser.add_argument("--minutes", type=float, help="run the full campaign for this long, resuming the last run")
-    parser.add_argument("--lanes", type=int, default=2 * os.cpu_count(),
-                        help="number of nodes that the campaign tests in parallel")
+    parser.add_argument(
+        "--lanes", type=int, default=2 * os.cpu_count(), help="number of nodes that the campaign tests in parallel"
+    )
     parser.add_argument("--record", default="crash-campaign.json", help="file that stores the campaign's progress")
     parser.add_argument("--fault", help="replay one fault, as named in a failure report")
     parser.add_argument("--story", type=int, help="replay the power failure scenario with this seed")

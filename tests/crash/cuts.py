@@ -66,8 +66,11 @@ def moments(journal, cuts, rng):
     """Choose journal positions for power failures. Every third is next to a directory operation or
     sync."""
     found = powercut.boundaries(journal)
-    special = [index for index, (_, kind) in enumerate(found)
-               if kind not in (powercut.WRITE, powercut.SYNC_BEGIN, powercut.SYNC_END)]
+    special = [
+        index
+        for index, (_, kind) in enumerate(found)
+        if kind not in (powercut.WRITE, powercut.SYNC_BEGIN, powercut.SYNC_END)
+    ]
     chosen = set()
     for _ in range(cuts):
         if special and rng.random() < 0.34:
@@ -112,8 +115,16 @@ def story(rig, seed, cuts, options, lies=0, depth=1, begin=None, truth=None):
         for choice, number in choices.items():
             rig.count(f"cut_{choice}", number)
         if depth < DEPTH_MAX and rng.random() < 0.1:
-            story(rig, rng.randrange(2**32), max(2, cuts // 4), options, lies, depth + 1, left,
-                  truth_after(truth, position))
+            story(
+                rig,
+                rng.randrange(2**32),
+                max(2, cuts // 4),
+                options,
+                lies,
+                depth + 1,
+                left,
+                truth_after(truth, position),
+            )
             rig.count("cuts_of_recoveries")
     machine.check_replay()
     machine.remove()

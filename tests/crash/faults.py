@@ -24,12 +24,13 @@ from tests.support.processes import tail
 # file is deleted at the next start. A failed directory sync may concern only OPTIONS; the power
 # failure that follows checks this.
 LOG_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open) N\.log")
-STORE_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open|rename) "
-                         r"(N\.log|N\.sst|N\.blob|MANIFEST-N|N\.dbtmp)")
-IDLE_S = 6     # An idle node notices background errors well within this time.
+STORE_FILES = re.compile(
+    r"(write|fsync|fdatasync|sync_file_range|open|rename) " r"(N\.log|N\.sst|N\.blob|MANIFEST-N|N\.dbtmp)"
+)
+IDLE_S = 6  # An idle node notices background errors well within this time.
 ADVICE = ("free disk space", "check the disk")
-AUDITS = 3    # Disks audited per fault: the disk as it is, and power failure variants.
-DRAWS = 5     # Attempts to generate a distinct disk.
+AUDITS = 3  # Disks audited per fault: the disk as it is, and power failure variants.
+DRAWS = 5  # Attempts to generate a distinct disk.
 REACHES = 3
 # The faults for each class of calls.
 KINDS = {
@@ -40,9 +41,16 @@ KINDS = {
 
 
 # The sample for `./dev test --all`: each call class and fault type, at a call that every run reaches.
-SAMPLE = ["first_start,name,4,error,EIO,1,", "next_start,write,3,error,ENOSPC,2,", "burst,sync,2,stays,EIO,3,",
-          "burst,write,5,short,ENOSPC,4,", "flush,write,40,full,ENOSPC,5,", "flush,name,3,error,ENOSPC,6,",
-          "stop,sync,1,error,EIO,7,", "large,write,8,error,EIO,8,"]
+SAMPLE = [
+    "first_start,name,4,error,EIO,1,",
+    "next_start,write,3,error,ENOSPC,2,",
+    "burst,sync,2,stays,EIO,3,",
+    "burst,write,5,short,ENOSPC,4,",
+    "flush,write,40,full,ENOSPC,5,",
+    "flush,name,3,error,ENOSPC,6,",
+    "stop,sync,1,error,EIO,7,",
+    "large,write,8,error,EIO,8,",
+]
 
 
 class Scene:
@@ -53,16 +61,19 @@ class Scene:
         self.rounds_before, self.rounds, self.arms_at = rounds_before, rounds, arms_at
 
 
-SCENES = {scene.name: scene for scene in (
-    Scene("first_start", {}, 0, 2, "start"),
-    Scene("next_start", {}, 12, 2, "start"),
-    Scene("burst", {}, 3, 12, "load"),
-    Scene("flush", SMALL, 6, 40, "load"),
-    Scene("stop", SMALL, 20, 0, "stop"),
-    Scene("large", {**SMALL, **LARGE_OPTIONS}, 2, 4, "load"),
-    Scene("large_start", {**SMALL, **LARGE_OPTIONS}, 4, 1, "start"),
-    Scene("large_blobs", {}, 6, 3, "load"),
-)}
+SCENES = {
+    scene.name: scene
+    for scene in (
+        Scene("first_start", {}, 0, 2, "start"),
+        Scene("next_start", {}, 12, 2, "start"),
+        Scene("burst", {}, 3, 12, "load"),
+        Scene("flush", SMALL, 6, 40, "load"),
+        Scene("stop", SMALL, 20, 0, "stop"),
+        Scene("large", {**SMALL, **LARGE_OPTIONS}, 2, 4, "load"),
+        Scene("large_start", {**SMALL, **LARGE_OPTIONS}, 4, 1, "start"),
+        Scene("large_blobs", {}, 6, 3, "load"),
+    )
+}
 
 
 def file_kind(words):
@@ -91,7 +102,10 @@ class Trial:
             check(Load(machine, self.truth, self.seed).run(self.scene.rounds_before), "loads before the fault")
             if self.has_blobs:
                 machine.compact()
-                check(any(name.endswith(".blob") for name in os.listdir(os.path.join(machine.data, "store"))), "a blob file")
+                check(
+                    any(name.endswith(".blob") for name in os.listdir(os.path.join(machine.data, "store"))),
+                    "a blob file",
+                )
             if self.scene.arms_at == "start":
                 machine.kill()
 
@@ -114,11 +128,13 @@ class Trial:
         return any(STORE_FILES.fullmatch(call) for call in self.failed_calls() if not self.is_merge(call))
 
     def is_merge(self, call):
-        """Return whether the call may belong to a compaction, which loses nothing on a full disk.
-        """
+        """Return whether the call may belong to a compaction, which loses nothing on a full disk."""
         control = self.machine.control
-        return (control.error == errno.ENOSPC and call.endswith(("N.sst", "N.blob")) and
-                (control.injected_thread == b"rocksdb:low" or control.fault == FAULTS.index("full")))
+        return (
+            control.error == errno.ENOSPC
+            and call.endswith(("N.sst", "N.blob"))
+            and (control.injected_thread == b"rocksdb:low" or control.fault == FAULTS.index("full"))
+        )
 
     def run(self):
         """Run the scene with the fault armed."""
@@ -238,8 +254,9 @@ def inject_named(rig, text, audits=AUDITS):
     """Inject a named fault. Retry if the scene does not reach the call, since call counts vary."""
     scene, class_name, call, fault, error, seed, thread = text.split(",")
     for number in range(REACHES):
-        if inject(rig, SCENES[scene], class_name, int(call), fault, getattr(errno, error), int(seed) + number,
-                  thread, audits):
+        if inject(
+            rig, SCENES[scene], class_name, int(call), fault, getattr(errno, error), int(seed) + number, thread, audits
+        ):
             return
     rig.count("injections_not_reached")
 
@@ -261,6 +278,8 @@ def every_fault(rig, seed):
                 if is_large and class_name == "write":
                     ways = ways[:1]
                 ways.sort(key=lambda way: way[0] == "full")
-                found += [(-is_large, -turn, rng.random(), named(scene, class_name, call, *way, rng.randrange(10**6)))
-                          for turn, way in enumerate(ways)]
+                found += [
+                    (-is_large, -turn, rng.random(), named(scene, class_name, call, *way, rng.randrange(10**6)))
+                    for turn, way in enumerate(ways)
+                ]
     return [name for *_, name in sorted(found)]

@@ -45,7 +45,9 @@ def story(current, earlier, seed):
         machine.start()
         check(Load(machine, truth, rng.random()).run(cuts.STORY_ROUNDS // 2), "the node has gone during the load")
         ending()
-        audit(earlier, options, truth, machine.control.journal_size, f"seed {seed}, after {ending.__name__}", of=machine)
+        audit(
+            earlier, options, truth, machine.control.journal_size, f"seed {seed}, after {ending.__name__}", of=machine
+        )
     journal = machine.journal()
     for position in cuts.moments(journal, cuts.CUTS, rng):
         machine.disk.advance(journal, position)
@@ -61,8 +63,10 @@ def body():
     parser.add_argument("--stories", type=int, default=4, help="number of stores to test (4)")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="ringfort-crash-", dir="/dev/shm") as directory:
-        current, earlier = (Rig(program, given.shim, None, os.path.join(directory, name))
-                            for name, program in (("current", given.ringfort), ("earlier", given.earlier)))
+        current, earlier = (
+            Rig(program, given.shim, None, os.path.join(directory, name))
+            for name, program in (("current", given.ringfort), ("earlier", given.earlier))
+        )
         try:
             for seed in range(given.stories):
                 story(current, earlier, seed)

@@ -38,11 +38,11 @@ class File:
         done = [operation for operation in self.pending if operation[0] < position]
         for operation in done:
             apply(self.certain, operation)
-        self.pending = self.pending[len(done):]
+        self.pending = self.pending[len(done) :]
 
     def sync_failed(self, position):
         done = [operation for operation in self.pending if operation[0] < position]
-        self.pending = self.pending[len(done):]
+        self.pending = self.pending[len(done) :]
         self.lost += done
 
     def full(self):
@@ -53,8 +53,7 @@ class File:
         return image
 
     def after_cut(self, rng):
-        """Choose the contents after a power failure. Return the bytes and the name of the choice.
-        """
+        """Choose the contents after a power failure. Return the bytes and the name of the choice."""
         operations = sorted(self.lost + self.pending, key=lambda operation: operation[0])
         if not operations:
             return self.certain, "synced"
@@ -73,23 +72,31 @@ class File:
         if choice == "torn" and data is not None:
             cuts = range(at // SECTOR * SECTOR + SECTOR, at + len(data), SECTOR)
             if cuts:
-                apply(image, (0, at, data[:rng.choice(cuts) - at]))
+                apply(image, (0, at, data[: rng.choice(cuts) - at]))
         return image, choice
 
     def mixed(self, operations, unit, rng):
         """Mix old and new blocks of size `unit`, as a disk that reorders writes does."""
         full = self.full()
-        size = rng.choice((len(self.certain), len(full),
-                           rng.randrange(min(len(self.certain), len(full)),
-                                         max(len(self.certain), len(full)) + 1)))
+        size = rng.choice(
+            (
+                len(self.certain),
+                len(full),
+                rng.randrange(min(len(self.certain), len(full)), max(len(self.certain), len(full)) + 1),
+            )
+        )
         image = bytearray(self.certain[:size])
         image.extend(bytes(size - len(image)))
-        touched = {unit_number for _, at, data in operations if data is not None
-                   for unit_number in range(at // unit, (at + len(data) + unit - 1) // unit)}
+        touched = {
+            unit_number
+            for _, at, data in operations
+            if data is not None
+            for unit_number in range(at // unit, (at + len(data) + unit - 1) // unit)
+        }
         for number in sorted(touched):
             if rng.random() < 0.5:
-                part = full[number * unit:min((number + 1) * unit, size)]
-                image[number * unit:number * unit + len(part)] = part
+                part = full[number * unit : min((number + 1) * unit, size)]
+                image[number * unit : number * unit + len(part)] = part
         return image[:size]
 
 
@@ -102,7 +109,7 @@ def apply(image, operation):
         return
     if len(image) < at:
         image.extend(bytes(at - len(image)))
-    image[at:at + len(data)] = data
+    image[at : at + len(data)] = data
 
 
 class Disk:
@@ -112,11 +119,11 @@ class Disk:
         """Start with the current contents of `root` as durable. Paths are relative to `root`."""
         self.root = root
         self.position = 0
-        self.files = {}    # Inode number -> the File that currently has it.
+        self.files = {}  # Inode number -> the File that currently has it.
         self.certain = {}  # Name -> File or DIRECTORY.
-        self.names = {}    # Like `certain`, with the pending operations applied.
+        self.names = {}  # Like `certain`, with the pending operations applied.
         self.pending = []  # (position, ((name, File, DIRECTORY or None), ...))
-        self.begun = {}    # Syncs in progress.
+        self.begun = {}  # Syncs in progress.
         self.injected = []
         self.syncs_failed = 0
         for directory, folders, files in os.walk(root):
@@ -138,7 +145,7 @@ class Disk:
         while self.position < position:
             kind, size, number, at = HEADER.unpack_from(journal, self.position)
             begin = self.position + HEADER.size
-            self.record(kind, number, at, journal[begin:begin + size])
+            self.record(kind, number, at, journal[begin : begin + size])
             self.position = begin + size
 
     def record(self, kind, number, at, data):
@@ -195,8 +202,7 @@ class Disk:
         order = rng.choice(("none", "all", "first", "any"))
         first = rng.randrange(len(self.pending) + 1) if self.pending else 0
         for index, (_, changes) in enumerate(self.pending):
-            if (order == "all" or (order == "first" and index < first) or
-                    (order == "any" and rng.random() < 0.5)):
+            if order == "all" or (order == "first" and index < first) or (order == "any" and rng.random() < 0.5):
                 change(names, changes)
         choices = {f"names_{order}": 1}
         left = {}

@@ -43,13 +43,18 @@ class Broken(Failed):
 class Control(ctypes.Structure):
     """struct shim_control of shim.h."""
 
-    _fields_ = [(name, ctypes.c_uint64) for name in
-                ("armed", "fault_class", "fault_call", "fault", "error", "lies", "is_held")] + [
-                    ("only_thread", ctypes.c_char * 16), ("is_inside", ctypes.c_uint64),
-                    ("journal_size", ctypes.c_uint64),
-                    ("calls", ctypes.c_uint64 * len(CLASSES)), ("injected", ctypes.c_uint64),
-                    ("injected_at", ctypes.c_uint64), ("injected_words", ctypes.c_char * 512),
-                    ("injected_thread", ctypes.c_char * 16)]
+    _fields_ = [
+        (name, ctypes.c_uint64) for name in ("armed", "fault_class", "fault_call", "fault", "error", "lies", "is_held")
+    ] + [
+        ("only_thread", ctypes.c_char * 16),
+        ("is_inside", ctypes.c_uint64),
+        ("journal_size", ctypes.c_uint64),
+        ("calls", ctypes.c_uint64 * len(CLASSES)),
+        ("injected", ctypes.c_uint64),
+        ("injected_at", ctypes.c_uint64),
+        ("injected_words", ctypes.c_char * 512),
+        ("injected_thread", ctypes.c_char * 16),
+    ]
 
 
 class Write:
@@ -77,20 +82,25 @@ class Truth:
         for index, write in enumerate(writes):
             if write.acknowledged is not None and write.acknowledged <= position:
                 last = index
-        allowed = [write.number for write in writes[max(last, 0):] if write.sent <= position]
+        allowed = [write.number for write in writes[max(last, 0) :] if write.sent <= position]
         if last < 0:
             allowed.append(None)
         number = None if value is None else number_of(value)
         if number in allowed and value == value_of(number):
             return None
-        return (f"{key} is {shown(value, 60)}; the last acknowledged write is "
-                f"{shown(value_of(writes[last].number), 60) if last >= 0 else 'none'}, "
-                f"{len(allowed)} values are allowed")
+        return (
+            f"{key} is {shown(value, 60)}; the last acknowledged write is "
+            f"{shown(value_of(writes[last].number), 60) if last >= 0 else 'none'}, "
+            f"{len(allowed)} values are allowed"
+        )
 
     def due(self, position):
         """How many writes are acknowledged at a position."""
-        return sum(write.acknowledged is not None and write.acknowledged <= position
-                   for writes in self.keys.values() for write in writes)
+        return sum(
+            write.acknowledged is not None and write.acknowledged <= position
+            for writes in self.keys.values()
+            for write in writes
+        )
 
 
 def value_of(number):
@@ -99,7 +109,7 @@ def value_of(number):
         return None
     sizes = (10, 100, 900, 4095, 4096, 9000, 17000) if number >= LARGE else (10, 40, 100, 300, 900, 3000)
     size = random.Random(number).choice((10, 100, 900, 33000) if number >= BLOBS else sizes)
-    return (b"%d:" % number).ljust(size, b"abcdefghijklmnop"[number % 16:][:1])
+    return (b"%d:" % number).ljust(size, b"abcdefghijklmnop"[number % 16 :][:1])
 
 
 def number_of(value):
@@ -125,9 +135,14 @@ class Machine(Node):
         with open(control_path, "r+b") as file:
             self.memory = mmap.mmap(file.fileno(), ctypes.sizeof(Control))
         self.control = Control.from_buffer(self.memory)
-        self.environment = dict(os.environ, CRASH_CONTROL=control_path, CRASH_ROOT=self.root,
-                                CRASH_JOURNAL=self.journal_path, LD_PRELOAD=rig.shim,
-                                ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+        self.environment = dict(
+            os.environ,
+            CRASH_CONTROL=control_path,
+            CRASH_ROOT=self.root,
+            CRASH_JOURNAL=self.journal_path,
+            LD_PRELOAD=rig.shim,
+            ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+        )
         if rig.mutant is not None:
             self.environment["RINGFORT_MUTANT"] = rig.mutant
 
@@ -145,10 +160,16 @@ class Machine(Node):
     def spawn(self, is_watched=True):
         # Without a reserve, a full disk stops the process instead of restarting it
         # (node/io/ballast.h).
-        options = {"data-dir": self.data, "client-listen": f"127.0.0.1:{self.rig.port}",
-                   "peer-listen": "off", "partitions": 16, "disk-reserve": 0,
-                   "request-timeout-ms": 60000,
-                   **SOON_READY, **self.options}
+        options = {
+            "data-dir": self.data,
+            "client-listen": f"127.0.0.1:{self.rig.port}",
+            "peer-listen": "off",
+            "partitions": 16,
+            "disk-reserve": 0,
+            "request-timeout-ms": 60000,
+            **SOON_READY,
+            **self.options,
+        }
         program = self.rig.mutants if is_watched and self.rig.mutant else self.rig.ringfort
         command = [program, "server"]
         for key, value in options.items():
@@ -209,8 +230,7 @@ class Machine(Node):
             return file.read(self.control.journal_size)
 
     def log_lines(self, *levels):
-        return [line for line in read_text(self.log).splitlines()
-                if any(f" {level} " in line for level in levels)]
+        return [line for line in read_text(self.log).splitlines() if any(f" {level} " in line for level in levels)]
 
     def check_calm(self, what):
         """Check that the log has no unexpected warnings or errors."""
@@ -288,7 +308,7 @@ def read_all(machine, truth, position, what):
     keys = list(truth.keys)
     with Connection(machine.rig.port, PATIENCE_S) as connection:
         for index in range(0, len(keys), 500):
-            part = keys[index:index + 500]
+            part = keys[index : index + 500]
             for key, value in zip(part, connection.pipeline([("GET", key) for key in part])):
                 if isinstance(value, Error) and value.word() == "TRYAGAIN":  # The machine stalled.
                     value = connection.call("GET", key)
@@ -312,8 +332,7 @@ class Load:
 
     def batch(self, connection_number):
         """Return one connection's next commands, on distinct keys that only it writes."""
-        keys = [f"key:{connection_number}:{i}"
-                for i in self.rng.sample(range(150), self.rng.choice((1, 1, 2, 8, 24)))]
+        keys = [f"key:{connection_number}:{i}" for i in self.rng.sample(range(150), self.rng.choice((1, 1, 2, 8, 24)))]
         commands = []
         for key in keys:
             self.truth.number += 1

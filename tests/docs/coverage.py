@@ -23,9 +23,11 @@ def mutant_problems(header):
     broken = dict(re.findall(r"^    X[(](\w+), (\d+),", header, re.MULTILINE))
     guarantees = set(re.findall(r"^## (\d+)\. ", read("docs/concepts/guarantees.md"), re.MULTILINE))
     assert guarantees
-    return ([f"guarantee {number} has no mutant" for number in sorted(guarantees - set(broken.values()))] +
-            [f"mutant {name}: there is no guarantee {number}" for name, number in broken.items()
-             if number != "0" and number not in guarantees])
+    return [f"guarantee {number} has no mutant" for number in sorted(guarantees - set(broken.values()))] + [
+        f"mutant {name}: there is no guarantee {number}"
+        for name, number in broken.items()
+        if number != "0" and number not in guarantees
+    ]
 
 
 def command_problems(page):
@@ -35,16 +37,26 @@ def command_problems(page):
 
 
 # The files that load or name the records of the meta column family.
-META_SOURCES = ("node/startup.c", "node/identity/actor.c", "node/cluster/paxos.h", "node/cluster/actor_gc.h",
-                "node/env/event.h", "quorum/record/meta.h")
+META_SOURCES = (
+    "node/startup.c",
+    "node/identity/actor.c",
+    "node/cluster/paxos.h",
+    "node/cluster/actor_gc.h",
+    "node/env/event.h",
+    "quorum/record/meta.h",
+)
 
 
 def storage_problems(page):
     code = "".join(read(path) for path in META_SOURCES)
-    patterns = (r'is_named\(name, "(\w+)"\)', r'bytes_equal\(name, BYTES_LITERAL\("(\w+)"\)', r'#define \w+_RECORD "(\w+)"',
-                r"(?:kind|name\.data\[0\]) == '(\w)'")
+    patterns = (
+        r'is_named\(name, "(\w+)"\)',
+        r'bytes_equal\(name, BYTES_LITERAL\("(\w+)"\)',
+        r'#define \w+_RECORD "(\w+)"',
+        r"(?:kind|name\.data\[0\]) == '(\w)'",
+    )
     names = sorted({name for pattern in patterns for name in re.findall(pattern, code)})
-    table = page[page.index("| Name in `meta` |"):]
+    table = page[page.index("| Name in `meta` |") :]
     return [f"record {name} is missing" for name in names if f"`{name}`" not in table]
 
 
@@ -54,8 +66,11 @@ OMISSIONS = [(MUTANTS, " 12,"), (COMMANDS, "`RF.EXPLAIN key`"), (STORAGE, "| `ba
 
 def main():
     if "--negative" in sys.argv:
-        found = [f"{page}: the removal of {text} is not reported" for page, text in OMISSIONS
-                 if CHECKS[page](read(page).replace(text, "")) == CHECKS[page](read(page))]
+        found = [
+            f"{page}: the removal of {text} is not reported"
+            for page, text in OMISSIONS
+            if CHECKS[page](read(page).replace(text, "")) == CHECKS[page](read(page))
+        ]
     else:
         found = [f"{page}: {problem}" for page, check in CHECKS.items() for problem in check(read(page))]
     print("\n".join(found))

@@ -49,8 +49,10 @@ class Example:
 
     def matches(self, output):
         """Whether output is the expected one. Runs of spaces are equal, and `...` is a wildcard."""
-        pattern = "".join(r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
-                          for line in normalized("\n".join(self.expected)))
+        pattern = "".join(
+            r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
+            for line in normalized("\n".join(self.expected))
+        )
         return re.fullmatch(pattern, "".join(line + "\n" for line in normalized(output))) is not None
 
 
@@ -80,8 +82,14 @@ class Shell:
     def __init__(self, directory):
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         self.terminal, output = pty.openpty()
-        self.process = subprocess.Popen(["bash", "--norc"], cwd=directory, stdin=subprocess.PIPE, stdout=output,
-                                        stderr=output, start_new_session=True)
+        self.process = subprocess.Popen(
+            ["bash", "--norc"],
+            cwd=directory,
+            stdin=subprocess.PIPE,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
         os.close(output)
         self.demo_pid = None
 
@@ -140,7 +148,11 @@ def run_page(binary, examples):
                 check(shell, example)
         finally:
             shell.close()
-        for log in [*directory.glob("ringfort-demo*/*/log"), *directory.glob("ringfort-demo*/*.log"), directory / "demo.log"]:
+        for log in [
+            *directory.glob("ringfort-demo*/*/log"),
+            *directory.glob("ringfort-demo*/*.log"),
+            directory / "demo.log",
+        ]:
             if LOG_ALARMS.search(text := log.read_text(errors="replace")):
                 raise Failed(f"{log.relative_to(directory)}:\n{text}")
 

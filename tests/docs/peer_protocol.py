@@ -43,8 +43,16 @@ def read_table(path):
         body = words.pop(3) if of else f"{macro.lower()}_{words[2]}"
         structs.setdefault(body, struct)
         is_data = macro == "MESSAGE"
-        messages.append(Message(int(words[0]), words[1], body, is_data and words[3] == "KEY",
-                                words[4] if is_data else None, struct.comment))
+        messages.append(
+            Message(
+                int(words[0]),
+                words[1],
+                body,
+                is_data and words[3] == "KEY",
+                words[4] if is_data else None,
+                struct.comment,
+            )
+        )
     assert len(messages) == len(re.findall(r"^(?:MESSAGE|CONTROL)", text, re.M)), f"{path}: a row lacks its comment"
     assert sum(len(struct.fields) for struct in structs.values()) == text.count("\n    FIELD_"), path
     return structs, messages

@@ -30,12 +30,26 @@ WORDS = collections.Counter(re.findall("[a-z]+", " ".join(path.read_text() for p
 
 # A function stands for all values that it accepts.
 EXPECTED = {
-    "lock": {"fencing tokens": [1, 2], "Bob writes": True, "Ann writes": False, "Ann releases": False,
-             "Bob releases": True, "value": "Bob's report"},
-    "election": {"terms": [1, 2], "the old leader writes": False, "the old leader renews": False,
-                 "the new leader writes": True, "log": ["first leader", "second leader"]},
-    "payment": {"receipts": ["declined"] * 2 + ["paid"] * 3, "duplicates got the same receipt": True,
-                "balances": ["100", "900"]},
+    "lock": {
+        "fencing tokens": [1, 2],
+        "Bob writes": True,
+        "Ann writes": False,
+        "Ann releases": False,
+        "Bob releases": True,
+        "value": "Bob's report",
+    },
+    "election": {
+        "terms": [1, 2],
+        "the old leader writes": False,
+        "the old leader renews": False,
+        "the new leader writes": True,
+        "log": ["first leader", "second leader"],
+    },
+    "payment": {
+        "receipts": ["declined"] * 2 + ["paid"] * 3,
+        "duplicates got the same receipt": True,
+        "balances": ["100", "900"],
+    },
     "outbox": {"orders": list("01234567"), "events delivered": list("01234567"), "events left": 0},
     "replay": {"by position": list(range(9)), "by timestamp": [2, 5, 8, 1, 4, 7, 0, 3, 6]},
     "rate_limiter": {"admitted of a burst of 30": 20, "seconds for 5 requests": lambda seconds: seconds >= 0.6},

@@ -15,7 +15,21 @@ from tools.select_tests import read_tests
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
-FOLDERS = ["base", "ring", "gossip", "quorum", "storage", "config", "redis", "node", "cli", "model", "tests", "tools", "cmake"]
+FOLDERS = [
+    "base",
+    "ring",
+    "gossip",
+    "quorum",
+    "storage",
+    "config",
+    "redis",
+    "node",
+    "cli",
+    "model",
+    "tests",
+    "tools",
+    "cmake",
+]
 PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
@@ -28,7 +42,13 @@ SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py"}
 
 
 def read_pages():
-    paths = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/**/*.md"), *ROOT.glob("packaging/*.md"), *ROOT.glob("tools/*.md")]
+    paths = [
+        *ROOT.glob("*.md"),
+        *ROOT.glob("docs/**/*.md"),
+        *ROOT.glob("tests/**/*.md"),
+        *ROOT.glob("packaging/*.md"),
+        *ROOT.glob("tools/*.md"),
+    ]
     return {str(path.relative_to(ROOT)): path.read_text() for path in sorted(paths)}
 
 
@@ -43,8 +63,10 @@ def prose(text):
 
 def anchors(text):
     """The fragment identifiers that GitHub derives from the headings."""
-    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
-            for title in re.findall(r"^#+ (.*)$", prose(text), re.MULTILINE)}
+    return {
+        re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+        for title in re.findall(r"^#+ (.*)$", prose(text), re.MULTILINE)
+    }
 
 
 def links(page, text):
@@ -56,7 +78,9 @@ def links(page, text):
 
 class Checker:
     def __init__(self, build):
-        built = subprocess.run(["ninja", "-C", build, "-t", "targets", "all"], capture_output=True, text=True, check=True)
+        built = subprocess.run(
+            ["ninja", "-C", build, "-t", "targets", "all"], capture_output=True, text=True, check=True
+        )
         self.targets = {line.split(":")[0] for line in built.stdout.splitlines()}
         self.sources = read_sources()
         self.words = set(re.findall(r"[a-z][\w-]*", "\n".join(self.sources.values()).replace("\\n", " ")))
@@ -67,14 +91,20 @@ class Checker:
         self.scripts = set(re.findall(r'^@script\(\s*"([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
 
     def missing_paths(self, text):
-        return [f"{path}: no such file" for path in sorted(set(re.findall(PATH, text)))
-                if not (ROOT / path).exists() and path not in self.targets]
+        return [
+            f"{path}: no such file"
+            for path in sorted(set(re.findall(PATH, text)))
+            if not (ROOT / path).exists() and path not in self.targets
+        ]
 
     def missing_subcommands(self, text):
         for name, rest in re.findall(r"\./dev ([a-z-]+)([^`#\n]*)", text):
             script = re.search(r"(?:^|\d) ([a-z][\w-]*)(?: |$)", rest) if name == "chaos" else None
-            if (not re.search(rf"^  {name} ", self.dev, re.MULTILINE) or (script and script[1] not in self.scripts) or
-                    not set(re.findall(r"--aim (\w+)", rest)) <= self.profiles):
+            if (
+                not re.search(rf"^  {name} ", self.dev, re.MULTILINE)
+                or (script and script[1] not in self.scripts)
+                or not set(re.findall(r"--aim (\w+)", rest)) <= self.profiles
+            ):
                 yield f"./dev {name}{rest}: no such subcommand, script or fault profile"
 
     def missing_names(self, text):
@@ -98,25 +128,41 @@ class Checker:
     def document_problems(self, pages):
         found = [f"{page}: {problem}" for page in pages for problem in self.page_problems(page, pages)]
         indexed = {target for target, _ in links("docs/README.md", pages["docs/README.md"])} | {"docs/README.md"}
-        found += [f"{page}: not in docs/README.md" for page in pages if page.startswith("docs/") and page not in indexed]
+        found += [
+            f"{page}: not in docs/README.md" for page in pages if page.startswith("docs/") and page not in indexed
+        ]
         if len(pages["README.md"].splitlines()) > README_LINES_MAX:
             found.append(f"README.md: more than {README_LINES_MAX} lines")
         return found
 
     def source_problems(self):
-        return ([f"{name}: {problem}" for name, text in self.sources.items() for problem in self.missing_paths(text)] +
-                [f"dev: starts {name}, which is not built" for name in re.findall(r"build/(?:demo|release)/([\w/.-]+)", self.dev)
-                 if name not in self.targets])
+        return [f"{name}: {problem}" for name, text in self.sources.items() for problem in self.missing_paths(text)] + [
+            f"dev: starts {name}, which is not built"
+            for name in re.findall(r"build/(?:demo|release)/([\w/.-]+)", self.dev)
+            if name not in self.targets
+        ]
 
 
 def main():
     checker, pages = Checker(pathlib.Path(sys.argv[1])), read_pages()
     found = checker.document_problems(pages)
     if "--negative" in sys.argv:
-        errors = ["[a](nowhere.md)", "[a](README.md#nowhere)", "`quorum/nowhere.c`", "`e2e_nowhere`", "`./dev nowhere`",
-                  "`./dev sim --aim nowhere`", "`./dev chaos nowhere`", "`no-such-option`", "`no_such_field`"]
-        missed = [error for error in errors if
-                  checker.document_problems({**pages, "CHANGELOG.md": pages["CHANGELOG.md"] + error}) == found]
+        errors = [
+            "[a](nowhere.md)",
+            "[a](README.md#nowhere)",
+            "`quorum/nowhere.c`",
+            "`e2e_nowhere`",
+            "`./dev nowhere`",
+            "`./dev sim --aim nowhere`",
+            "`./dev chaos nowhere`",
+            "`no-such-option`",
+            "`no_such_field`",
+        ]
+        missed = [
+            error
+            for error in errors
+            if checker.document_problems({**pages, "CHANGELOG.md": pages["CHANGELOG.md"] + error}) == found
+        ]
         print("\n".join(f"not reported: {error}" for error in missed) or f"COUNT docs_errors_detected {len(errors)}")
         return 1 if missed else 0
     found += checker.source_problems()

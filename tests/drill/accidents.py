@@ -31,13 +31,20 @@ FILES = {"data": r"\.data", "manifest": r"\.snapshot", "latest": "^LATEST$"}
 
 def draw(dice):
     """Return the names for a random round."""
+
     def maybe(chance, names):
         return [dice.choice(names)] if dice.random() < chance else []
+
     names = [dice.choice(FLUSHES * 3 + DISKS + DISKS[1:])]
     if names[0] in FLUSHES:
         names += maybe(0.75, AFTER_FLUSH + DISKS[:1])
     if set(names) & {*AFTER_FLUSH, *DISKS[1:]}:
-        names += maybe(0.6, DAMAGES + DAMAGES[:3]) + maybe(0.2, DAMAGES) + maybe(0.3, INTERRUPTIONS) + maybe(0.3, FULL_TARGETS)
+        names += (
+            maybe(0.6, DAMAGES + DAMAGES[:3])
+            + maybe(0.2, DAMAGES)
+            + maybe(0.3, INTERRUPTIONS)
+            + maybe(0.3, FULL_TARGETS)
+        )
     return names + [name for name in MEANWHILE + CIRCUMSTANCES if dice.random() < 0.45]
 
 
@@ -75,7 +82,9 @@ class Round:
 
     def make_history(self):
         scene = self.scene
-        sizes = (6,) if "members-leave" in self.names else (3, 3, 5) if self.among(DISKS + AFTER_FLUSH[3:]) else (1, 3, 3)
+        sizes = (
+            (6,) if "members-leave" in self.names else (3, 3, 5) if self.among(DISKS + AFTER_FLUSH[3:]) else (1, 3, 3)
+        )
         scene.start_cluster(self.dice.choice(sizes))
         if "encrypted" in self.names:
             scene.play("encrypted")
@@ -121,7 +130,7 @@ class Round:
                 os.truncate(path, self.dice.choice((0, at)))
             else:
                 with open(path, "r+b") as opened:
-                    byte, = os.pread(opened.fileno(), 1, at)
+                    (byte,) = os.pread(opened.fileno(), 1, at)
                     os.pwrite(opened.fileno(), bytes([byte ^ 1 << self.dice.randrange(8)]), at)
 
     def back_up_on_damage(self):
@@ -130,10 +139,14 @@ class Round:
         had_intact = bool(scene.intact_snapshots())
         for _ in range(self.dice.randint(1, 3)):
             result = self.back_up()
-            scene.expect(result.status != 0 or not scene.snapshots[-1].files & self.shortened,
-                         "`backup` exits with 0, and has built on a data file that is short or missing")
-            scene.expect(scene.intact_snapshots() or not had_intact or not all(".data" in file for file in scene.damaged),
-                         "`backup` has deleted the last intact snapshot")
+            scene.expect(
+                result.status != 0 or not scene.snapshots[-1].files & self.shortened,
+                "`backup` exits with 0, and has built on a data file that is short or missing",
+            )
+            scene.expect(
+                scene.intact_snapshots() or not had_intact or not all(".data" in file for file in scene.damaged),
+                "`backup` has deleted the last intact snapshot",
+            )
 
     # --- the loss
 
@@ -161,7 +174,11 @@ class Round:
         """Flush, and let the operator try to undo it. Return whether the backup is needed."""
         scene, application = self.scene, self.application
         name = self.among(FLUSHES)[0]
-        database = self.dice.choice(DATABASES[:-1] if "flush-in-script" in self.names else DATABASES) if name == "flushdb" else None
+        database = (
+            self.dice.choice(DATABASES[:-1] if "flush-in-script" in self.names else DATABASES)
+            if name == "flushdb"
+            else None
+        )
         flushed = {key: entry for key, entry in keys_of(application.state).items() if database in (None, key[0])}
         scene.play(name, f"of {len(flushed)} keys")
         if "flush-in-script" in self.names:
@@ -212,14 +229,20 @@ class Round:
         """Return whether the backup is needed."""
         scene = self.scene
         name, members = self.among(DISKS)[0], scene.members()
-        count = {"lose-one-disk": 1, "lose-several-disks": self.dice.randrange(2, len(members)), "lose-all-disks": len(members)}[name]
+        count = {
+            "lose-one-disk": 1,
+            "lose-several-disks": self.dice.randrange(2, len(members)),
+            "lose-all-disks": len(members),
+        }[name]
         scene.play(name, f"{count} of {len(members)}")
         self.wipe(self.dice.sample(members, count))
         if not self.operator.wait_for_rebuild():
             check(count > 1, "a node cannot rebuild, although only its disk was lost")
             scene.start_cluster(self.dice.choice((1, 3)))
         elif count < len(members):
-            self.operator.compare("`status` exits with 0 on all nodes after a rebuild, and the data differs", [self.application.state])
+            self.operator.compare(
+                "`status` exits with 0 on all nodes after a rebuild, and the data differs", [self.application.state]
+            )
             scene.outcomes.append("rebuild")
             return False
         self.application.state = {}
@@ -250,15 +273,25 @@ class Round:
             self.operator.remedy = ("disk", lambda: self.set_reserve("1mb"))
             return
         connection = self.application.connection
-        served(connection, "CONFIG", "SET", "maxmemory", self.dice.randrange(20_000, 150_000),
-               "maxmemory-policy", "allkeys-lru" if name == "target-evicts" else "noeviction")
+        served(
+            connection,
+            "CONFIG",
+            "SET",
+            "maxmemory",
+            self.dice.randrange(20_000, 150_000),
+            "maxmemory-policy",
+            "allkeys-lru" if name == "target-evicts" else "noeviction",
+        )
         self.operator.remedy = ("maxmemory", lambda: served(connection, "CONFIG", "SET", "maxmemory", 0))
 
     def set_reserve(self, size):
         for node in self.scene.members():
             with node.connect(COMMAND_S) as connection:
                 served(connection, "CONFIG", "SET", "disk-reserve", size)
-                wait_until(lambda: (connection.info()["disk_space_level"] == "ok") == (size == "1mb"), f"{node.name} notices its free space")
+                wait_until(
+                    lambda: (connection.info()["disk_space_level"] == "ok") == (size == "1mb"),
+                    f"{node.name} notices its free space",
+                )
 
     def stop_half_way(self, process):
         """Let a restore run in short steps, and leave it stopped once it has written some keys. Return False if it has ended."""
@@ -295,4 +328,6 @@ class Round:
     def back_up_half_restored(self, state):
         self.application.state = state
         result = self.back_up(writes=0)
-        self.scene.expect(result.status != 0 or (0, MARKER) not in state, "`backup` exits with 0 for a cluster that is half restored")
+        self.scene.expect(
+            result.status != 0 or (0, MARKER) not in state, "`backup` exits with 0 for a cluster that is half restored"
+        )

@@ -13,14 +13,14 @@ from tests.support.checks import Failed, check
 from tests.support.resp import Error, fields, served
 
 LIBRARIES, USERS = -1, -2
-QUORUM = 5                     # This database has `consistency = quorum`.
+QUORUM = 5  # This database has `consistency = quorum`.
 DATABASES = (0, 1, 9, QUORUM)
 ALL_DATABASES = range(16)
 SLOTS = 16384
-NAMES = 40                     # The number of names for each type in each database.
+NAMES = 40  # The number of names for each type in each database.
 FAR_MS = 4_000_000_000_000
 SHORT_TTL_MS = 5000
-CLOCK_MS = 2000                # A key whose expiry is this close to a read may be present or absent.
+CLOCK_MS = 2000  # A key whose expiry is this close to a read may be present or absent.
 NEVER = -1
 ODD_NAMES = (b"%s %d", b"{tag}%s:%d", b'%s\n"\xff\\%d')
 
@@ -65,14 +65,16 @@ class Application:
 
     def write(self):
         database = self.dice.choice((0, *DATABASES))
-        kinds = ("string", "string", "hash", "set", "zset") + (() if database == QUORUM else ("list", "stream", "bitmap"))
+        kinds = ("string", "string", "hash", "set", "zset") + (
+            () if database == QUORUM else ("list", "stream", "bitmap")
+        )
         present = [key for number, key in self.state if number == database and not key.startswith(b"brief")]
         roll = self.dice.random()
         if roll < 0.7 or not present:
             self.change(database, self.dice.choice(kinds), self.dice.choice((1, 3, 20 if database == QUORUM else 60)))
             return
         # The large values are few, and their pages have a life of their own, so they are chosen more often.
-        key, = self.dice.choices(present, [min(len(self.state[database, key].value), 1500) + 100 for key in present])
+        (key,) = self.dice.choices(present, [min(len(self.state[database, key].value), 1500) + 100 for key in present])
         if roll < 0.75:
             self.send(database, "DEL", key)
             del self.state[database, key]
@@ -90,14 +92,18 @@ class Application:
         return (ODD_NAMES[number] if number < len(ODD_NAMES) else b"%s:%d") % (kind.encode(), number)
 
     def rename(self, database, key):
-        new = self.name(next(kind for kind in ("string", "hash", "zset", "set", "list", "stream", "bitmap") if kind.encode() in key))
+        new = self.name(
+            next(kind for kind in ("string", "hash", "zset", "set", "list", "stream", "bitmap") if kind.encode() in key)
+        )
         self.send(database, "RENAME", key, new)
         self.state[database, new] = self.state.pop((database, key))
 
     def write_brief_key(self, database):
         """Write a key that expires during the round. No other command uses it, because its fate depends on the time."""
         self.sequence += 1
-        key, entry = b"brief:%d" % self.sequence, Entry("string", b"brief", now_ms() + self.dice.randrange(SHORT_TTL_MS))
+        key, entry = b"brief:%d" % self.sequence, Entry(
+            "string", b"brief", now_ms() + self.dice.randrange(SHORT_TTL_MS)
+        )
         self.send(database, "SET", key, entry.value, "PXAT", entry.expiry_ms)
         self.state[database, key] = entry
 
@@ -122,7 +128,7 @@ class Application:
     def on_bitmap(self, key, old, size, _is_linearizable):
         offset, part = self.dice.randrange(500 * size), self.dice.randbytes(8)
         old = (old or b"").ljust(offset, b"\0")
-        return ("SETRANGE", key, offset, part), old[:offset] + part + old[offset + len(part):]
+        return ("SETRANGE", key, offset, part), old[:offset] + part + old[offset + len(part) :]
 
     def on_hash(self, key, old, size, is_linearizable):
         """The value maps each field to its value and its expiry time."""
@@ -133,7 +139,10 @@ class Application:
                 return ("HPEXPIREAT", key, expiry_ms, "FIELDS", 1, field), {**old, field: (old[field][0], expiry_ms)}
             return ("HDEL", key, field), {other: pair for other, pair in old.items() if other != field}
         new = {field: (self.dice.randbytes(40), NEVER) for field in self.members(size)}
-        return ("HSET", key, *(word for field, pair in new.items() for word in (field, pair[0]))), {**(old or {}), **new}
+        return ("HSET", key, *(word for field, pair in new.items() for word in (field, pair[0]))), {
+            **(old or {}),
+            **new,
+        }
 
     def on_set(self, key, old, size, _is_linearizable):
         members = self.members(size)
@@ -143,7 +152,10 @@ class Application:
 
     def on_zset(self, key, old, size, _is_linearizable):
         new = {member: self.dice.randrange(-999, 999) / 4 for member in self.members(size)}
-        return ("ZADD", key, *(word for member, score in new.items() for word in (score, member))), {**(old or {}), **new}
+        return ("ZADD", key, *(word for member, score in new.items() for word in (score, member))), {
+            **(old or {}),
+            **new,
+        }
 
     def on_list(self, key, old, size, _is_linearizable):
         if old and self.dice.random() < 0.3:
@@ -164,7 +176,11 @@ class Application:
     def administer(self):
         """Create or replace a function library and a user."""
         name = b"library%d" % self.dice.randrange(4)
-        code = b"#!lua name=%s\nredis.register_function('%s', function() return %d end)" % (name, name, self.dice.randrange(999))
+        code = b"#!lua name=%s\nredis.register_function('%s', function() return %d end)" % (
+            name,
+            name,
+            self.dice.randrange(999),
+        )
         self.send(0, "FUNCTION", "LOAD", "REPLACE", code)
         self.state[LIBRARIES, name] = Entry("library", code)
         self.set_password(b"user%d" % self.dice.randrange(4))
@@ -176,7 +192,9 @@ class Application:
 
     def forget(self, database):
         """Follow a FLUSHDB, or a FLUSHALL if `database` is None."""
-        self.state = {name: entry for name, entry in self.state.items() if name[0] < 0 or database not in (None, name[0])}
+        self.state = {
+            name: entry for name, entry in self.state.items() if name[0] < 0 or database not in (None, name[0])
+        }
 
 
 # --- reading a cluster
@@ -184,7 +202,9 @@ class Application:
 
 def all_served(connection, commands):
     replies = connection.pipeline(commands)
-    return [served(connection, *command) if isinstance(reply, Error) else reply for command, reply in zip(commands, replies)]
+    return [
+        served(connection, *command) if isinstance(reply, Error) else reply for command, reply in zip(commands, replies)
+    ]
 
 
 def read_value(connection, kind, key):
@@ -200,8 +220,12 @@ def read_value(connection, kind, key):
     if kind == "hash":
         flat = served(connection, "HGETALL", key)
         names = flat[::2]
-        times = [at for begin in range(0, len(names), 1000) for part in [names[begin:begin + 1000]]
-                 for at in served(connection, "HPEXPIRETIME", key, "FIELDS", len(part), *part)]
+        times = [
+            at
+            for begin in range(0, len(names), 1000)
+            for part in [names[begin : begin + 1000]]
+            for at in served(connection, "HPEXPIRETIME", key, "FIELDS", len(part), *part)
+        ]
         return dict(zip(names, zip(flat[1::2], times)))
     check(kind == "stream", f"{key!r} has the type {kind}")
     entries = served(connection, "XRANGE", key, "-", "+")
@@ -221,8 +245,11 @@ def read_keys(connection, database):
         cursor, page = served(connection, "SCAN", cursor or 0, "COUNT", 1000)
         keys.update(page)
     replies = all_served(connection, [(command, key) for key in keys for command in ("TYPE", "PEXPIRETIME")])
-    found = {key: Entry(kind, read_value(connection, kind, key), expiry_ms)
-             for key, kind, expiry_ms in zip(keys, replies[::2], replies[1::2]) if kind != "none" and expiry_ms != -2}
+    found = {
+        key: Entry(kind, read_value(connection, kind, key), expiry_ms)
+        for key, kind, expiry_ms in zip(keys, replies[::2], replies[1::2])
+        if kind != "none" and expiry_ms != -2
+    }
     return {(database, key): entry for key, entry in found.items() if entry.value}
 
 
@@ -256,6 +283,9 @@ def differences(found, expected, read_ms):
 def described(different):
     """Return a short text for the result of `differences`."""
     places = {LIBRARIES: "library", USERS: "user"}
-    examples = [f"{places.get(number, f'database {number}')} {name!r} is {how}" for (number, name), how in sorted(different.items())[:4]]
+    examples = [
+        f"{places.get(number, f'database {number}')} {name!r} is {how}"
+        for (number, name), how in sorted(different.items())[:4]
+    ]
     totals = ", ".join(f"{total} {how}" for how, total in collections.Counter(different.values()).most_common())
     return f"{totals}: {'; '.join(examples)}"

@@ -53,7 +53,9 @@ def summarize(scenes):
     for name in accidents.NAMES:
         print(f"{name:28} {played[name]:6}  {failed[name]:6}")
     print(f"\n{'outcome':28}  times")
-    for outcome, times in sorted(collections.Counter(outcome for scene in scenes for outcome in scene.outcomes).items()):
+    for outcome, times in sorted(
+        collections.Counter(outcome for scene in scenes for outcome in scene.outcomes).items()
+    ):
         print(f"{outcome:28} {times:6}")
     count("drill_rounds", len(scenes))
     count("drill_keys_compared", sum(scene.compared_count for scene in scenes))
@@ -72,7 +74,10 @@ def campaign(given):
         left_s = (given.rounds - len(scenes)) * spent_s / len(scenes) if given.rounds else 60 * given.minutes - spent_s
         if scene.findings:
             report(given, seed, scene)
-        print(f"round {len(scenes)}, seed {seed}, {max(left_s, 0):.0f} s left: {' '.join(scene.played)}: {', '.join(scene.outcomes)}", flush=True)
+        print(
+            f"round {len(scenes)}, seed {seed}, {max(left_s, 0):.0f} s left: {' '.join(scene.played)}: {', '.join(scene.outcomes)}",
+            flush=True,
+        )
     summarize(scenes)
     failed_count = sum(bool(scene.findings) for scene in scenes)
     print(f"{len(scenes) - failed_count} passed, {failed_count} failed")
@@ -83,13 +88,19 @@ def campaign(given):
 
 
 def body():
-    parser = argparse.ArgumentParser(prog="./dev drill", description=__doc__, epilog=f"The accidents are: {' '.join(accidents.NAMES)}.")
-    parser.add_argument("accidents", nargs="*", metavar="ACCIDENT", help="play these in every round, instead of random ones")
+    parser = argparse.ArgumentParser(
+        prog="./dev drill", description=__doc__, epilog=f"The accidents are: {' '.join(accidents.NAMES)}."
+    )
+    parser.add_argument(
+        "accidents", nargs="*", metavar="ACCIDENT", help="play these in every round, instead of random ones"
+    )
     parser.add_argument("--program", type=os.path.abspath, required=True, metavar="FILE", help="the program to test")
     parser.add_argument("--minutes", type=float, default=5, help="begin rounds for this long (default 5)")
     parser.add_argument("--rounds", type=int, help="play this many rounds instead")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="the seed of the first round")
-    parser.add_argument("--failures", metavar="DIRECTORY", help="keep the logs and the backup of each failed round here")
+    parser.add_argument(
+        "--failures", metavar="DIRECTORY", help="keep the logs and the backup of each failed round here"
+    )
     given = parser.parse_args()
     if set(given.accidents) - set(accidents.NAMES):
         parser.error(f"the accidents are: {' '.join(accidents.NAMES)}")

@@ -18,18 +18,29 @@ def findings_after(scene, command, status=0, text="", database=0):
 
 
 def first(scene, kind, database=0):
-    return min(key for (number, key), entry in scene.application.state.items()
-               if number == database and entry.kind == kind and entry.expiry_ms == NEVER)
+    return min(
+        key
+        for (number, key), entry in scene.application.state.items()
+        if number == database and entry.kind == kind and entry.expiry_ms == NEVER
+    )
 
 
 def each_difference_is_noticed(scene):
     check_equal(findings_after(scene, ["PING"]), [], "findings without a change")
     field = min(scene.application.state[0, first(scene, "hash")].value)
-    lies = [("APPEND", first(scene, "string"), "x"), ("PEXPIREAT", first(scene, "string"), FAR_MS), ("SET", "new", 1), ("DEL", "new"),
-            ("HPEXPIREAT", first(scene, "hash"), FAR_MS, "FIELDS", 1, field), ("SADD", first(scene, "set"), "x"),
-            ("ZADD", first(scene, "zset"), 1, "x"), ("LPUSH", first(scene, "list"), "x"),
-            ("XGROUP", "CREATE", first(scene, "stream"), "x", 0), ("FUNCTION", "DELETE", first(scene, "library", LIBRARIES)),
-            ("ACL", "SETUSER", first(scene, "user", USERS), ">x")]
+    lies = [
+        ("APPEND", first(scene, "string"), "x"),
+        ("PEXPIREAT", first(scene, "string"), FAR_MS),
+        ("SET", "new", 1),
+        ("DEL", "new"),
+        ("HPEXPIREAT", first(scene, "hash"), FAR_MS, "FIELDS", 1, field),
+        ("SADD", first(scene, "set"), "x"),
+        ("ZADD", first(scene, "zset"), 1, "x"),
+        ("LPUSH", first(scene, "list"), "x"),
+        ("XGROUP", "CREATE", first(scene, "stream"), "x", 0),
+        ("FUNCTION", "DELETE", first(scene, "library", LIBRARIES)),
+        ("ACL", "SETUSER", first(scene, "user", USERS), ">x"),
+    ]
     for lie in lies:
         check(findings_after(scene, lie), f"{lie} is noticed")
     count("drill_lies_noticed", len(lies))
@@ -38,15 +49,21 @@ def each_difference_is_noticed(scene):
 def status_3_excuses_only_the_absence_of_what_it_names(scene):
     slot = slot_of(b"key")
     check_equal(slot, 12539, "the slot of Redis")
-    for command, status, text, is_true in [(("DEL", "key"), 3, f"lost: slots 1,{slot - 1}-{slot}", True),
-                                           (("DEL", "key"), 3, 'database 0, key "k\\x65y": lost', True),
-                                           (("DEL", "key"), 3, f"lost: slots 0-{slot - 1}", False),
-                                           (("DEL", "key"), 3, 'database 1, key "key": lost', False),
-                                           (("DEL", "key"), 0, f"lost: slots {slot}", False),
-                                           (("SET", "key", "stale"), 3, f"lost: slots {slot}", False)]:
+    for command, status, text, is_true in [
+        (("DEL", "key"), 3, f"lost: slots 1,{slot - 1}-{slot}", True),
+        (("DEL", "key"), 3, 'database 0, key "k\\x65y": lost', True),
+        (("DEL", "key"), 3, f"lost: slots 0-{slot - 1}", False),
+        (("DEL", "key"), 3, 'database 1, key "key": lost', False),
+        (("DEL", "key"), 0, f"lost: slots {slot}", False),
+        (("SET", "key", "stale"), 3, f"lost: slots {slot}", False),
+    ]:
         scene.application.send(0, "SET", "key", "value")
         scene.application.state[0, b"key"] = Entry("string", b"value")
-        check_equal(not findings_after(scene, command, status, text), is_true, f"{command} passes with status {status} and '{text}'")
+        check_equal(
+            not findings_after(scene, command, status, text),
+            is_true,
+            f"{command} passes with status {status} and '{text}'",
+        )
 
 
 def a_refusal_must_change_nothing_and_lead_somewhere(scene):
@@ -59,6 +76,7 @@ def a_refusal_must_change_nothing_and_lead_somewhere(scene):
             return honest(words)
         scene.application.send(0, "INCR", "refusals")
         return Result(words, 1, "nothing was written; use `--keep`")
+
     scene.ringfort = refuse
     try:
         operator.restore([])
@@ -74,8 +92,14 @@ def body():
         scene.application.administer()
         for kind in ("string", "hash", "set", "zset", "list", "stream"):
             scene.application.change(0, kind, 3)
-        run_steps([each_difference_is_noticed, status_3_excuses_only_the_absence_of_what_it_names,
-                    a_refusal_must_change_nothing_and_lead_somewhere], scene)
+        run_steps(
+            [
+                each_difference_is_noticed,
+                status_3_excuses_only_the_absence_of_what_it_names,
+                a_refusal_must_change_nothing_and_lead_somewhere,
+            ],
+            scene,
+        )
 
 
 if __name__ == "__main__":

@@ -50,7 +50,7 @@ def with_options(words, options):
     for name, following in zip(options, [*options[1:], "--"]):
         if name.startswith("--") and name in words:
             at = words.index(name)
-            del words[at:at + (1 if following.startswith("--") else 2)]
+            del words[at : at + (1 if following.startswith("--") else 2)]
     return [words[0], *options, *words[1:]]
 
 
@@ -63,6 +63,7 @@ def slots_in(ranges):
 @dataclasses.dataclass
 class Losses:
     """What an output names as missing."""
+
     slots: set
     names: set
     libraries: bool
@@ -74,7 +75,9 @@ class Losses:
         text = result.text if result.status == 3 else ""
         for database, key in re.findall(r'database (\d+), key "([^"\n]*)"', text):
             names.add((int(database), re.sub(rb"\\x(..)", lambda found: bytes([int(found[1], 16)]), key.encode())))
-        return cls(slots_in(",".join(re.findall(r": slots (\d[\d, -]*)", text))), names, "libraries may be missing" in text)
+        return cls(
+            slots_in(",".join(re.findall(r": slots (\d[\d, -]*)", text))), names, "libraries may be missing" in text
+        )
 
     def cover(self, name):
         if name[0] < 0:

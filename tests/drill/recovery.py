@@ -22,35 +22,54 @@ AGAIN = r"same command again"
 class Operator:
     def __init__(self, scene, is_hurried):
         self.scene, self.manual = scene, Manual()
-        self.is_hurried = is_hurried  # Such an operator copies the manual's example, and relies on the program's advice.
-        self.good = None              # The last snapshot before the accident.
-        self.database = None          # The only database that has lost keys, or None.
-        self.revoked = []             # The users that were deleted after the accident.
-        self.announced = set()        # The users that some restore has named as created.
-        self.noted = set()            # The snapshots that were advised together with a note on the lost keys.
-        self.remedy = None            # A word for the resource that the target lacks, and a function that provides it.
-        self.interlude = None         # A function to call with the state after a restore was killed.
-        self.state = None             # The result of the latest read.
+        self.is_hurried = (
+            is_hurried  # Such an operator copies the manual's example, and relies on the program's advice.
+        )
+        self.good = None  # The last snapshot before the accident.
+        self.database = None  # The only database that has lost keys, or None.
+        self.revoked = []  # The users that were deleted after the accident.
+        self.announced = set()  # The users that some restore has named as created.
+        self.noted = set()  # The snapshots that were advised together with a note on the lost keys.
+        self.remedy = None  # A word for the resource that the target lacks, and a function that provides it.
+        self.interlude = None  # A function to call with the state after a restore was killed.
+        self.state = None  # The result of the latest read.
 
     # --- checks
 
     def compare(self, message, states, losses=None):
         """Read the cluster, which must equal one of `states` except for the absence of what `losses` names."""
         self.state, read_ms = self.scene.read()
-        least = min(({name: how for name, how in differences(self.state, state, read_ms).items()
-                      if not (how == "missing" and losses and losses.cover(name))} for state in states), key=len)
+        least = min(
+            (
+                {
+                    name: how
+                    for name, how in differences(self.state, state, read_ms).items()
+                    if not (how == "missing" and losses and losses.cover(name))
+                }
+                for state in states
+            ),
+            key=len,
+        )
         self.scene.compared_count += len(states[0])
         self.scene.expect(not least, f"{message}: {described(least)}")
 
     def judge(self, result, states):
         """Check a subcommand that claims to have produced one of `states`, or to have named what is missing."""
         name = result.words[0]
-        self.compare(f"`{name}` exits with 0, and the data differs" if result.status == 0 else
-                     f"`{name}` exits with 3, and does not name all that differs", states, Losses.of(result))
+        self.compare(
+            f"`{name}` exits with 0, and the data differs"
+            if result.status == 0
+            else f"`{name}` exits with 3, and does not name all that differs",
+            states,
+            Losses.of(result),
+        )
 
     def run(self, words, meanwhile=None):
         result = self.scene.ringfort(words, meanwhile)
-        self.scene.expect(result.status != 2, f"the program rejects a command that the operator was given: {result.text.strip()[:120]}")
+        self.scene.expect(
+            result.status != 2,
+            f"the program rejects a command that the operator was given: {result.text.strip()[:120]}",
+        )
         if words[0] in ("restore", "undo-flush") and "--plan" not in words:
             self.scene.outcomes.append(f"{words[0]} {'killed' if result.status is None else f'status {result.status}'}")
         return result
@@ -59,7 +78,7 @@ class Operator:
 
     def wait_for_rebuild(self):
         """Return True when all nodes are ready, or False if one says that it cannot rebuild."""
-        command, = self.manual.commands("Disks were lost")
+        (command,) = self.manual.commands("Disks were lost")
 
         def verdict():
             for node in self.scene.members():
@@ -68,6 +87,7 @@ class Operator:
             if any("too many nodes have lost data" in result.text for result in results):
                 return "lost"
             return all(result.status == 0 and "\nsafe_to_restart:yes" in result.text for result in results) and "ready"
+
         if wait_until(verdict, "the nodes have rebuilt, or say that they cannot", COMMAND_S) == "lost":
             return False
         self.scene.reconnect()
@@ -77,22 +97,30 @@ class Operator:
 
     def undo_flush(self, flushed, must_succeed):
         """Return whether the operator has been told that no key needs the backup."""
-        command, = self.manual.commands("Keys were flushed")
+        (command,) = self.manual.commands("Keys were flushed")
         before = self.scene.application.state
         result = self.run(command)
         losses = Losses.of(result)
         if result.status in (0, 3):
             self.judge(result, [{**flushed, **before}])
-            hidden = {name: "not restored" for name, entry in flushed.items()
-                      if name in before and before[name].value != entry.value and not losses.cover(name)}
-            self.scene.expect(not hidden, f"`undo-flush` exits with {result.status}, and does not name keys that exist again: {described(hidden)}")
+            hidden = {
+                name: "not restored"
+                for name, entry in flushed.items()
+                if name in before and before[name].value != entry.value and not losses.cover(name)
+            }
+            self.scene.expect(
+                not hidden,
+                f"`undo-flush` exits with {result.status}, and does not name keys that exist again: {described(hidden)}",
+            )
         else:
             self.compare("`undo-flush` has refused, and changed the cluster", [before])
         for options in advice_in(result.text):
             if "--into" in options:
                 self.undo_into(command, options, flushed)
         is_undone = result.status in (0, 3) and not losses.slots
-        self.scene.expect(is_undone or not must_succeed, f"`undo-flush` gives up on a flush that all nodes have kept: {result.text}")
+        self.scene.expect(
+            is_undone or not must_succeed, f"`undo-flush` gives up on a flush that all nodes have kept: {result.text}"
+        )
         self.scene.application.state = self.state
         return is_undone
 
@@ -103,19 +131,24 @@ class Operator:
         source, target = int(option(options, "--db")), int(option(options, "--into"))
         result = self.run(with_options(command, options))
         self.scene.expect(result.status in (0, 3), f"the advice of `undo-flush` leads nowhere: {result.text}")
-        self.judge(result, [{**before, **{(target, key): entry for (database, key), entry in flushed.items() if database == source}}])
+        self.judge(
+            result,
+            [{**before, **{(target, key): entry for (database, key), entry in flushed.items() if database == source}}],
+        )
 
     # --- a restore
 
     def choose_snapshot(self):
         """Return the time of the last snapshot that is listed before the accident, or None."""
         scene = self.scene
-        command, = self.manual.commands("Choose a snapshot", LOCATION=scene.location)
+        (command,) = self.manual.commands("Choose a snapshot", LOCATION=scene.location)
         lines = re.findall(rf"^({TIME})(.*)", self.run(command).text, re.M)
         earlier = [time for time, _ in lines if time <= self.good.time]
         later = [rest for time, rest in lines if time > self.good.time]
         if not scene.damaged:
-            check(earlier and earlier[-1] == self.good.time, "`backup --list` lacks the last snapshot before the accident")
+            check(
+                earlier and earlier[-1] == self.good.time, "`backup --list` lacks the last snapshot before the accident"
+            )
             if later and {"flushall", "flushdb"} & set(scene.played) and "flush-in-script" not in scene.played:
                 scene.expect("flush" in later[0].lower(), "`backup --list` does not mark the snapshot after a flush")
         return earlier[-1] if earlier else None
@@ -124,12 +157,21 @@ class Operator:
         scene = self.scene
         result = self.run(["backup", "--verify", scene.location])
         # A snapshot whose manifest has gone was deleted by the retention.
-        needed = {file for snapshot in scene.snapshots if any(".snapshot" in own and snapshot.run == own.split("-")[1]
-                                                              for own in scene.files()) for file in snapshot.files}
-        scene.expect(result.status != 0 or not any(".data" in file for file in scene.damaged & needed),
-                     "`backup --verify` exits with 0, and a data file is damaged")
+        needed = {
+            file
+            for snapshot in scene.snapshots
+            if any(".snapshot" in own and snapshot.run == own.split("-")[1] for own in scene.files())
+            for file in snapshot.files
+        }
+        scene.expect(
+            result.status != 0 or not any(".data" in file for file in scene.damaged & needed),
+            "`backup --verify` exits with 0, and a data file is damaged",
+        )
         is_half_restored = result.status == 3 and "kill-restore-and-back-up" in scene.played
-        scene.expect(result.status == 0 or scene.damaged or is_half_restored, f"`backup --verify` rejects an intact backup: {result.text}")
+        scene.expect(
+            result.status == 0 or scene.damaged or is_half_restored,
+            f"`backup --verify` rejects an intact backup: {result.text}",
+        )
 
     def first_command(self):
         """Follow the manual up to the restore, and return its command."""
@@ -137,10 +179,15 @@ class Operator:
         time = None if self.is_hurried else self.choose_snapshot()
         if time is None:
             scene.play("hurry")
-            return with_options(self.manual.example(scene.location), [] if self.database is None else ["--db", str(self.database)])
+            return with_options(
+                self.manual.example(scene.location), [] if self.database is None else ["--db", str(self.database)]
+            )
         is_in_use = bool(keys_of(self.state))
-        *plans, command = self.manual.commands("Restore into a cluster in use" if is_in_use else "Restore into an empty cluster",
-                                               LOCATION=scene.location, TIME=time)
+        *plans, command = self.manual.commands(
+            "Restore into a cluster in use" if is_in_use else "Restore into an empty cluster",
+            LOCATION=scene.location,
+            TIME=time,
+        )
         scope = ["--db", str(self.database)] if is_in_use and self.database is not None else []
         for plan in plans:
             before = self.state
@@ -158,8 +205,10 @@ class Operator:
         if at is None:
             return self.scene.snapshots[-1] if self.has_note(result) else self.good
         snapshot = [each for each in self.scene.snapshots if each.time <= at][-1]
-        self.scene.expect(snapshot.time <= self.good.time or at in self.noted,
-                          f"the operator was advised to restore {at}, which follows the accident")
+        self.scene.expect(
+            snapshot.time <= self.good.time or at in self.noted,
+            f"the operator was advised to restore {at}, which follows the accident",
+        )
         return snapshot
 
     def expected(self, result, own):
@@ -170,10 +219,17 @@ class Operator:
         states = []
         for state in snapshot.states:
             if is_partial:
-                state = {name: entry for name, entry in keys_of(state).items() if database in (None, str(name[0])) and slot_of(name[1]) in slots}
+                state = {
+                    name: entry
+                    for name, entry in keys_of(state).items()
+                    if database in (None, str(name[0])) and slot_of(name[1]) in slots
+                }
             # The backup may not know that a user was deleted. Such a user may return only if the operator was told.
-            state = {name: entry for name, entry in state.items()
-                     if name not in self.revoked or name[1].decode() in self.announced or name[1].decode() in result.text}
+            state = {
+                name: entry
+                for name, entry in state.items()
+                if name not in self.revoked or name[1].decode() in self.announced or name[1].decode() in result.text
+            }
             states.append({**own, **state} if "--replace" in words else {**state, **own})
         return states
 
@@ -209,7 +265,11 @@ class Operator:
                 if words is None:
                     return
                 continue
-            if re.search(REFUSAL, result.text) and len(troubles) == troubles_count and "target-evicts" not in scene.played:
+            if (
+                re.search(REFUSAL, result.text)
+                and len(troubles) == troubles_count
+                and "target-evicts" not in scene.played
+            ):
                 self.compare("`restore` has refused, and changed the cluster", [before])
             else:
                 self.state, _ = scene.read()
@@ -225,7 +285,11 @@ class Operator:
         if {"--db", "--slots"} & set(result.words) or result.status != 0:
             return
         before, wanted = self.state, self.snapshot_of(result).states[0]
-        absent = {name: "missing" for name in wanted.keys() - before.keys() if name[0] < 0 and not (self.revoked and name[0] == USERS)}
+        absent = {
+            name: "missing"
+            for name in wanted.keys() - before.keys()
+            if name[0] < 0 and not (self.revoked and name[0] == USERS)
+        }
         lines = [line for line in result.text.splitlines() if any(name.decode() in line for _, name in absent)]
         for options in advice_in("\n".join(lines)):
             more = self.run(with_options(result.words, options))
@@ -233,22 +297,32 @@ class Operator:
             self.state, _ = self.scene.read()
         # The advice can name the latest snapshot, which has other passwords.
         absent = {name: how for name, how in absent.items() if name not in self.state}
-        self.scene.expect(not absent, f"`restore` exits with 0, and its advice does not bring back all: {described(absent)}")
+        self.scene.expect(
+            not absent, f"`restore` exits with 0, and its advice does not bring back all: {described(absent)}"
+        )
         if lines:
-            self.compare("a restore of libraries or users has changed other data",
-                         [{**{name: entry for name, entry in self.state.items() if name[0] < 0}, **before}])
+            self.compare(
+                "a restore of libraries or users has changed other data",
+                [{**{name: entry for name, entry in self.state.items() if name[0] < 0}, **before}],
+            )
 
     def is_one_bit(self):
         """Return whether the damage is so small that most of a snapshot can be salvaged."""
-        return "flip-data" in self.scene.played and "encrypted" not in self.scene.played and len(self.scene.damaged) == 1
+        return (
+            "flip-data" in self.scene.played and "encrypted" not in self.scene.played and len(self.scene.damaged) == 1
+        )
 
     def after_kill(self):
         """Wait for the writes that the killed restore has sent. The manual then says to run the same command again."""
-        check(re.search(AGAIN, self.manual.steps.get("If the restore is interrupted", "")), "the manual has no step for an interrupted restore")
+        check(
+            re.search(AGAIN, self.manual.steps.get("If the restore is interrupted", "")),
+            "the manual has no step for an interrupted restore",
+        )
 
         def is_still():
             before, (self.state, read_ms) = self.state, self.scene.read()
             return not differences(self.state, before, read_ms)
+
         wait_until(is_still, "the cluster stops changing", COMMAND_S)
         if self.interlude is not None:
             self.interlude(self.state)
@@ -263,7 +337,9 @@ class Operator:
         options = next((words for words in advice_in(result.text) if "--slots" in words), None)
         if options is None or "--slots" in result.words:
             return None
-        return with_options(["restore", scene.location], options + ([] if self.database is None else ["--db", str(self.database)]))
+        return with_options(
+            ["restore", scene.location], options + ([] if self.database is None else ["--db", str(self.database)])
+        )
 
     def after_failure(self, result, tried, own):
         """Follow one piece of advice, at random. Return the next command, or None if there is no advice."""
@@ -280,8 +356,11 @@ class Operator:
             self.remedy = None
             return result.words
         # The operator wants the data from before the accident, and a restore with --slots only follows another one.
-        commands = [with_options(result.words, words) for words in advice
-                    if words[0].startswith("--") and words != ["--at", "latest"] and not {"--slots", "--no-keys"} & set(words)]
+        commands = [
+            with_options(result.words, words)
+            for words in advice
+            if words[0].startswith("--") and words != ["--at", "latest"] and not {"--slots", "--no-keys"} & set(words)
+        ]
         commands = [words for words in commands if sorted(words) not in map(sorted, tried)]
         if commands:
             return scene.dice.choice(commands)

@@ -36,9 +36,9 @@ class Result:
 @dataclasses.dataclass
 class Snapshot:
     time: str
-    run: str      # The id in the names of its own files.
+    run: str  # The id in the names of its own files.
     states: list  # The application wrote meanwhile, so the snapshot has one of these.
-    files: set    # The files of the snapshot and of those that it builds on.
+    files: set  # The files of the snapshot and of those that it builds on.
 
 
 class Scene:
@@ -55,9 +55,9 @@ class Scene:
         self.clusters = []
         self.snapshots = []
         self.damaged = set()  # The names of the files that are damaged or missing.
-        self.played = []      # The accidents that have taken place.
-        self.findings = []    # The failures after which the round can go on.
-        self.outcomes = []    # The subcommands that have moved data, with their statuses.
+        self.played = []  # The accidents that have taken place.
+        self.findings = []  # The failures after which the round can go on.
+        self.outcomes = []  # The subcommands that have moved data, with their statuses.
         self.compared_count = 0
         self.cleanup = contextlib.ExitStack()
 
@@ -129,7 +129,11 @@ class Scene:
 
     def ringfort(self, words, meanwhile=None):
         """Run a subcommand with the options for the cluster and the key. `meanwhile` gets its process, and may kill it."""
-        more = [] if "-p" in words or words[0] == "backup" and {"--list", "--verify"} & set(words) else ["-p", str(self.cluster[0].port)]
+        more = (
+            []
+            if "-p" in words or words[0] == "backup" and {"--list", "--verify"} & set(words)
+            else ["-p", str(self.cluster[0].port)]
+        )
         if self.location in words and "--key-file" not in words:
             more += self.key_options
         command = [words[0], *more, *words[1:]]
@@ -149,7 +153,10 @@ class Scene:
             text = read_text(output)
             os.unlink(output)
             self.note(f"{text}[status {process.returncode}]")
-        check(is_killed or process.returncode in (0, 1, 2, 3) and not LOG_ALARMS.search(text), f"`{words[0]}` has crashed: {text[-500:]}")
+        check(
+            is_killed or process.returncode in (0, 1, 2, 3) and not LOG_ALARMS.search(text),
+            f"`{words[0]}` has crashed: {text[-500:]}",
+        )
         return Result(words, None if is_killed else process.returncode, text)
 
     # --- the backup
@@ -171,6 +178,7 @@ class Scene:
                 time.sleep(0.005)  # Spreads the writes over the run.
                 self.application.write()
                 states.append(dict(self.application.state))
+
         result = self.ringfort(["backup", *self.backup_options, *options, self.location], write)
         taken = re.search(rf"is \w+: .* as of ({TIME})", result.text)
         check(taken or result.status != 0, f"`backup` exits with 0, and names no snapshot: {result.text}")

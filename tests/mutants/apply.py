@@ -16,13 +16,19 @@ import sys
 def read_hunks(patch, source):
     """Return the hunks of `patch` for the file `source`, each as a list of lines with their first column."""
     files = re.split(r"^(?:diff .*\n(?:index .*\n)?)?--- a/.*\n\+\+\+ b/(.*)\n", patch.read_text(), flags=re.M)
-    return [hunk.splitlines() for name, text in zip(files[1::2], files[2::2]) if name == source
-            for hunk in re.split(r"^@@.*\n", text, flags=re.M)[1:]]
+    return [
+        hunk.splitlines()
+        for name, text in zip(files[1::2], files[2::2])
+        if name == source
+        for hunk in re.split(r"^@@.*\n", text, flags=re.M)[1:]
+    ]
 
 
 def fail(patch, source, problem):
-    sys.exit(f"{patch}: the mutant no longer applies to {source}: {problem}\n"
-             "Change the patch so that it adds the same bug to the current code (docs/internals/testing.md).")
+    sys.exit(
+        f"{patch}: the mutant no longer applies to {source}: {problem}\n"
+        "Change the patch so that it adds the same bug to the current code (docs/internals/testing.md)."
+    )
 
 
 def main():
@@ -36,9 +42,11 @@ def main():
     for patch in map(pathlib.Path, patches):
         for hunk in read_hunks(patch, source):
             old = [line[1:].strip() for line in hunk if line[:1] != "+"]
-            places = [at for at in range(len(lines)) if stripped[at:at + len(old)] == old]
+            places = [at for at in range(len(lines)) if stripped[at : at + len(old)] == old]
             if len(places) != 1:
-                fail(patch, source, f"these lines occur {len(places)} times instead of once:\n    " + "\n    ".join(old))
+                fail(
+                    patch, source, f"these lines occur {len(places)} times instead of once:\n    " + "\n    ".join(old)
+                )
             at = places[0]
             for line in hunk:
                 if line[:1] == "+":

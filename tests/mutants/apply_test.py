@@ -20,8 +20,13 @@ def apply(source, *patches):
         names = [f"{number}.patch" for number in range(len(patches))]
         for file, text in zip(names, patches):
             (directory / file).write_text(text)
-        result = subprocess.run([sys.executable, "-B", APPLY, "a.c", "out/a.c", *names], cwd=directory, text=True,
-                                capture_output=True, check=False)
+        result = subprocess.run(
+            [sys.executable, "-B", APPLY, "a.c", "out/a.c", *names],
+            cwd=directory,
+            text=True,
+            capture_output=True,
+            check=False,
+        )
         assert (result.returncode == 0) == (directory / "out/a.c").exists(), result
         return result.stderr or (directory / "out/a.c").read_text()
 

@@ -18,8 +18,12 @@ OPTIONS = {"partitions": 16, "cache-bytes": "16mb", "request-timeout-ms": 20000,
 PHASE_S = 4
 PACE_S = 0.05
 # The store keeps 1.0001e3 and the increment apart, and the node that reads them adds them up.
-FLOAT_WRITES = [("SET", "float", "1.0001e3"), ("INCRBYFLOAT", "float", "0.1"),
-                ("HSET", "floats", "field", "1.0001e3"), ("HINCRBYFLOAT", "floats", "field", "0.1")]
+FLOAT_WRITES = [
+    ("SET", "float", "1.0001e3"),
+    ("INCRBYFLOAT", "float", "0.1"),
+    ("HSET", "floats", "field", "1.0001e3"),
+    ("HINCRBYFLOAT", "floats", "field", "0.1"),
+]
 FLOAT_READS = [("GET", "float"), ("HGET", "floats", "field")]
 FLOAT_SUM = b"1000.19999999999999996"
 # A collection is one long step of Lua, so the timer's signal handler must leave the fiber, and later returns on it.
@@ -28,15 +32,21 @@ ENDLESS = "local t = {} for i = 1, 100000 do t[i] = {} end while true do collect
 
 def simulators_agree(simulators, first, runs):
     """Check that both programs pass each seed with the same events."""
+
     def compare(seed):
         words = ["--seed", str(seed), "--runs", str(min(SEEDS_PER_PROCESS, first + runs - seed))]
-        ours, theirs = (re.search(r"^event hash (\w+)$", run([*END_WITH_PARENT, simulator, *words], 3600), re.M)[1]
-                        for simulator in simulators)
+        ours, theirs = (
+            re.search(r"^event hash (\w+)$", run([*END_WITH_PARENT, simulator, *words], 3600), re.M)[1]
+            for simulator in simulators
+        )
         return [] if ours == theirs else [f"  {' '.join(words)}: {ours} and {theirs}"]
 
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         differences = sum(pool.map(compare, range(first, first + runs, SEEDS_PER_PROCESS)), [])
-    check(not differences, "\n".join([f"the hashes differ; compare --trace-all of {' and '.join(simulators)}", *differences]))
+    check(
+        not differences,
+        "\n".join([f"the hashes differ; compare --trace-all of {' and '.join(simulators)}", *differences]),
+    )
 
 
 def check_floats(nodes):
@@ -47,11 +57,14 @@ def check_floats(nodes):
     for writer in nodes:
         replies(writer, FLOAT_WRITES)
         for reader in nodes:
-            check_equal(replies(reader, FLOAT_READS), [FLOAT_SUM] * 2, f"the sums of {writer.name}, read through {reader.name}")
+            check_equal(
+                replies(reader, FLOAT_READS), [FLOAT_SUM] * 2, f"the sums of {writer.name}, read through {reader.name}"
+            )
 
 
 def mixed_cluster_serves(ours, theirs, checker, seed):
     """Run the load and the checks of the chaos tests while the members change their architecture."""
+
     def change_architectures(chaos):
         """Replace one program after another. After the first, each quorum without the stopped node has both architectures."""
         chaos.calm()
@@ -62,14 +75,25 @@ def mixed_cluster_serves(ours, theirs, checker, seed):
             chaos.calm(f"{chaos.name(index)} has changed its architecture")
 
     with Cluster(ours, 3, OPTIONS) as cluster:
-        result = run_script(Script("architectures", change_architectures, 3, ("kill",), None, 0), cluster, seed, PHASE_S, checker,
-                            "amd64 and arm64", f"./dev platform arm64 --only cluster --seed {seed}", calm_s=PHASE_S,
-                            collections=True, pace_s=PACE_S)
+        result = run_script(
+            Script("architectures", change_architectures, 3, ("kill",), None, 0),
+            cluster,
+            seed,
+            PHASE_S,
+            checker,
+            "amd64 and arm64",
+            f"./dev platform arm64 --only cluster --seed {seed}",
+            calm_s=PHASE_S,
+            collections=True,
+            pace_s=PACE_S,
+        )
         print("\n".join(result.lines()), flush=True)
         check(result.is_passed(), "see the report above")
         check_floats(cluster.nodes)
         with contextlib.closing(cluster.nodes[1].link(120)) as link:
-            check("script-max-time-ms" in (reply := link.call("EVAL", ENDLESS, 0)), f"an endless script is ended: {reply}")
+            check(
+                "script-max-time-ms" in (reply := link.call("EVAL", ENDLESS, 0)), f"an endless script is ended: {reply}"
+            )
         cluster.check_logs()
 
 
@@ -86,7 +110,9 @@ def all_types_move(writer, reader):
         expected = stored_data.call_all(first, stored_data.READS)
 
         def check_reads(source):
-            for command, reply, wanted in zip(stored_data.READS, stored_data.call_all(first, stored_data.READS), expected):
+            for command, reply, wanted in zip(
+                stored_data.READS, stored_data.call_all(first, stored_data.READS), expected
+            ):
                 check_equal(reply, wanted, f"{command} from the {source} of {writer}")
 
         for node in cluster.nodes:

@@ -58,7 +58,17 @@ class Release:
 
     def upgrade(self, changes, *flags, chart=CHART):
         """Install or upgrade, and wait until the data is where it belongs. Later upgrades repeat `changes`, but not `flags`."""
-        self.api.run("helm", "upgrade", "--install", self.name, chart, "--wait", f"--timeout={WAIT_S}s", *self.flags(changes), *flags)
+        self.api.run(
+            "helm",
+            "upgrade",
+            "--install",
+            self.name,
+            chart,
+            "--wait",
+            f"--timeout={WAIT_S}s",
+            *self.flags(changes),
+            *flags,
+        )
         self.values.update(changes)
         self.settle()
 
@@ -83,19 +93,30 @@ class Release:
 
     def uninstall(self):
         self.api.run("helm", "uninstall", self.name)
-        self.api.run("kubectl", "delete", "pods", f"--selector=app.kubernetes.io/instance={self.name}", "--grace-period=5",
-                     "--wait=false")
+        self.api.run(
+            "kubectl",
+            "delete",
+            "pods",
+            f"--selector=app.kubernetes.io/instance={self.name}",
+            "--grace-period=5",
+            "--wait=false",
+        )
         self.wait(lambda: not self.pods(), "the pods are gone")
 
     def wait(self, condition, what):
         def holds():
             check(not self.kubelet.errors, "the stand-in for the kubelet has failed")
             return condition()
+
         return wait_until(holds, what, WAIT_S)
 
     def pods(self, component="node"):
         wanted = {"app.kubernetes.io/instance": self.name, "app.kubernetes.io/component": component}
-        return {name: pod for name, pod in self.kubelet.present().items() if wanted.items() <= pod.object["metadata"]["labels"].items()}
+        return {
+            name: pod
+            for name, pod in self.kubelet.present().items()
+            if wanted.items() <= pod.object["metadata"]["labels"].items()
+        }
 
     def pod(self, number):
         return self.pods()[f"{self.name}-{number}"]
@@ -131,11 +152,20 @@ class Release:
 
     def settle(self):
         pods = [f"{self.name}-{number}" for number in range(self.values.get("replicas", 3))]
-        names = {pod + (f"+{index}" if index else "") for pod in pods for index in range(self.values.get("instances", 1))}
-        self.wait(lambda: {name: pod.is_ready and not pod.deadline() for name, pod in self.pods().items()} == dict.fromkeys(pods, True),
-                  f"exactly {pods} are ready")
-        self.wait(lambda: {name for name, member in self.members().items() if member["partitions"]} == names == set(self.members()),
-                  lambda: f"the members are {names}: {self.members()}")
+        names = {
+            pod + (f"+{index}" if index else "") for pod in pods for index in range(self.values.get("instances", 1))
+        }
+        self.wait(
+            lambda: {name: pod.is_ready and not pod.deadline() for name, pod in self.pods().items()}
+            == dict.fromkeys(pods, True),
+            f"exactly {pods} are ready",
+        )
+        self.wait(
+            lambda: {name for name, member in self.members().items() if member["partitions"]}
+            == names
+            == set(self.members()),
+            lambda: f"the members are {names}: {self.members()}",
+        )
         self.execute("ringfort", "rebalance")
         self.execute("ringfort", "status", "--wait")
 
@@ -150,8 +180,12 @@ class Release:
         check(self.acknowledged, "some writes were acknowledged")
         keys = list(self.acknowledged)
         with self.connect(self.pod(len(self.pods()) - 1)) as connection:
-            for batch in (keys[at:at + 200] for at in range(0, len(keys), 200)):
-                wrong = [key for key, value in zip(batch, served(connection, "MGET", *batch)) if value != self.acknowledged[key].encode()]
+            for batch in (keys[at : at + 200] for at in range(0, len(keys), 200)):
+                wrong = [
+                    key
+                    for key, value in zip(batch, served(connection, "MGET", *batch))
+                    if value != self.acknowledged[key].encode()
+                ]
                 check_equal(wrong, [], "acknowledged writes that are lost")
 
     @contextlib.contextmanager
@@ -168,7 +202,9 @@ class Release:
                         check_equal(connection.call("SET", key, key), "OK", "the reply to SET")
                         self.acknowledged[key] = key
                         commits += 1
-                        replies = connection.pipeline([("MULTI",), ("COPY", key, f"{key}:copy"), ("INCR", tally), ("EXEC",)])
+                        replies = connection.pipeline(
+                            [("MULTI",), ("COPY", key, f"{key}:copy"), ("INCR", tally), ("EXEC",)]
+                        )
                         check_equal(replies[-1], [1, commits], "the reply to EXEC")
                         self.acknowledged[f"{key}:copy"] = key
             except (OSError, Failed) as error:
@@ -202,6 +238,7 @@ class Release:
         def count():
             while not ended.wait(0.05):
                 counts.append(sum(pod.is_ready and not pod.deadline() for pod in self.pods().values()))
+
         total = len(self.pods())
         thread = threading.Thread(target=count)
         thread.start()
@@ -216,45 +253,77 @@ class Release:
         """Run a CronJob now, and return its output."""
         name = f"{kind}-{os.urandom(3).hex()}"
         self.api.run("kubectl", "create", "job", name, f"--from=cronjob/{self.name}-{kind}")
-        pod = self.wait(lambda: next((pod for pod in self.pods(kind).values() if pod.name.startswith(name) and
-                                      pod.object["status"]["phase"] in ("Succeeded", "Failed")), None), f"the job {name} ends")
+        pod = self.wait(
+            lambda: next(
+                (
+                    pod
+                    for pod in self.pods(kind).values()
+                    if pod.name.startswith(name) and pod.object["status"]["phase"] in ("Succeeded", "Failed")
+                ),
+                None,
+            ),
+            f"the job {name} ends",
+        )
         check_equal(pod.object["status"]["phase"], phase, f"{read_text(pod.log)}\nthe job {name}")
         return read_text(pod.log)
 
 
 def create_claim(release, name):
-    release.api.call("POST", "/api/v1/namespaces/default/persistentvolumeclaims", {"metadata": {"name": name}, "spec": {
-        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
+    release.api.call(
+        "POST",
+        "/api/v1/namespaces/default/persistentvolumeclaims",
+        {
+            "metadata": {"name": name},
+            "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+        },
+    )
 
 
 # --- The group `values`
 
 
 def bad_values_are_refused_with_their_names(release):
-    for changes, message in [({"replicas": 0}, "replicas"), ({"replica": 3}, "replica"), ({"instances": "auto"}, "instances"),
-                             ({"config.node-name": "a"}, "config.node-name cannot be set"),
-                             ({"backup.location": "/backup/a"}, "backup.claimName"), ({"backup.location": "a"}, "location"),
-                             ({"tls.authClients": "true"}, "needs tls.secretName"),
-                             ({"replicas": 6, "scaleDown.to": 3}, "delete it from your values"),
-                             ({"backup.location": "s3://a", "config.users-file": "/a"}, "backup.existingSecret"),
-                             ({"backup.location": "s3://a", "existingSecret": "mine"}, "backup.existingSecret"),
-                             ({"networkPolicy.enabled": "true", "monitoring.podMonitor": "true"}, "networkPolicy.http")]:
+    for changes, message in [
+        ({"replicas": 0}, "replicas"),
+        ({"replica": 3}, "replica"),
+        ({"instances": "auto"}, "instances"),
+        ({"config.node-name": "a"}, "config.node-name cannot be set"),
+        ({"backup.location": "/backup/a"}, "backup.claimName"),
+        ({"backup.location": "a"}, "location"),
+        ({"tls.authClients": "true"}, "needs tls.secretName"),
+        ({"replicas": 6, "scaleDown.to": 3}, "delete it from your values"),
+        ({"backup.location": "s3://a", "config.users-file": "/a"}, "backup.existingSecret"),
+        ({"backup.location": "s3://a", "existingSecret": "mine"}, "backup.existingSecret"),
+        ({"networkPolicy.enabled": "true", "monitoring.podMonitor": "true"}, "networkPolicy.http"),
+    ]:
         status, _, messages = release.api.attempt("helm", "template", "ringfort", CHART, *release.flags(changes))
         check(status != 0 and message in messages, f"{changes} is refused with '{message}': {messages}")
     for name in ("1st", "a.b"):
-        check("begins with a letter" in release.api.attempt("helm", "template", name, CHART)[2], f"the name {name} is refused")
+        check(
+            "begins with a letter" in release.api.attempt("helm", "template", name, CHART)[2],
+            f"the name {name} is refused",
+        )
     version = release.api.call("GET", "/version")
-    _, _, messages = release.api.attempt("helm", "install", "ringfort", CHART, "--dry-run=server", "--set=zones.enabled=true")
-    check_equal("needs Kubernetes 1.35" in messages, int(version["minor"]) < 35, f"{messages}\nthe refusal of zones on {version}")
+    _, _, messages = release.api.attempt(
+        "helm", "install", "ringfort", CHART, "--dry-run=server", "--set=zones.enabled=true"
+    )
+    check_equal(
+        "needs Kubernetes 1.35" in messages,
+        int(version["minor"]) < 35,
+        f"{messages}\nthe refusal of zones on {version}",
+    )
 
 
 def config_may_be_empty(release):
-    release.api.run("helm", "template", "ringfort", CHART, "--set=config=null,backup.location=s3://a,networkPolicy.enabled=true")
+    release.api.run(
+        "helm", "template", "ringfort", CHART, "--set=config=null,backup.location=s3://a,networkPolicy.enabled=true"
+    )
 
 
 def thirty_pods_with_every_feature_pass_the_api_server(release):
     values = release.kubelet.scratch / "values.yaml"
-    values.write_text("""
+    values.write_text(
+        """
         {replicas: 30, instances: 4, zones: {enabled: true}, tls: {secretName: tls}, existingSecret: mine, antiAffinity: preferred,
          config: {txn-max-keys: 5000000, latency-tracking: no}, monitoring: {podMonitor: true, rules: true}, scaleDown: {force: true},
          backup: {location: "s3://bucket/path", envSecretName: aws, keySecretName: key, restoreArgs: [--at, "1700000000"],
@@ -263,21 +332,29 @@ def thirty_pods_with_every_feature_pass_the_api_server(release):
          image: {pullSecrets: [registry]}, podLabels: {a: b}, podAnnotations: {a: b}, nodeSelector: {a: b}, ipv6: true,
          tolerations: [{operator: Exists}], storage: {className: fast}, service: {type: LoadBalancer, annotations: {a: b}},
          topologySpreadConstraints: [{topologyKey: a, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}],
-         extraVolumes: [{name: users, secret: {secretName: users}}], extraVolumeMounts: [{name: users, mountPath: /users}]}""")
+         extraVolumes: [{name: users, secret: {secretName: users}}], extraVolumeMounts: [{name: users, mountPath: /users}]}"""
+    )
     release.api.run("helm", "lint", "--strict", CHART)
     release.api.run("helm", "package", CHART, "--destination", release.kubelet.scratch)
-    archive, = release.kubelet.scratch.glob("ringfort-*.tgz")
+    (archive,) = release.kubelet.scratch.glob("ringfort-*.tgz")
     text = release.api.run("helm", "template", "cache", archive, "--values", values, "--kube-version=1.26.0")
     objects = [each for each in yaml.safe_load_all(text) if each]
     kinds = {each["kind"]: each for each in objects}
-    check_equal(kinds["PrometheusRule"]["spec"], yaml.safe_load((ROOT / "packaging/prometheus/alerts.yml").read_text()), "the rules")
+    check_equal(
+        kinds["PrometheusRule"]["spec"],
+        yaml.safe_load((ROOT / "packaging/prometheus/alerts.yml").read_text()),
+        "the rules",
+    )
     check_equal(kinds["ConfigMap"]["data"]["initial-members"].count("@"), 9, "the number of initial members")
-    container, = kinds["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    (container,) = kinds["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     check_equal(container["args"], ["server", "--latency-tracking=no", "--txn-max-keys=5000000"], "the options")
     check({"name": "RINGFORT_PEER_LISTEN", "value": "[::]:8379"} in container["env"], "the nodes listen on IPv6")
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
-    check_equal([ports[endpoint["port"]] for endpoint in kinds["PodMonitor"]["spec"]["podMetricsEndpoints"]], list(range(9379, 9383)),
-                "the ports that Prometheus scrapes")
+    check_equal(
+        [ports[endpoint["port"]] for endpoint in kinds["PodMonitor"]["spec"]["podMetricsEndpoints"]],
+        list(range(9379, 9383)),
+        "the ports that Prometheus scrapes",
+    )
     values.write_text(yaml.safe_dump_all(each for each in objects if not each["apiVersion"].startswith("monitoring")))
     release.api.run("kubectl", "create", "--dry-run=server", "--validate=strict", "--filename", values)
 
@@ -285,19 +362,39 @@ def thirty_pods_with_every_feature_pass_the_api_server(release):
 def network_policy_admits_only_those_who_need_a_port(release):
     def admitted(policy, labels):
         """Return the ports that a pod of the namespace with these labels can reach. A rule without sources admits all."""
-        return {(port.get("protocol", "TCP"), number) for rule in policy["spec"]["ingress"]
-                if any(source["podSelector"].get("matchLabels", {}).items() <= labels.items() for source in rule["from"]) or not rule["from"]
-                for port in rule["ports"] for number in range(port["port"], port["endPort"] + 1)}
-    text = release.api.run("helm", "template", "ringfort", CHART, "--set=networkPolicy.enabled=true,instances=2,backup.location=s3://a",
-                           "--set=networkPolicy.clients[0].podSelector.matchLabels.app=shop,config.sentinel-listen=0.0.0.0:26379")
+        return {
+            (port.get("protocol", "TCP"), number)
+            for rule in policy["spec"]["ingress"]
+            if any(source["podSelector"].get("matchLabels", {}).items() <= labels.items() for source in rule["from"])
+            or not rule["from"]
+            for port in rule["ports"]
+            for number in range(port["port"], port["endPort"] + 1)
+        }
+
+    text = release.api.run(
+        "helm",
+        "template",
+        "ringfort",
+        CHART,
+        "--set=networkPolicy.enabled=true,instances=2,backup.location=s3://a",
+        "--set=networkPolicy.clients[0].podSelector.matchLabels.app=shop,config.sentinel-listen=0.0.0.0:26379",
+    )
     objects = [each for each in yaml.safe_load_all(text) if each]
-    policy, = (each for each in objects if each["kind"] == "NetworkPolicy")
+    (policy,) = (each for each in objects if each["kind"] == "NetworkPolicy")
     clients = {("TCP", port) for port in (6379, 6380, 6381, 7379, 7380, 26379, 26380, 27379, 27380)}
     peers = {(protocol, port) for protocol in ("TCP", "UDP") for port in (8379, 8380)}
     for each in (each for each in objects if each["kind"] in ("StatefulSet", "Job", "CronJob")):
         labels = each["spec"].get("jobTemplate", each)["spec"]["template"]["metadata"]["labels"]
-        check_equal(admitted(policy, labels), clients | peers if each["kind"] == "StatefulSet" else clients, each["metadata"]["name"])
-    check_equal((admitted(policy, {"app": "shop"}), admitted(policy, {"app": "other"})), (clients, set()), "the ports of applications")
+        check_equal(
+            admitted(policy, labels),
+            clients | peers if each["kind"] == "StatefulSet" else clients,
+            each["metadata"]["name"],
+        )
+    check_equal(
+        (admitted(policy, {"app": "shop"}), admitted(policy, {"app": "other"})),
+        (clients, set()),
+        "the ports of applications",
+    )
 
 
 # --- The group `scale`
@@ -308,8 +405,11 @@ def chart_and_program_of_2_0_are_installed(release):
     image = release.kubelet.tagged["2.0.0"] = release.kubelet.image.child(release.kubelet.scratch / "image-2.0.0")
     image.copy_in(program, "/usr/bin/ringfort")
     create_claim(release, "scale")
-    release.upgrade({"config.partitions": 32, "backup.location": "/backup/a", "backup.claimName": "scale", "backup.schedule": ""},
-                    "--set=image.tag=2.0.0", chart=source / CHART.relative_to(ROOT))
+    release.upgrade(
+        {"config.partitions": 32, "backup.location": "/backup/a", "backup.claimName": "scale", "backup.schedule": ""},
+        "--set=image.tag=2.0.0",
+        chart=source / CHART.relative_to(ROOT),
+    )
     check_equal(release.versions(), {"2.0.0"}, "the versions")
     release.write(200)
     with release.connect(release.pod(0)) as connection:  # A chain ends when its increments outgrow its full snapshot.
@@ -353,6 +453,7 @@ def late_rollback_stops_one_pod_until_it_is_undone(release):
     def is_refused():
         pod = release.pods().get(f"{release.name}-2")
         return pod is not None and pod.starts >= 2 and "requires feature level" in read_text(pod.log)
+
     with release.load(), release.one_pod_at_a_time():
         release.api.run("helm", "rollback", release.name)
         release.wait(is_refused, "the last pod names the feature level")
@@ -363,8 +464,13 @@ def backup_user_can_do_nothing_else(release):
     pod = max(release.pods("backup").values(), key=lambda pod: pod.index)
     environment = pod.environment()
     check(release.password().decode() not in environment.values(), "the job lacks the administrator's password")
-    check_equal(release.api.get("jobs", pod.object["metadata"]["labels"]["job-name"], "apis/batch/v1")["spec"]["activeDeadlineSeconds"],
-                21600, "the deadline of the job")
+    check_equal(
+        release.api.get("jobs", pod.object["metadata"]["labels"]["job-name"], "apis/batch/v1")["spec"][
+            "activeDeadlineSeconds"
+        ],
+        21600,
+        "the deadline of the job",
+    )
     for node in release.pods().values():
         with release.connect(node) as connection:
             check_equal(connection.call("ACL", "LOG"), [], "the commands that were refused to the backup")
@@ -392,25 +498,51 @@ def update_with_the_old_values_removes_no_member(release):
     release.upgrade({"replicas": 4})
     uids = release.uids()
     release.check_refusal(release.try_upgrade({"replicas": 3}), "`--set scaleDown.to=3`")
-    release.check_refusal(release.api.attempt("helm", "upgrade", release.name, CHART, "--reset-values"), "`replicas: 4`")
+    release.check_refusal(
+        release.api.attempt("helm", "upgrade", release.name, CHART, "--reset-values"), "`replicas: 4`"
+    )
     release.check_refusal(release.api.attempt("helm", "rollback", release.name, before), "`scaleDown.to=3`", "rollback")
     check_equal(release.uids(), uids, "the pods")
 
 
 def rendered_chart_removes_no_member(release):
     """Argo CD runs the hook before it applies the other objects. `kubectl apply` creates all of them at once."""
+
     def apply(replicas, *selection):
         manifest = release.kubelet.scratch / "rendered.yaml"
-        manifest.write_text(release.api.run("helm", "template", release.name, CHART, *release.flags({"replicas": replicas}),
-                                            f"--set=existingSecret={release.name},backup.existingSecret={release.name}-backup", *selection))
-        release.api.run("kubectl", "apply", "--server-side", "--force-conflicts", "--field-manager=helm", "--filename", manifest)
+        manifest.write_text(
+            release.api.run(
+                "helm",
+                "template",
+                release.name,
+                CHART,
+                *release.flags({"replicas": replicas}),
+                f"--set=existingSecret={release.name},backup.existingSecret={release.name}-backup",
+                *selection,
+            )
+        )
+        release.api.run(
+            "kubectl", "apply", "--server-side", "--force-conflicts", "--field-manager=helm", "--filename", manifest
+        )
 
     for selection in (["--show-only=templates/scale-down.yaml"], []):
-        release.api.run("kubectl", "delete", "jobs", "--ignore-not-found", "--cascade=foreground", f"{release.name}-scale-down", f"{release.name}-rollback")
+        release.api.run(
+            "kubectl",
+            "delete",
+            "jobs",
+            "--ignore-not-found",
+            "--cascade=foreground",
+            f"{release.name}-scale-down",
+            f"{release.name}-rollback",
+        )
         release.wait(lambda: not release.pods("scale-down"), "the earlier job is gone")
         apply(3, *selection)
-        job = release.wait(lambda: next((pod for pod in release.pods("scale-down").values() if pod.object["status"]["phase"] == "Failed"), None),
-                           "the job refuses")
+        job = release.wait(
+            lambda: next(
+                (pod for pod in release.pods("scale-down").values() if pod.object["status"]["phase"] == "Failed"), None
+            ),
+            "the job refuses",
+        )
         check("`replicas=4`" in read_text(job.log), read_text(job.log))
     apply(4, "--no-hooks")
     release.settle()
@@ -426,7 +558,9 @@ def permission_to_scale_down_counts_only_once(release):
     release.check_refusal(release.api.attempt("helm", "upgrade", release.name, CHART), "`replicas=4`", "scale-down")
     release.check_refusal(release.try_upgrade({"replicas": 3}), "`replicas: 4`")
     release.upgrade({})
-    release.check_refusal(release.api.attempt("helm", "rollback", release.name, permitted), "A rollback never", "rollback")
+    release.check_refusal(
+        release.api.attempt("helm", "rollback", release.name, permitted), "A rollback never", "rollback"
+    )
     release.upgrade({})
     release.check_data()
     release.uninstall()
@@ -438,12 +572,18 @@ def permission_to_scale_down_counts_only_once(release):
 def check_racks(release):
     zones = {name: MACHINES[pod.spec["nodeName"]] for name, pod in release.pods().items()}
     check_equal(len(set(zones.values())), 3, "the number of zones in use")
-    release.wait(lambda: {name: member["rack"] for name, member in release.members().items()} == zones,
-                 lambda: f"the racks are {zones}: {release.members()}")
+    release.wait(
+        lambda: {name: member["rack"] for name, member in release.members().items()} == zones,
+        lambda: f"the racks are {zones}: {release.members()}",
+    )
     release.execute("ringfort", "rebalance")
     racks = {name: member["rack"] for name, member in release.members().items()}
     partitions = json.loads(release.execute("ringfort", "ring", "--json"))["partitions"]
-    check_equal({len({racks[name] for name in partition["replicas"]}) for partition in partitions}, {3}, "the zones of each partition")
+    check_equal(
+        {len({racks[name] for name in partition["replicas"]}) for partition in partitions},
+        {3},
+        "the zones of each partition",
+    )
 
 
 def installation_forms_a_cluster_with_zones_as_racks(release):
@@ -465,8 +605,12 @@ def rolling_update_under_load_stops_one_pod_at_a_time(release):
 
 def second_concurrent_eviction_is_refused(release):
     def evict(pod):
-        return release.api.request("POST", f"/api/v1/namespaces/default/pods/{pod.name}/eviction",
-                                   {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}})[0]
+        return release.api.request(
+            "POST",
+            f"/api/v1/namespaces/default/pods/{pod.name}/eviction",
+            {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}},
+        )[0]
+
     first, second = release.pod(0), release.pod(1)
     with release.load(), release.one_pod_at_a_time():
         release.wait(lambda: evict(first) == 201, "the first eviction is allowed")
@@ -505,10 +649,16 @@ def rollback_scales_up_again_on_the_old_volumes(release):
 def interrupted_scale_down_can_be_repeated(release):
     release.execute("ringfort", "pause")
     check(release.try_upgrade({"replicas": 3, "scaleDown.to": 3}, "--timeout=3s")[0] != 0, "the upgrade times out")
-    release.wait(lambda: sum(member["state"] == "leaving" for member in release.members().values()) == 2, "two members are leaving")
+    release.wait(
+        lambda: sum(member["state"] == "leaving" for member in release.members().values()) == 2,
+        "two members are leaving",
+    )
     release.api.run("kubectl", "delete", "job", f"{release.name}-scale-down")
     release.execute("ringfort", "resume")
-    release.wait(lambda: min(release.pod(number).starts for number in (3, 4)) >= 3, "the nodes have left, and were restarted twice")
+    release.wait(
+        lambda: min(release.pod(number).starts for number in (3, 4)) >= 3,
+        "the nodes have left, and were restarted twice",
+    )
     check_equal(len(release.members()), 3, "the members, while the pods of those that have left still exist")
     release.upgrade({"replicas": 3}, "--set=scaleDown.to=3")
     release.check_data()
@@ -529,6 +679,7 @@ def bad_option_stops_one_pod_until_a_rollback(release):
     def is_refused():
         pod = release.pods().get(f"{release.name}-2")
         return pod is not None and pod.starts >= 2 and "did you mean log-level" in read_text(pod.log)
+
     with release.load(), release.one_pod_at_a_time():
         check_equal(release.try_upgrade({"config.log-levle": "debug"})[0], 0, "the exit status of helm")
         release.wait(is_refused, "the last pod names the bad option")
@@ -539,7 +690,9 @@ def reinstallation_finds_the_data_and_the_password(release):
     password, cluster = release.password(), release.status()["cluster_id"]
     release.uninstall()
     release.upgrade({})
-    check_equal((release.password(), release.status()["cluster_id"]), (password, cluster), "the password and the cluster")
+    check_equal(
+        (release.password(), release.status()["cluster_id"]), (password, cluster), "the password and the cluster"
+    )
     release.check_data()
 
 
@@ -550,11 +703,31 @@ def create_secrets(release):
     directory, host = release.kubelet.scratch, f"{release.name}.default.svc"
     common = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
     run([*common, "-subj", "/CN=authority", "-keyout", "ca.key", "-out", "ca.crt"], cwd=directory)
-    run([*common, "-subj", "/CN=node", "-keyout", "tls.key", "-out", "tls.crt", "-CA", "ca.crt", "-CAkey", "ca.key",
-         "-addext", f"subjectAltName=DNS:{host}", "-addext", "basicConstraints=CA:FALSE"], cwd=directory)
+    run(
+        [
+            *common,
+            "-subj",
+            "/CN=node",
+            "-keyout",
+            "tls.key",
+            "-out",
+            "tls.crt",
+            "-CA",
+            "ca.crt",
+            "-CAkey",
+            "ca.key",
+            "-addext",
+            f"subjectAltName=DNS:{host}",
+            "-addext",
+            "basicConstraints=CA:FALSE",
+        ],
+        cwd=directory,
+    )
     run(["age-keygen", "-o", directory / "key"])
     for name, files in (("tls", ("ca.crt", "tls.crt", "tls.key")), ("backup-key", ("key",))):
-        release.api.run("kubectl", "create", "secret", "generic", name, *(f"--from-file={directory / file}" for file in files))
+        release.api.run(
+            "kubectl", "create", "secret", "generic", name, *(f"--from-file={directory / file}" for file in files)
+        )
     create_claim(release, "backup")
     release.tls = ssl.create_default_context(cafile=directory / "ca.crt")
     release.tls.check_hostname = False
@@ -566,8 +739,17 @@ BACKUP = {"backup.location": "/backup/first", "backup.claimName": "backup", "bac
 
 def one_pod_serves_with_tls_and_two_instances(release):
     create_secrets(release)
-    release.upgrade({"replicas": 1, "instances": 2, "tls.secretName": "tls", "config.partitions": 64, **BACKUP,
-                     "backup.schedule": "", "backup.verifySchedule": ""})
+    release.upgrade(
+        {
+            "replicas": 1,
+            "instances": 2,
+            "tls.secretName": "tls",
+            "config.partitions": 64,
+            **BACKUP,
+            "backup.schedule": "",
+            "backup.verifySchedule": "",
+        }
+    )
     release.write(500)
     with contextlib.suppress(OSError), Connection(6379, host=release.pod(0).address) as connection:
         check("TLS" in connection.call("PING"), "a client without TLS is refused")
@@ -582,14 +764,18 @@ def backup_job_runs_on_its_schedule_and_is_verified(release):
     check("is complete" in release.run_job("backup"), "the first snapshot is complete")
     release.write(100)
     release.upgrade({"backup.schedule": "* * * * *"})
-    release.wait(lambda: any("complete: an increment" in read_text(pod.log) for pod in release.pods("backup").values()),
-                 "the CronJob controller runs the job, which adds an increment")
+    release.wait(
+        lambda: any("complete: an increment" in read_text(pod.log) for pod in release.pods("backup").values()),
+        "the CronJob controller runs the job, which adds an increment",
+    )
     release.upgrade({"backup.schedule": ""})
     check("is intact" in release.run_job("verify"), "the backup is intact")
 
 
 def restore_job_fills_a_second_release_of_two_pods(release):
-    second = Release(release.kubelet, "ringfort-restored", {"replicas": 2, "config.partitions": 64, **BACKUP, "backup.schedule": ""})
+    second = Release(
+        release.kubelet, "ringfort-restored", {"replicas": 2, "config.partitions": 64, **BACKUP, "backup.schedule": ""}
+    )
     second.upgrade({})
     second.run_job("restore")
     second.acknowledged = release.acknowledged
@@ -627,22 +813,47 @@ def forced_scale_down_to_one_pod_is_reversible(release):
 
 
 GROUPS = {
-    "values": [bad_values_are_refused_with_their_names, config_may_be_empty, thirty_pods_with_every_feature_pass_the_api_server,
-               network_policy_admits_only_those_who_need_a_port],
-    "scale": [chart_and_program_of_2_0_are_installed, upgrade_can_reuse_the_values_of_2_0, rollback_returns_to_2_0,
-              second_upgrade_is_finalized, late_rollback_stops_one_pod_until_it_is_undone, backup_user_can_do_nothing_else,
-              restore_job_names_the_snapshot_before_an_accident, update_with_the_old_values_removes_no_member,
-              rendered_chart_removes_no_member, permission_to_scale_down_counts_only_once],
-    "zones": [installation_forms_a_cluster_with_zones_as_racks, rolling_update_under_load_stops_one_pod_at_a_time,
-              second_concurrent_eviction_is_refused, scaling_up_restarts_no_pod, scaling_down_takes_one_step,
-              rollback_scales_up_again_on_the_old_volumes, scaling_below_n_is_refused_and_changes_nothing,
-              interrupted_scale_down_can_be_repeated,
-              first_pod_rebuilds_a_lost_volume, bad_option_stops_one_pod_until_a_rollback,
-              reinstallation_finds_the_data_and_the_password],
-    "tls": [one_pod_serves_with_tls_and_two_instances, one_pod_grows_to_four, backup_job_runs_on_its_schedule_and_is_verified,
-            restore_job_fills_a_second_release_of_two_pods, pods_with_instances_leave_and_return,
-            one_upgrade_lowers_replicas_and_instances, client_certificates_can_be_required,
-            forced_scale_down_to_one_pod_is_reversible],
+    "values": [
+        bad_values_are_refused_with_their_names,
+        config_may_be_empty,
+        thirty_pods_with_every_feature_pass_the_api_server,
+        network_policy_admits_only_those_who_need_a_port,
+    ],
+    "scale": [
+        chart_and_program_of_2_0_are_installed,
+        upgrade_can_reuse_the_values_of_2_0,
+        rollback_returns_to_2_0,
+        second_upgrade_is_finalized,
+        late_rollback_stops_one_pod_until_it_is_undone,
+        backup_user_can_do_nothing_else,
+        restore_job_names_the_snapshot_before_an_accident,
+        update_with_the_old_values_removes_no_member,
+        rendered_chart_removes_no_member,
+        permission_to_scale_down_counts_only_once,
+    ],
+    "zones": [
+        installation_forms_a_cluster_with_zones_as_racks,
+        rolling_update_under_load_stops_one_pod_at_a_time,
+        second_concurrent_eviction_is_refused,
+        scaling_up_restarts_no_pod,
+        scaling_down_takes_one_step,
+        rollback_scales_up_again_on_the_old_volumes,
+        scaling_below_n_is_refused_and_changes_nothing,
+        interrupted_scale_down_can_be_repeated,
+        first_pod_rebuilds_a_lost_volume,
+        bad_option_stops_one_pod_until_a_rollback,
+        reinstallation_finds_the_data_and_the_password,
+    ],
+    "tls": [
+        one_pod_serves_with_tls_and_two_instances,
+        one_pod_grows_to_four,
+        backup_job_runs_on_its_schedule_and_is_verified,
+        restore_job_fills_a_second_release_of_two_pods,
+        pods_with_instances_leave_and_return,
+        one_upgrade_lowers_replicas_and_instances,
+        client_certificates_can_be_required,
+        forced_scale_down_to_one_pod_is_reversible,
+    ],
 }
 
 
@@ -681,7 +892,9 @@ def main():
     parser.add_argument("--only", nargs="+", choices=GROUPS, default=list(GROUPS), metavar="GROUP")
     given = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    check(os.geteuid() == 0 and ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0, "this test needs root, to mount file systems")
+    check(
+        os.geteuid() == 0 and ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0, "this test needs root, to mount file systems"
+    )
     os.umask(0o022)
     if "scale" in given.only:
         built("2.0")  # Later, the build would take the CPU from the other groups.
@@ -695,12 +908,25 @@ def main():
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, given.directory / "volumes", ignore_errors=True)
         lab = stack.enter_context(contextlib.closing(Lab(0)))
-        api = stack.enter_context(contextlib.closing(ControlPlane(given.tools, scratch / "control", given.directory, SWITCH)))
-        print(f"Kubernetes {api.call('GET', '/version')['gitVersion']}, Helm {api.run('helm', 'version', '--short').strip()}", flush=True)
-        api.run("kubectl", "label", "namespace", "default", *(f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")))
+        api = stack.enter_context(
+            contextlib.closing(ControlPlane(given.tools, scratch / "control", given.directory, SWITCH))
+        )
+        print(
+            f"Kubernetes {api.call('GET', '/version')['gitVersion']}, Helm {api.run('helm', 'version', '--short').strip()}",
+            flush=True,
+        )
+        api.run(
+            "kubectl",
+            "label",
+            "namespace",
+            "default",
+            *(f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")),
+        )
         kubelet = stack.enter_context(contextlib.closing(Kubelet(api, lab, image, MACHINES, given.directory, scratch)))
         passed = []
-        threads = [threading.Thread(target=run_group, args=[kubelet, group, passed], daemon=True) for group in given.only]
+        threads = [
+            threading.Thread(target=run_group, args=[kubelet, group, passed], daemon=True) for group in given.only
+        ]
         for thread in threads:
             thread.start()
         for thread in threads:

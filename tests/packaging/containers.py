@@ -30,11 +30,23 @@ class Container(Machine):
     def __init__(self, image, space, log, hostname, command, environment, volumes, files):
         uid, gid = image.config["User"].split(":")
         # A change of the user clears the signal by which a container ends with its parent.
-        self.prefix = ["setpriv", f"--reuid={uid}", f"--regid={gid}", "--clear-groups", "--bounding-set=-all", "--no-new-privs",
-                       "--pdeathsig=keep", "env", *(f"{name}={value}" for name, value in environment.items())]
-        mounts = [f"hostname {hostname}", *(f"rm -f {path}; printf %s {shlex.quote(text)} >{path}" for path, text in files.items()),
-                  *(f"mkdir -p .{target}; mount --bind -o {mode} {source} .{target}" for source, target, mode in volumes),
-                  "mount -o remount,bind,ro ."]
+        self.prefix = [
+            "setpriv",
+            f"--reuid={uid}",
+            f"--regid={gid}",
+            "--clear-groups",
+            "--bounding-set=-all",
+            "--no-new-privs",
+            "--pdeathsig=keep",
+            "env",
+            *(f"{name}={value}" for name, value in environment.items()),
+        ]
+        mounts = [
+            f"hostname {hostname}",
+            *(f"rm -f {path}; printf %s {shlex.quote(text)} >{path}" for path, text in files.items()),
+            *(f"mkdir -p .{target}; mount --bind -o {mode} {source} .{target}" for source, target, mode in volumes),
+            "mount -o remount,bind,ro .",
+        ]
         super().__init__(space, image.script([*self.prefix, *command], mounts), log)
 
     def command(self, *words):
@@ -60,8 +72,18 @@ class Host:
 
     def start(self, index, hostname, arguments, volumes, environment=None):
         directory, config = pathlib.Path(tempfile.mkdtemp(dir=self.directory)), self.image.config
-        self.containers.append(Container(self.image.child(directory), self.lab.spaces[index], directory / "log", hostname,
-                                         config["Entrypoint"] + arguments, environment or {}, volumes, {"etc/hosts": self.hosts}))
+        self.containers.append(
+            Container(
+                self.image.child(directory),
+                self.lab.spaces[index],
+                directory / "log",
+                hostname,
+                config["Entrypoint"] + arguments,
+                environment or {},
+                volumes,
+                {"etc/hosts": self.hosts},
+            )
+        )
         return self.containers[-1]
 
     def close(self):

@@ -17,8 +17,18 @@ from tests.support.waiting import wait_until
 
 TOKEN = "administrator"
 # The others look after machines and certificates, or have no object to work on here.
-CONTROLLERS = ["statefulset", "job", "cronjob", "disruption", "endpointslice", "garbagecollector", "serviceaccount",
-               "persistentvolume-binder", "pvc-protection", "pv-protection"]
+CONTROLLERS = [
+    "statefulset",
+    "job",
+    "cronjob",
+    "disruption",
+    "endpointslice",
+    "garbagecollector",
+    "serviceaccount",
+    "persistentvolume-binder",
+    "pvc-protection",
+    "pv-protection",
+]
 
 
 class ControlPlane:
@@ -27,22 +37,46 @@ class ControlPlane:
         self.processes = []
         self.local = threading.local()
         directory.mkdir()
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(directory), "KUBECONFIG": str(directory / "kubeconfig")}
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(directory),
+            "KUBECONFIG": str(directory / "kubeconfig"),
+        }
         (directory / "tokens").write_text(f"{TOKEN},admin,admin,system:masters\n")
-        (directory / "kubeconfig").write_text(json.dumps({
-            "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}}],
-            "users": [{"name": "test", "user": {"token": TOKEN}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}))
+        (directory / "kubeconfig").write_text(
+            json.dumps(
+                {
+                    "apiVersion": "v1",
+                    "kind": "Config",
+                    "current-context": "test",
+                    "clusters": [
+                        {
+                            "name": "test",
+                            "cluster": {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True},
+                        }
+                    ],
+                    "users": [{"name": "test", "user": {"token": TOKEN}}],
+                    "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+                }
+            )
+        )
         (directory / "kubeconfig").chmod(0o600)
         run(["openssl", "genrsa", "-out", directory / "accounts.key", "2048"])
         self.start("etcd", f"--data-dir={directory}/etcd")
-        self.start("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--advertise-address={address}",
-                   f"--cert-dir={directory}", f"--token-auth-file={directory}/tokens", "--authorization-mode=RBAC",
-                   "--service-cluster-ip-range=10.96.0.0/16", "--service-account-issuer=test",
-                   f"--service-account-key-file={directory}/accounts.key",
-                   f"--service-account-signing-key-file={directory}/accounts.key",
-                   "--disable-admission-plugins=TaintNodesByCondition", "--feature-gates=PodTopologyLabelsAdmission=true")
+        self.start(
+            "kube-apiserver",
+            "--etcd-servers=http://127.0.0.1:2379",
+            f"--advertise-address={address}",
+            f"--cert-dir={directory}",
+            f"--token-auth-file={directory}/tokens",
+            "--authorization-mode=RBAC",
+            "--service-cluster-ip-range=10.96.0.0/16",
+            "--service-account-issuer=test",
+            f"--service-account-key-file={directory}/accounts.key",
+            f"--service-account-signing-key-file={directory}/accounts.key",
+            "--disable-admission-plugins=TaintNodesByCondition",
+            "--feature-gates=PodTopologyLabelsAdmission=true",
+        )
         wait_until(self.is_ready, lambda: f"the API server is ready:\n{tail(logs / 'kube-apiserver.log')}", 300)
         common = [f"--kubeconfig={directory}/kubeconfig", "--leader-elect=false", "--secure-port=0"]
         self.start("kube-controller-manager", *common, f"--controllers={','.join(CONTROLLERS)}")
@@ -50,8 +84,14 @@ class ControlPlane:
         wait_until(lambda: self.list("serviceaccounts"), "the controller manager works", 300)
 
     def start(self, name, *arguments):
-        self.processes.append(spawn([self.tools / name, *arguments], self.logs / f"{name}.log",
-                                    ["setpriv", "--pdeathsig", "KILL"], env=self.environment))
+        self.processes.append(
+            spawn(
+                [self.tools / name, *arguments],
+                self.logs / f"{name}.log",
+                ["setpriv", "--pdeathsig", "KILL"],
+                env=self.environment,
+            )
+        )
 
     def is_ready(self):
         check(all(process.poll() is None for process in self.processes), f"the control plane runs; see {self.logs}")
@@ -64,12 +104,17 @@ class ControlPlane:
         """Return the status and the text of the response. A PATCH is a JSON merge patch."""
         if time.monotonic() >= getattr(self.local, "until", 0):  # The server closes idle connections.
             self.local.until = time.monotonic() + 30
-            self.local.connection = http.client.HTTPSConnection("127.0.0.1", 6443, timeout=120,
-                                                                context=ssl._create_unverified_context())
+            self.local.connection = http.client.HTTPSConnection(
+                "127.0.0.1", 6443, timeout=120, context=ssl._create_unverified_context()
+            )
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         try:
-            self.local.connection.request(method, path, None if body is None else json.dumps(body),
-                                          {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind})
+            self.local.connection.request(
+                method,
+                path,
+                None if body is None else json.dumps(body),
+                {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind},
+            )
             response = self.local.connection.getresponse()
             return response.status, response.read().decode()
         except OSError:
@@ -91,8 +136,13 @@ class ControlPlane:
 
     def attempt(self, program, *arguments):
         """Run helm or kubectl, and return its exit status, its output and its messages."""
-        result = subprocess.run([self.tools / program, *map(str, arguments)], env=self.environment, capture_output=True,
-                                text=True, check=False)
+        result = subprocess.run(
+            [self.tools / program, *map(str, arguments)],
+            env=self.environment,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         return result.returncode, result.stdout, result.stderr
 
     def run(self, program, *arguments):

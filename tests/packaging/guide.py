@@ -37,9 +37,19 @@ def script():
 def firewall():
     ports = re.findall(r"^\| (\d+) \| (TCP|UDP) \|", PAGE, re.MULTILINE)
     # Replies to UDP get no exception, because a stateless firewall would make none.
-    return "\n".join(["table inet firewall {", "chain in {", "type filter hook input priority 0; policy drop;",
-                      "iif lo accept", "tcp flags & (syn | ack) != syn accept",
-                      *(f"{protocol.lower()} dport {port} accept" for port, protocol in ports), "}", "}", ""])
+    return "\n".join(
+        [
+            "table inet firewall {",
+            "chain in {",
+            "type filter hook input priority 0; policy drop;",
+            "iif lo accept",
+            "tcp flags & (syn | ack) != syn accept",
+            *(f"{protocol.lower()} dport {port} accept" for port, protocol in ports),
+            "}",
+            "}",
+            "",
+        ]
+    )
 
 
 @contextlib.contextmanager
@@ -53,12 +63,23 @@ def guide_completed(directory, start_machine, admin_path, machine_path):
             machines.append(start_machine(space, directory / f"n{index + 1}"))
             stack.callback(machines[-1].power_off)
             (directory / lab.address(index)).write_text(str(machines[-1].pid))
-        environment = {**os.environ, "PATH": f"{HERE}/admin:{admin_path}:{SYSTEM_PATH}", "MACHINES": str(directory),
-                       "MACHINE_PATH": machine_path}
-        status = subprocess.run(["timeout", str(SECONDS_MAX), "bash", "-c", script()], cwd=directory, env=environment,
-                                stdin=subprocess.DEVNULL, check=False).returncode
+        environment = {
+            **os.environ,
+            "PATH": f"{HERE}/admin:{admin_path}:{SYSTEM_PATH}",
+            "MACHINES": str(directory),
+            "MACHINE_PATH": machine_path,
+        }
+        status = subprocess.run(
+            ["timeout", str(SECONDS_MAX), "bash", "-c", script()],
+            cwd=directory,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            check=False,
+        ).returncode
         for index in range(MACHINES if status != 0 else 0):
-            subprocess.run([HERE / "admin/ssh", lab.address(index), "journalctl -u ringfort"], env=environment, check=False)
+            subprocess.run(
+                [HERE / "admin/ssh", lab.address(index), "journalctl -u ringfort"], env=environment, check=False
+            )
         check(status == 0, f"the last command above has exit status {status}")
         yield machines
 
@@ -70,7 +91,9 @@ def body():
         stage = directory / "stage"
         run(["cmake", "--install", sys.argv[1], "--prefix", "/usr"], 300, env={**os.environ, "DESTDIR": str(stage)})
         (directory / "ringfort_staged.deb").write_text(str(stage))
-        stand_ins = shutil.copytree(HERE / "machine", directory / "machine")  # A machine's mounts can hide the source tree.
+        stand_ins = shutil.copytree(
+            HERE / "machine", directory / "machine"
+        )  # A machine's mounts can hide the source tree.
         with guide_completed(directory, staged_machine, stage / "usr/bin", f"{stand_ins}:{SYSTEM_PATH}"):
             for log in map(read_text, directory.glob("n?/lib/ringfort.log")):
                 check(not LOG_ALARMS.search(log), log)

@@ -22,14 +22,17 @@ def body():
     package, build = sys.argv[1:]
     with tempfile.TemporaryDirectory(prefix="ringfort-package-") as root:
         run(["dpkg-deb", "--extract", package, root], 300)
-        headers = run(["readelf", "--wide", "--file-header", "--program-headers", "--dynamic", f"{root}/usr/bin/ringfort"])
+        headers = run(
+            ["readelf", "--wide", "--file-header", "--program-headers", "--dynamic", f"{root}/usr/bin/ringfort"]
+        )
     for pattern in ("GNU_RELRO", r"Flags:.* NOW", r"Flags:.* PIE", r"GNU_STACK.* RW +0"):
         check(re.search(pattern, headers), f"readelf shows no {pattern} in the packaged program")
     # The program does not show how each file was compiled: a static library has the same symbols.
     with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as file:
         commands = [entry["command"] for entry in json.load(file)]
-    shipped = [command for command in commands
-               if re.search(r"CMakeFiles/(ringfort|rf_(?!mutant|testlib)\w+)\.dir", command)]
+    shipped = [
+        command for command in commands if re.search(r"CMakeFiles/(ringfort|rf_(?!mutant|testlib)\w+)\.dir", command)
+    ]
     check(len(shipped) > 100, f"only {len(shipped)} source files were found")
     flags = FLAGS + ["-mbranch-protection=pac-ret+bti"] * ("AArch64" in headers)
     for command in shipped:

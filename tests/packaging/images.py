@@ -36,21 +36,45 @@ class Store:
     def buildah(self, *words, prefix=()):
         """Run a subcommand, and return its output. A tmpfs receives the cache that buildah writes outside its store."""
         script = 'mount -t proc proc /proc; mkdir -p /var/lib/containers; mount -t tmpfs cache /var/lib/containers; exec "$0" "$@"'
-        result = subprocess.run([*ISOLATED, script, *prefix, "buildah", "--storage-driver=vfs", f"--root={self.directory}/store",
-                                 f"--runroot={self.directory}/run", *words],
-                                stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False, timeout=7200)
-        check(result.returncode == 0, f"buildah {' '.join(map(str, words))}:\n{result.stdout[-3000:]}\n{result.stderr[-6000:]}")
+        result = subprocess.run(
+            [
+                *ISOLATED,
+                script,
+                *prefix,
+                "buildah",
+                "--storage-driver=vfs",
+                f"--root={self.directory}/store",
+                f"--runroot={self.directory}/run",
+                *words,
+            ],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=7200,
+        )
+        check(
+            result.returncode == 0,
+            f"buildah {' '.join(map(str, words))}:\n{result.stdout[-3000:]}\n{result.stderr[-6000:]}",
+        )
         return result.stdout.strip()
 
     def from_root(self, bare):
         """Return a new container with the files of a bare Debian root, except its devices and what describes this machine."""
         container = self.buildah("from", "scratch")
         files = pathlib.Path(self.buildah("mount", container))
-        run(["cp", "-a", *(path for path in bare.iterdir() if path.name != "dev"), files], 600)  # `buildah copy` changes the owners.
+        run(
+            ["cp", "-a", *(path for path in bare.iterdir() if path.name != "dev"), files], 600
+        )  # `buildah copy` changes the owners.
         (files / "dev").mkdir()
         for name in ("hostname", "hosts", "resolv.conf"):
             (files / "etc" / name).write_text("")
-        self.buildah("config", f"--arch={architecture_of(bare)}", f"--env=PATH=/usr/local/sbin:/usr/local/bin:{SYSTEM_PATH}", container)
+        self.buildah(
+            "config",
+            f"--arch={architecture_of(bare)}",
+            f"--env=PATH=/usr/local/sbin:/usr/local/bin:{SYSTEM_PATH}",
+            container,
+        )
         return container
 
     def build(self, bare, package=None):
@@ -64,7 +88,9 @@ class Store:
             context = tempfile.mkdtemp(dir=self.directory)
             shutil.copy(package, context)
             flags.append(f"--build-context=package={context}")
-        self.buildah("build", "--isolation=chroot", "--pull-never", f"--file={DOCKERFILE}", f"--tag={name}", *flags, ROOT)
+        self.buildah(
+            "build", "--isolation=chroot", "--pull-never", f"--file={DOCKERFILE}", f"--tag={name}", *flags, ROOT
+        )
         return name
 
     def config(self, container):

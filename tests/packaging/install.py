@@ -44,20 +44,34 @@ def configuration_and_manual_list_every_option(prefix):
     settings = re.findall(r"^#?([\w.-]+) =", (prefix / "etc/ringfort/ringfort.conf").read_text(), re.MULTILINE)
     check_equal(settings, documented_options(prefix), "the options in the configuration file")
     page = gzip.decompress((prefix / "share/man/man1/ringfort.1.gz").read_bytes()).decode().replace("\\-", "-")
-    check_equal([key for key in [*settings, "ringfort status", "--cacert"] if key not in page], [], "missing in ringfort(1)")
+    check_equal(
+        [key for key in [*settings, "ringfort status", "--cacert"] if key not in page], [], "missing in ringfort(1)"
+    )
 
 
 def bash_completes_subcommands_flags_and_values(prefix):
-    for line, expected in {"stat": "status", "leave --fo": "--force", "status --cac": "--cacert", "help conf": "config",
-                           "server --data-": "--data-dir", "server --sync in": "interval", "status --data-": ""}.items():
-        script = (f". {prefix}/share/bash-completion/completions/ringfort; COMP_WORDS=(ringfort {line}); "
-                  f"COMP_CWORD={len(line.split())}; _ringfort; echo ${{COMPREPLY[*]}}")
+    for line, expected in {
+        "stat": "status",
+        "leave --fo": "--force",
+        "status --cac": "--cacert",
+        "help conf": "config",
+        "server --data-": "--data-dir",
+        "server --sync in": "interval",
+        "status --data-": "",
+    }.items():
+        script = (
+            f". {prefix}/share/bash-completion/completions/ringfort; COMP_WORDS=(ringfort {line}); "
+            f"COMP_CWORD={len(line.split())}; _ringfort; echo ${{COMPREPLY[*]}}"
+        )
         check_equal(run(["bash", "-c", script]).strip(), expected, f"the completion of `{line}`")
 
 
 def chaos_scripts_need_no_source_tree(prefix):
     check("isolate-one" in run([prefix / "bin/ringfort-chaos", "--list"], cwd="/"), "the scripts are listed")
-    paths = run([sys.executable, "-Bc", "from tests.chaos import base; print(base.RINGFORT, base.CHECKER)"], cwd=prefix / "libexec/ringfort/chaos")
+    paths = run(
+        [sys.executable, "-Bc", "from tests.chaos import base; print(base.RINGFORT, base.CHECKER)"],
+        cwd=prefix / "libexec/ringfort/chaos",
+    )
     check(all(path.startswith(str(prefix)) and os.path.exists(path) for path in paths.split()), paths)
 
 
@@ -73,11 +87,28 @@ class Service(Node):
         self.socket.settimeout(120)
         super().__init__(name, prefix / f"{name}.log")
         peer = f"127.0.0.1:{self.port + 1}"
-        self.launch([prefix / "bin/ringfort", "server", "-c", prefix / "all.conf", "--data-dir", prefix / name,
-                              "--partitions", "16", "--disk-reserve", "0", "--node-name", "n1",
-                              "--client-listen", f"127.0.0.1:{self.port}", "--peer-listen", peer,
-                              *(option.format(peer=peer, port=self.port) for option in options)],
-                             env={**os.environ, "NOTIFY_SOCKET": f"@ringfort-notify-{self.port}"})
+        self.launch(
+            [
+                prefix / "bin/ringfort",
+                "server",
+                "-c",
+                prefix / "all.conf",
+                "--data-dir",
+                prefix / name,
+                "--partitions",
+                "16",
+                "--disk-reserve",
+                "0",
+                "--node-name",
+                "n1",
+                "--client-listen",
+                f"127.0.0.1:{self.port}",
+                "--peer-listen",
+                peer,
+                *(option.format(peer=peer, port=self.port) for option in options),
+            ],
+            env={**os.environ, "NOTIFY_SOCKET": f"@ringfort-notify-{self.port}"},
+        )
 
     def receive_until(self, text):
         """Return all notifications up to the first one that contains `text`."""
@@ -112,10 +143,18 @@ def node_reports_that_its_start_has_failed(prefix):
 
 def backup_unit_is_valid_and_as_confined_as_the_node(prefix):
     def settings(name):
-        return {line for line in (prefix / "lib/systemd/system" / name).read_text().splitlines()
-                if re.match("(User|Cap|NoNew|Lock|Memory|Private|Protect|Restrict|SystemCall|UMask|LimitCORE)", line)}
-    check_equal(settings("ringfort.service") - settings("ringfort-backup.service"), set(), "restrictions that the backup lacks")
-    check_equal((prefix / "etc/ringfort/backup.conf").stat().st_mode & 0o777, 0o600, "the mode of the file with the passwords")
+        return {
+            line
+            for line in (prefix / "lib/systemd/system" / name).read_text().splitlines()
+            if re.match("(User|Cap|NoNew|Lock|Memory|Private|Protect|Restrict|SystemCall|UMask|LimitCORE)", line)
+        }
+
+    check_equal(
+        settings("ringfort.service") - settings("ringfort-backup.service"), set(), "restrictions that the backup lacks"
+    )
+    check_equal(
+        (prefix / "etc/ringfort/backup.conf").stat().st_mode & 0o777, 0o600, "the mode of the file with the passwords"
+    )
     if shutil.which("systemd-analyze"):
         run(["systemd-analyze", "verify", "--man=no", prefix / "lib/systemd/system/ringfort-backup.service"], 300)
 
@@ -132,13 +171,30 @@ def backup_unit_works_with_the_documented_user(prefix):
     service.receive_until("READY=1")
     run(["age-keygen", "-o", prefix / "backup key"])
     with Connection(service.port, 60) as connection:
-        connection.pipeline([("AUTH", "administrator"), ("SET", "a", "b"), f"ACL SETUSER backup on >hunter2 {rules}".split()])
+        connection.pipeline(
+            [("AUTH", "administrator"), ("SET", "a", "b"), f"ACL SETUSER backup on >hunter2 {rules}".split()]
+        )
         for name, key in (("plain backup", ""), ("encrypted backup", prefix / "backup key")):
             log = prefix / f"{name}.log"
-            process = spawn(command, log, env={**os.environ, **defaults, "BACKUP_PORT": str(service.port), "BACKUP_EVERY": "1s",
-                                               "BACKUP_LOCATION": str(prefix / name), "BACKUP_KEY_FILE": str(key),
-                                               "RINGFORT_USER": "backup", "RINGFORT_PASSWORD": "hunter2"})
-            wait_until(lambda log=log: read_text(log).count("is complete") >= 2, lambda log=log: f"two snapshots: {read_text(log)}", 120)
+            process = spawn(
+                command,
+                log,
+                env={
+                    **os.environ,
+                    **defaults,
+                    "BACKUP_PORT": str(service.port),
+                    "BACKUP_EVERY": "1s",
+                    "BACKUP_LOCATION": str(prefix / name),
+                    "BACKUP_KEY_FILE": str(key),
+                    "RINGFORT_USER": "backup",
+                    "RINGFORT_PASSWORD": "hunter2",
+                },
+            )
+            wait_until(
+                lambda log=log: read_text(log).count("is complete") >= 2,
+                lambda log=log: f"two snapshots: {read_text(log)}",
+                120,
+            )
             arguments = read_text(f"/proc/{process.pid}/cmdline")
             check("hunter2" not in arguments and ("--key-file" in arguments) == bool(key), arguments)
             check_equal(stop(process), 0, f"the exit status after SIGTERM: {read_text(log)}")
@@ -152,7 +208,14 @@ def service_and_other_users_keep_their_access_to_backups(prefix):
         return
     (prefix / "users").write_text("ringfort:x:64001:64001::/:\nother:x:64002:64002::/:\n")
     (prefix / "groups").write_text("ringfort:x:64001:\n")
-    with_users = ["unshare", "--mount", "sh", "-ec", 'mount --bind users /etc/passwd; mount --bind groups /etc/group; exec "$@"', "sh"]
+    with_users = [
+        "unshare",
+        "--mount",
+        "sh",
+        "-ec",
+        'mount --bind users /etc/passwd; mount --bind groups /etc/group; exec "$@"',
+        "sh",
+    ]
     unit = (prefix / "lib/systemd/system/ringfort-backup.service").read_text().replace("\\\n", " ")
     preparation = re.search(r"^ExecStartPre=\+(.*)", unit, re.MULTILINE)[1]
     service = Service(prefix, "owners")
@@ -164,8 +227,11 @@ def service_and_other_users_keep_their_access_to_backups(prefix):
         run([*with_users, *shlex.split(preparation.replace("/var/backups/ringfort", name))], cwd=prefix)
         (prefix / name / "file").unlink(missing_ok=True)
         run([*with_users, prefix / "bin/ringfort", "backup", "--full", "-p", str(service.port), name], 120, cwd=prefix)
-        check_equal(((prefix / name).stat().st_uid, {file.stat().st_uid for file in (prefix / name).iterdir()}), owners,
-                    f"the owners of the directory '{name}' and of its files, after a backup by root")
+        check_equal(
+            ((prefix / name).stat().st_uid, {file.stat().st_uid for file in (prefix / name).iterdir()}),
+            owners,
+            f"the owners of the directory '{name}' and of its files, after a backup by root",
+        )
     service.terminate()
 
 
@@ -180,12 +246,22 @@ def second_installation_keeps_the_configuration(prefix):
 def body():
     with tempfile.TemporaryDirectory(prefix="ringfort-install-") as name:
         install(name)
-        run_steps([unit_names_the_installed_files, configuration_and_manual_list_every_option,
-                    bash_completes_subcommands_flags_and_values, chaos_scripts_need_no_source_tree,
-                    node_serves_when_it_reports_readiness, node_without_its_peers_reports_why_it_is_not_ready,
-                    node_reports_that_its_start_has_failed, backup_unit_is_valid_and_as_confined_as_the_node,
-                    backup_unit_works_with_the_documented_user, service_and_other_users_keep_their_access_to_backups,
-                    second_installation_keeps_the_configuration], pathlib.Path(name))
+        run_steps(
+            [
+                unit_names_the_installed_files,
+                configuration_and_manual_list_every_option,
+                bash_completes_subcommands_flags_and_values,
+                chaos_scripts_need_no_source_tree,
+                node_serves_when_it_reports_readiness,
+                node_without_its_peers_reports_why_it_is_not_ready,
+                node_reports_that_its_start_has_failed,
+                backup_unit_is_valid_and_as_confined_as_the_node,
+                backup_unit_works_with_the_documented_user,
+                service_and_other_users_keep_their_access_to_backups,
+                second_installation_keeps_the_configuration,
+            ],
+            pathlib.Path(name),
+        )
 
 
 if __name__ == "__main__":

@@ -47,7 +47,7 @@ class Pod:
     def __init__(self, kubelet, pod, index):
         self.kubelet, self.api, self.object, self.index = kubelet, kubelet.api, pod, index
         self.name, self.uid, self.spec = pod["metadata"]["name"], pod["metadata"]["uid"], pod["spec"]
-        self.template, = self.spec["containers"]
+        (self.template,) = self.spec["containers"]
         self.address = kubelet.lab.address(index)
         self.log = kubelet.directory / f"{index + 1:03}-{self.name}.log"
         self.container = None
@@ -65,14 +65,20 @@ class Pod:
         for source in self.template.get("envFrom", []):
             result.update(self.decode("secrets", source["secretRef"]["name"]))
         for variable in self.template.get("env", []):
-            (kind, source), = variable.get("valueFrom", {"value": variable.get("value", "")}).items()
+            ((kind, source),) = variable.get("valueFrom", {"value": variable.get("value", "")}).items()
             if kind == "value":
                 value = expand(source, result)
             elif kind == "fieldRef":
                 label = re.fullmatch(r"metadata\.labels\['(.*)'\]", source["fieldPath"])
-                value = metadata["labels"].get(label[1], "") if label else metadata[source["fieldPath"].removeprefix("metadata.")]
+                value = (
+                    metadata["labels"].get(label[1], "")
+                    if label
+                    else metadata[source["fieldPath"].removeprefix("metadata.")]
+                )
             else:
-                value = self.decode({"secretKeyRef": "secrets", "configMapKeyRef": "configmaps"}[kind], source["name"]).get(source["key"])
+                value = self.decode(
+                    {"secretKeyRef": "secrets", "configMapKeyRef": "configmaps"}[kind], source["name"]
+                ).get(source["key"])
                 check(value is not None or source.get("optional"), f"{self.name} needs {source}")
             if value is not None:
                 result[variable["name"]] = value
@@ -100,31 +106,73 @@ class Pod:
         command = [*self.template.get("command", config["Entrypoint"]), *self.template.get("args", [])]
         environment = self.environment()
         sources = {volume["name"]: self.volume(volume) for volume in self.spec.get("volumes", [])}
-        volumes = [(sources[mount["name"]], mount["mountPath"], "ro" if mount.get("readOnly") else "rw")
-                   for mount in self.template.get("volumeMounts", [])]
-        files = {"etc/hosts": f"127.0.0.1 localhost\n{self.address} {self.name}\n",
-                 "etc/resolv.conf": f"nameserver {SWITCH}\nsearch {DOMAIN} svc.cluster.local cluster.local\noptions ndots:5\n"}
+        volumes = [
+            (sources[mount["name"]], mount["mountPath"], "ro" if mount.get("readOnly") else "rw")
+            for mount in self.template.get("volumeMounts", [])
+        ]
+        files = {
+            "etc/hosts": f"127.0.0.1 localhost\n{self.address} {self.name}\n",
+            "etc/resolv.conf": f"nameserver {SWITCH}\nsearch {DOMAIN} svc.cluster.local cluster.local\noptions ndots:5\n",
+        }
         image = self.kubelet.tagged.get(self.template["image"].rpartition(":")[2], self.kubelet.image)
-        self.container = Container(image.child(self.kubelet.scratch / self.uid / f"root-{self.starts}"), space, self.log,
-                                   self.name, [expand(word, environment) for word in command], environment, volumes, files)
+        self.container = Container(
+            image.child(self.kubelet.scratch / self.uid / f"root-{self.starts}"),
+            space,
+            self.log,
+            self.name,
+            [expand(word, environment) for word in command],
+            environment,
+            volumes,
+            files,
+        )
         self.starts += 1
         self.report("Running", {"running": {"startedAt": timestamp()}})
 
     def report(self, phase, state):
         ready = "True" if self.is_ready else "False"
-        conditions = [{"type": kind, "status": status, "lastTransitionTime": timestamp()} for kind, status in
-                      (("PodScheduled", "True"), ("Initialized", "True"), ("ContainersReady", ready), ("Ready", ready))]
-        container = {"name": self.template["name"], "image": self.template["image"], "imageID": "", "ready": self.is_ready,
-                     "restartCount": max(self.starts - 1, 0), "state": state}
-        self.api.call("PATCH", f"/api/v1/namespaces/default/pods/{self.name}/status", {"metadata": {"uid": self.uid}, "status": {
-            "phase": phase, "podIP": self.address, "podIPs": [{"ip": self.address}], "conditions": conditions,
-            "containerStatuses": [container]}}, allowed=[404, 409, 422] if self.deadline() else [])
+        conditions = [
+            {"type": kind, "status": status, "lastTransitionTime": timestamp()}
+            for kind, status in (
+                ("PodScheduled", "True"),
+                ("Initialized", "True"),
+                ("ContainersReady", ready),
+                ("Ready", ready),
+            )
+        ]
+        container = {
+            "name": self.template["name"],
+            "image": self.template["image"],
+            "imageID": "",
+            "ready": self.is_ready,
+            "restartCount": max(self.starts - 1, 0),
+            "state": state,
+        }
+        self.api.call(
+            "PATCH",
+            f"/api/v1/namespaces/default/pods/{self.name}/status",
+            {
+                "metadata": {"uid": self.uid},
+                "status": {
+                    "phase": phase,
+                    "podIP": self.address,
+                    "podIPs": [{"ip": self.address}],
+                    "conditions": conditions,
+                    "containerStatuses": [container],
+                },
+            },
+            allowed=[404, 409, 422] if self.deadline() else [],
+        )
 
     def probe(self, probe):
         request = probe["httpGet"]
         port = next(port["containerPort"] for port in self.template["ports"] if port["name"] == request["port"])
-        connection = (http.client.HTTPConnection(self.address, port, probe["timeoutSeconds"]) if request["scheme"] == "HTTP" else
-                      http.client.HTTPSConnection(self.address, port, timeout=probe["timeoutSeconds"], context=self.kubelet.tls))
+        connection = (
+            http.client.HTTPConnection(self.address, port, probe["timeoutSeconds"])
+            if request["scheme"] == "HTTP"
+            else http.client.HTTPSConnection(
+                self.address, port, timeout=probe["timeoutSeconds"], context=self.kubelet.tls
+            )
+        )
         try:
             connection.request("GET", request["path"])
             return connection.getresponse().status == 200
@@ -145,7 +193,11 @@ class Pod:
 
     def watch(self):
         """Probe the container until it exits, fails to be live, or must stop."""
-        probes = {kind: self.template[kind] for kind in ("startupProbe", "livenessProbe", "readinessProbe") if kind in self.template}
+        probes = {
+            kind: self.template[kind]
+            for kind in ("startupProbe", "livenessProbe", "readinessProbe")
+            if kind in self.template
+        }
         due, failures = dict.fromkeys(probes, 0), dict.fromkeys(probes, 0)
         while self.is_running() and not self.deadline():
             for kind in ["startupProbe"] if "startupProbe" in probes else list(probes):
@@ -168,7 +220,9 @@ class Pod:
         hook = self.template.get("lifecycle", {}).get("preStop")
         if hook and self.is_running() and self.deadline():
             with open(self.log, "ab") as log:
-                process = subprocess.Popen(self.container.command(*hook["exec"]["command"]), stdout=subprocess.DEVNULL, stderr=log)
+                process = subprocess.Popen(
+                    self.container.command(*hook["exec"]["command"]), stdout=subprocess.DEVNULL, stderr=log
+                )
             while process.poll() is None and time.time() < self.deadline():
                 time.sleep(0.1)
             self.hook_status = process.poll()
@@ -197,13 +251,19 @@ class Pod:
             until = time.monotonic() + RESTART_S
             while time.monotonic() < until and not self.deadline():
                 time.sleep(0.1)
-        self.report("Failed" if status else "Succeeded", {"terminated": {"exitCode": status, "finishedAt": timestamp()}})
+        self.report(
+            "Failed" if status else "Succeeded", {"terminated": {"exitCode": status, "finishedAt": timestamp()}}
+        )
         self.kubelet.lab.switch.run("ip", "link", "delete", f"port{self.index + 1}")
         space.close()
         while not self.deadline():
             time.sleep(POLL_S)
-        self.api.call("DELETE", f"/api/v1/namespaces/default/pods/{self.name}",
-                      {"gracePeriodSeconds": 0, "preconditions": {"uid": self.uid}}, allowed=[404, 409])
+        self.api.call(
+            "DELETE",
+            f"/api/v1/namespaces/default/pods/{self.name}",
+            {"gracePeriodSeconds": 0, "preconditions": {"uid": self.uid}},
+            allowed=[404, 409],
+        )
 
 
 class Kubelet:
@@ -211,7 +271,14 @@ class Kubelet:
     own files to `scratch`."""
 
     def __init__(self, api, lab, image, zones, directory, scratch):
-        self.api, self.lab, self.image, self.zones, self.directory, self.scratch = api, lab, image, zones, directory, scratch
+        self.api, self.lab, self.image, self.zones, self.directory, self.scratch = (
+            api,
+            lab,
+            image,
+            zones,
+            directory,
+            scratch,
+        )
         self.tls = ssl._create_unverified_context()
         self.tagged = {}  # The images that take the place of `image` for certain tags.
         self.pods = {}  # By UID, also those that are gone.
@@ -221,12 +288,27 @@ class Kubelet:
         self.indexes = itertools.count()
         for name, zone in zones.items():
             resources = {"cpu": "16", "memory": "64Gi", "pods": "110"}
-            api.call("POST", "/api/v1/nodes", {
-                "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, ZONE: zone}},
-                "status": {"capacity": resources, "allocatable": resources, "conditions": [{"type": "Ready", "status": "True"}]}})
-        api.call("POST", "/apis/storage.k8s.io/v1/storageclasses", {
-            "metadata": {"name": "zonal", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
-            "provisioner": "example.com/directory", "volumeBindingMode": "WaitForFirstConsumer"})
+            api.call(
+                "POST",
+                "/api/v1/nodes",
+                {
+                    "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, ZONE: zone}},
+                    "status": {
+                        "capacity": resources,
+                        "allocatable": resources,
+                        "conditions": [{"type": "Ready", "status": "True"}],
+                    },
+                },
+            )
+        api.call(
+            "POST",
+            "/apis/storage.k8s.io/v1/storageclasses",
+            {
+                "metadata": {"name": "zonal", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+                "provisioner": "example.com/directory",
+                "volumeBindingMode": "WaitForFirstConsumer",
+            },
+        )
         self.spawn(self.follow)
         self.spawn(self.serve_dns)
 
@@ -238,6 +320,7 @@ class Kubelet:
                 if not self.is_closed:
                     self.errors.append(traceback.format_exc())
                     print(self.errors[-1], flush=True)
+
         threading.Thread(target=guarded, daemon=True).start()
 
     def present(self):
@@ -263,11 +346,22 @@ class Kubelet:
             machine = metadata.get("annotations", {}).get("volume.kubernetes.io/selected-node")
             if machine and not claim["spec"].get("volumeName"):
                 zone = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [self.zones[machine]]}]}
-                self.api.call("POST", "/api/v1/persistentvolumes", {"metadata": {"name": f"pvc-{metadata['uid']}"}, "spec": {
-                    "capacity": claim["spec"]["resources"]["requests"], "accessModes": claim["spec"]["accessModes"],
-                    "storageClassName": "zonal", "local": {"path": "/unused"},
-                    "nodeAffinity": {"required": {"nodeSelectorTerms": [zone]}},
-                    "claimRef": {key: metadata[key] for key in ("namespace", "name", "uid")}}}, allowed=[409])
+                self.api.call(
+                    "POST",
+                    "/api/v1/persistentvolumes",
+                    {
+                        "metadata": {"name": f"pvc-{metadata['uid']}"},
+                        "spec": {
+                            "capacity": claim["spec"]["resources"]["requests"],
+                            "accessModes": claim["spec"]["accessModes"],
+                            "storageClassName": "zonal",
+                            "local": {"path": "/unused"},
+                            "nodeAffinity": {"required": {"nodeSelectorTerms": [zone]}},
+                            "claimRef": {key: metadata[key] for key in ("namespace", "name", "uid")},
+                        },
+                    },
+                    allowed=[409],
+                )
 
     def update_records(self):
         """A Service's name resolves directly to its ready endpoints, which replaces its virtual address."""
@@ -287,14 +381,14 @@ class Kubelet:
                 query, sender = server.recvfrom(512)
                 at, labels = 12, []
                 while query[at]:
-                    labels.append(query[at + 1:at + 1 + query[at]].decode())
+                    labels.append(query[at + 1 : at + 1 + query[at]].decode())
                     at += 1 + query[at]
                 addresses = self.records.get(".".join(labels))
                 answer = b""
-                if addresses and query[at + 1:at + 3] == b"\0\1":  # The type A.
-                    answer = struct.pack("!HHHIH", 0xc00c, 1, 1, 0, 4) + socket.inet_aton(random.choice(addresses))
+                if addresses and query[at + 1 : at + 3] == b"\0\1":  # The type A.
+                    answer = struct.pack("!HHHIH", 0xC00C, 1, 1, 0, 4) + socket.inet_aton(random.choice(addresses))
                 header = struct.pack("!HHHHH", 0x8180 if addresses else 0x8183, 1, bool(answer), 0, 0)
-                server.sendto(query[:2] + header + query[12:at + 5] + answer, sender)
+                server.sendto(query[:2] + header + query[12 : at + 5] + answer, sender)
 
     def close(self):
         self.is_closed = True

@@ -43,14 +43,17 @@ class Roots:
     def installed(self):
         """A server with systemd, the tools of these tests, and the package with its recommendations."""
         root = self.bare.child(self.directory / "installed")
-        root.run("apt-get install -y --no-install-recommends systemd procps man-db zsh openssl python3 iproute2 nftables "
-                 "redis-tools rclone age ca-certificates /opt/ringfort.deb")
+        root.run(
+            "apt-get install -y --no-install-recommends systemd procps man-db zsh openssl python3 iproute2 nftables "
+            "redis-tools rclone age ca-certificates /opt/ringfort.deb"
+        )
         return root
 
 
 def package_installs_serves_upgrades_and_purges_in_a_bare_root(roots):
     """The newer package has another default configuration, and nobody can answer a question."""
-    roots.bare.child(roots.directory / "minimal").run(f"""
+    roots.bare.child(roots.directory / "minimal").run(
+        f"""
         apt-get install -y --no-install-recommends /opt/ringfort.deb
         set -x
         address=127.0.0.$(shuf -i 2-254 -n 1)
@@ -79,7 +82,8 @@ def package_installs_serves_upgrades_and_purges_in_a_bare_root(roots):
         dpkg --install /opt/ringfort.deb
         apt-get purge -y ringfort
         test -z "$(find /etc /usr /var/lib -name '*ringfort*')"
-        """)
+        """
+    )
 
 
 def unit_manual_and_completion_pass_the_checks_of_their_tools(roots):
@@ -89,14 +93,17 @@ def unit_manual_and_completion_pass_the_checks_of_their_tools(roots):
         print(root.run(f"systemd-analyze security --offline=yes --threshold={EXPOSURE_MAX} {unit}").splitlines()[-1])
     for page in ("ringfort", "ringfort-chaos"):
         check_equal(root.run(f"man --warnings {page} >/dev/null"), "", f"the warnings about {page}(1)")
-    script = ("autoload compinit; compinit -D; autoload $_comps[ringfort]; compadd() { print -l -- $@ }; "
-              "words=(ringfort leave -); CURRENT=3; PREFIX=-; $_comps[ringfort]")
+    script = (
+        "autoload compinit; compinit -D; autoload $_comps[ringfort]; compadd() { print -l -- $@ }; "
+        "words=(ringfort leave -); CURRENT=3; PREFIX=-; $_comps[ringfort]"
+    )
     check("--force" in root.run(f"zsh -c {shlex.quote(script)}").split(), "zsh completes flags")
 
 
 def chaos_scripts_run_without_the_source_tree(roots):
     report = roots.installed.child(roots.directory / "chaos").run(
-        "ringfort-chaos --size 3 --phase 2.5 --option partitions=32 isolate-one slow-link clock-skew")
+        "ringfort-chaos --size 3 --phase 2.5 --option partitions=32 isolate-one slow-link clock-skew"
+    )
     check("3 scripts, 0 failed" in report, report)
 
 
@@ -115,17 +122,31 @@ def control_group():
 
 def boot_systemd(image, group, space, directory):
     (group / directory.name).mkdir()
-    init = ["setpriv", "--bounding-set=-sys_module,-sys_time,-sys_boot,-sys_rawio", "unshare", "--cgroup", "sh", "-ec",
-            "mount -t cgroup2 cgroup2 /sys/fs/cgroup; container=other exec /lib/systemd/systemd --unit=multi-user.target"]
+    init = [
+        "setpriv",
+        "--bounding-set=-sys_module,-sys_time,-sys_boot,-sys_rawio",
+        "unshare",
+        "--cgroup",
+        "sh",
+        "-ec",
+        "mount -t cgroup2 cgroup2 /sys/fs/cgroup; container=other exec /lib/systemd/systemd --unit=multi-user.target",
+    ]
     script = image.child(directory).script(init, [f"echo 0 >{group}/{directory.name}/cgroup.procs"])
     machine = Machine(space, script, directory / "console")
-    machine.wait(lambda: run(machine.command("sh", "-c", "[ -f /opt/ringfort.deb ] && systemctl is-active "
-                                             "multi-user.target"), check_status=False) == "active\n", "systemd has booted")
+    machine.wait(
+        lambda: run(
+            machine.command("sh", "-c", "[ -f /opt/ringfort.deb ] && systemctl is-active " "multi-user.target"),
+            check_status=False,
+        )
+        == "active\n",
+        "systemd has booted",
+    )
     return machine
 
 
 def check_unit(machine):
     """The node must come back after a crash, survive a reload and a package upgrade, and stop on removal."""
+
     def shell(script):
         return run(machine.command("sh", "-ec", script), 300).strip()
 
@@ -138,7 +159,9 @@ def check_unit(machine):
     shell("systemctl reload ringfort; dpkg --install /opt/ringfort.deb")
     check_equal((show("MainPID"), show("StatusText")), (pid, "ready"), "the node after a reload and an upgrade")
     advice = shell("/var/lib/dpkg/info/ringfort.postinst configure 1.0.0")
-    check("maxmemory" in advice and "systemctl restart" not in advice, f"the advice after an upgrade from 1.0: {advice}")
+    check(
+        "maxmemory" in advice and "systemctl restart" not in advice, f"the advice after an upgrade from 1.0: {advice}"
+    )
     shell("apt-get purge -y ringfort")
     check_equal(show("ActiveState"), "inactive", "the unit after a purge")
 
@@ -150,8 +173,9 @@ def deployment_guide_works_with_apt_and_systemd(roots):
     directory.mkdir()
     shutil.copy(roots.package, directory)
     run(["dpkg", "--extract", roots.package, directory / "admin"])
-    with control_group() as group, guide_completed(directory, functools.partial(boot_systemd, image, group),
-                                                   directory / "admin/usr/bin", SYSTEM_PATH) as machines:
+    with control_group() as group, guide_completed(
+        directory, functools.partial(boot_systemd, image, group), directory / "admin/usr/bin", SYSTEM_PATH
+    ) as machines:
         check_unit(machines[0])
 
 
@@ -165,12 +189,20 @@ def check_backup_unit(machine):
     def wait_for(text):
         """Wait until the latest start of the unit has logged `text`."""
         command = f"journalctl _SYSTEMD_INVOCATION_ID={show('InvocationID')}"
-        wait_until(lambda: text in shell(command), lambda: f"the unit logs '{text}': {shell('journalctl -u ringfort-backup')}", 180)
+        wait_until(
+            lambda: text in shell(command),
+            lambda: f"the unit logs '{text}': {shell('journalctl -u ringfort-backup')}",
+            180,
+        )
 
     def restart(*settings):
-        shell(f"printf '%s\\n' {shlex.join(settings)} >>/etc/ringfort/backup.conf; systemctl restart ringfort-backup || true")  # Some settings are invalid.
+        shell(
+            f"printf '%s\\n' {shlex.join(settings)} >>/etc/ringfort/backup.conf; systemctl restart ringfort-backup || true"
+        )  # Some settings are invalid.
 
-    check_equal((show("UnitFileState"), show("ActiveState")), ("disabled", "inactive"), "the unit after the installation")
+    check_equal(
+        (show("UnitFileState"), show("ActiveState")), ("disabled", "inactive"), "the unit after the installation"
+    )
     shell("systemctl start ringfort; redis-cli set a b; systemctl enable --now ringfort-backup")
     wait_for("/var/backups/ringfort is complete: 1 keys")
     pid = show("MainPID")
@@ -183,12 +215,18 @@ def check_backup_unit(machine):
     restart("BACKUP_EVERY=1s", "BACKUP_LOCATION=/srv/other")
     wait_until(lambda: show("SubState") == "auto-restart", "the unit waits after a refusal")
     shell("cd /etc/ringfort; age-keygen -o backup.key; chown ringfort backup.key")
-    restart("BACKUP_LOCATION=rclone:store:/srv/store", "RCLONE_CONFIG_STORE_TYPE=local", "BACKUP_KEY_FILE=/etc/ringfort/backup.key")
+    restart(
+        "BACKUP_LOCATION=rclone:store:/srv/store",
+        "RCLONE_CONFIG_STORE_TYPE=local",
+        "BACKUP_KEY_FILE=/etc/ringfort/backup.key",
+    )
     wait_for("is complete: 1 keys")
     shell("cp /usr/bin/ringfort /opt/; apt-get purge -y ringfort")
     check_equal(show("ActiveState"), "inactive", "the unit after a purge")
-    shell("grep /srv/store /etc/ringfort/backup.conf; /opt/ringfort backup --verify /var/backups/ringfort; "
-          "/opt/ringfort backup --verify --key-file /etc/ringfort/backup.key rclone::local:/srv/store")
+    shell(
+        "grep /srv/store /etc/ringfort/backup.conf; /opt/ringfort backup --verify /var/backups/ringfort; "
+        "/opt/ringfort backup --verify --key-file /etc/ringfort/backup.key rclone::local:/srv/store"
+    )
 
 
 def backup_unit_works_with_systemd(roots):
@@ -204,9 +242,14 @@ def dockerfile_builds_a_working_image_from_the_source_tree(roots):
     run_steps(containers.CLAIMS, build_image(roots.directory / "image", roots.bare.lower[0]), roots.directory)
 
 
-CLAIMS = [package_installs_serves_upgrades_and_purges_in_a_bare_root, unit_manual_and_completion_pass_the_checks_of_their_tools,
-          chaos_scripts_run_without_the_source_tree, deployment_guide_works_with_apt_and_systemd, backup_unit_works_with_systemd,
-          dockerfile_builds_a_working_image_from_the_source_tree]
+CLAIMS = [
+    package_installs_serves_upgrades_and_purges_in_a_bare_root,
+    unit_manual_and_completion_pass_the_checks_of_their_tools,
+    chaos_scripts_run_without_the_source_tree,
+    deployment_guide_works_with_apt_and_systemd,
+    backup_unit_works_with_systemd,
+    dockerfile_builds_a_working_image_from_the_source_tree,
+]
 
 
 def body():
@@ -215,8 +258,10 @@ def body():
     package, bare = (pathlib.Path(name).resolve() for name in sys.argv[1:3])
     bare_debian(bare)
     with tempfile.TemporaryDirectory(prefix="ringfort-package-", dir=bare.parent) as name:
-        run_steps([claim for claim in CLAIMS if claim.__name__ in sys.argv[3:] or not sys.argv[3:]],
-                   Roots(package, bare, pathlib.Path(name)))
+        run_steps(
+            [claim for claim in CLAIMS if claim.__name__ in sys.argv[3:] or not sys.argv[3:]],
+            Roots(package, bare, pathlib.Path(name)),
+        )
 
 
 if __name__ == "__main__":

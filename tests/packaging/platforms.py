@@ -87,7 +87,9 @@ class Arm64(Builder):
     def emulated(self, root, settings, program):
         """Write a script that runs `program` under the emulator of `root`, and return its path."""
         script = self.tree.with_name(os.path.basename(program))
-        script.write_text(f'#!/bin/sh\nexec {shlex.join(root.beside("env", *settings, "qemu-aarch64", program))} "$@"\n')
+        script.write_text(
+            f'#!/bin/sh\nexec {shlex.join(root.beside("env", *settings, "qemu-aarch64", program))} "$@"\n'
+        )
         script.chmod(0o755)
         return str(script)
 
@@ -98,9 +100,11 @@ class Arm64(Builder):
         shutil.rmtree(directory, ignore_errors=True)
         root = Root(directory, self.root.lower)
         root.copy_in(package, "/tmp/ringfort.deb")
-        root.run("""dpkg --add-architecture arm64
+        root.run(
+            """dpkg --add-architecture arm64
                     apt-get update
-                    apt-get install -y --no-install-recommends qemu-user /tmp/ringfort.deb""")
+                    apt-get install -y --no-install-recommends qemu-user /tmp/ringfort.deb"""
+        )
         self.ringfort = self.emulated(root, self.FOR_PACKAGE, "/usr/bin/ringfort")
 
     def simulator(self):
@@ -125,7 +129,7 @@ def write_some(node, expected):
         commands.append(("SET", f"key:{number}", expected[number]) if expected[number] else ("DEL", f"key:{number}"))
     with node.connect(60) as connection:
         for first in range(0, WRITES, 1000):
-            check(set(connection.pipeline(commands[first:first + 1000])) <= {"OK", 0, 1}, "the writes succeed")
+            check(set(connection.pipeline(commands[first : first + 1000])) <= {"OK", 0, 1}, "the writes succeed")
 
 
 def compact(ours, node):
@@ -140,7 +144,9 @@ def store_moves_both_ways(platform, ours):
     expected = [None] * KEYS
     with Cluster(ours, nodes=1, options={"write-buffer-bytes": "1mb", "request-timeout-ms": 30000}) as cluster:
         node = cluster[0]
-        for stop, program in [(stop, program) for stop in (node.terminate, node.kill) for program in (platform.program(), [ours])]:
+        for stop, program in [
+            (stop, program) for stop in (node.terminate, node.kill) for program in (platform.program(), [ours])
+        ]:
             write_some(node, expected)
             if stop == node.terminate:
                 wait_until(lambda: compact(ours, node), "the store has blob files", 300)
@@ -149,11 +155,17 @@ def store_moves_both_ways(platform, ours):
             node.launch([*program, "server", "-c", node.configuration])
             node.wait_serving()
             print(f"   {stop.__name__} under RocksDB {before}, start under {rocksdb_version(node)}", flush=True)
-            check(program == [ours] or rocksdb_version(node).split(".")[0] == platform.rocksdb_major, "the version of RocksDB")
+            check(
+                program == [ours] or rocksdb_version(node).split(".")[0] == platform.rocksdb_major,
+                "the version of RocksDB",
+            )
             with node.connect(60) as connection:
                 for first in range(0, KEYS, 1000):
-                    check_equal(connection.pipeline([("GET", f"key:{number}") for number in range(first, first + 1000)]),
-                                expected[first:first + 1000], f"the values from key:{first} on")
+                    check_equal(
+                        connection.pipeline([("GET", f"key:{number}") for number in range(first, first + 1000)]),
+                        expected[first : first + 1000],
+                        f"the values from key:{first} on",
+                    )
 
 
 def native_steps(platform, given):
@@ -161,9 +173,16 @@ def native_steps(platform, given):
         command = f"./dev {subcommand}{platform.flag} {arguments}".strip()
         return command, functools.partial(platform.execute, script.format(run=command))
 
-    return {"run": step("run", script=FIRST_CLUSTER), "test": step("test"), "crash": step("crash"),
-            "campaign": step("crash", f"--minutes {given.minutes:g}"),
-            "move": ("a store moves between the builds", functools.partial(store_moves_both_ways, platform, given.ringfort))}
+    return {
+        "run": step("run", script=FIRST_CLUSTER),
+        "test": step("test"),
+        "crash": step("crash"),
+        "campaign": step("crash", f"--minutes {given.minutes:g}"),
+        "move": (
+            "a store moves between the builds",
+            functools.partial(store_moves_both_ways, platform, given.ringfort),
+        ),
+    }
 
 
 def emulated_steps(platform, given):
@@ -172,28 +191,46 @@ def emulated_steps(platform, given):
     return {
         "package": ("the package is built and installed", platform.install),
         "test": (test, lambda: platform.execute(test)),
-        "sim": (f"the simulator has the same events, with --seed {given.seed} --runs {given.runs}",
-                lambda: simulators_agree([f"{build}/ringfort-sim", platform.simulator()], given.seed, given.runs)),
-        "cluster": ("members of both architectures serve a checked load",
-                    lambda: mixed_cluster_serves(ours, platform.ringfort, f"{build}/tests/chaos/check_history", given.seed)),
+        "sim": (
+            f"the simulator has the same events, with --seed {given.seed} --runs {given.runs}",
+            lambda: simulators_agree([f"{build}/ringfort-sim", platform.simulator()], given.seed, given.runs),
+        ),
+        "cluster": (
+            "members of both architectures serve a checked load",
+            lambda: mixed_cluster_serves(ours, platform.ringfort, f"{build}/tests/chaos/check_history", given.seed),
+        ),
         "move": ("a store moves between the builds", lambda: store_moves_both_ways(platform, ours)),
         "to": ("a cluster and its backup move to arm64", lambda: all_types_move(ours, platform.ringfort)),
-        "from": ("a cluster and its backup move from arm64", lambda: all_types_move(platform.ringfort, ours))}
+        "from": ("a cluster and its backup move from arm64", lambda: all_types_move(platform.ringfort, ours)),
+    }
 
 
 # The function returns the steps in their order, as {name: (title, function)}. The first builds the program for the others.
-PLATFORMS = {"debian-13": (Debian13, native_steps), "rocksdb-11": (RocksDB11, native_steps), "arm64": (Arm64, emulated_steps)}
+PLATFORMS = {
+    "debian-13": (Debian13, native_steps),
+    "rocksdb-11": (RocksDB11, native_steps),
+    "arm64": (Arm64, emulated_steps),
+}
 
 
 def body():
-    parser = argparse.ArgumentParser(prog="./dev platform", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog="./dev platform", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
     parser.add_argument("name", choices=PLATFORMS)
     parser.add_argument("--minutes", type=float, default=2, help="the length of the crash campaign (default 2)")
     parser.add_argument("--seed", type=int, default=1, help="for arm64: the first seed (default 1)")
-    parser.add_argument("--runs", type=int, default=100, help="for arm64: the number of the simulator's seeds (default 100)")
-    parser.add_argument("--only", nargs="+", metavar="STEP", default=[],
-                        help="the steps after the build: test, crash, campaign, move; for arm64: test, sim, cluster, move, to, from")
+    parser.add_argument(
+        "--runs", type=int, default=100, help="for arm64: the number of the simulator's seeds (default 100)"
+    )
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        metavar="STEP",
+        default=[],
+        help="the steps after the build: test, crash, campaign, move; for arm64: test, sim, cluster, move, to, from",
+    )
     given = parser.parse_args()
     passed = failed = 0
     kind, steps_of = PLATFORMS[given.name]

@@ -45,37 +45,78 @@ class Root:
         """Return a shell script, for new namespaces, that executes `command` in this root. The shell commands in `mounts` run
         before, in the directory that becomes the root. The kernel's settings are read-only, as in any container."""
         layers = f"lowerdir={':'.join(map(str, self.lower))},upperdir={self.upper},workdir={self.directory}/work"
-        return "\n".join([
-            f"mount -t overlay -o {layers} overlay {self.directory}/root", f"cd {self.directory}/root",
-            "mount -t proc proc proc", "mount --bind -o ro proc/sys proc/sys", "mount -t sysfs -o ro sysfs sys",
-            "mount -t tmpfs -o mode=755 dev dev", "mkdir dev/shm dev/pts", "mount -t tmpfs shm dev/shm",
-            "mount -t devpts -o newinstance devpts dev/pts", "ln -s pts/ptmx dev/ptmx", "ln -s /proc/self/fd dev/fd",
-            "cp -a /dev/null /dev/zero /dev/random /dev/urandom /dev/stdout /dev/stderr dev/", *mounts,
-            "pivot_root . mnt", "cd /", "/mnt/bin/umount -l /mnt",
-            f"exec env -i PATH={SYSTEM_PATH} LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive {shlex.join(command)}"])
+        return "\n".join(
+            [
+                f"mount -t overlay -o {layers} overlay {self.directory}/root",
+                f"cd {self.directory}/root",
+                "mount -t proc proc proc",
+                "mount --bind -o ro proc/sys proc/sys",
+                "mount -t sysfs -o ro sysfs sys",
+                "mount -t tmpfs -o mode=755 dev dev",
+                "mkdir dev/shm dev/pts",
+                "mount -t tmpfs shm dev/shm",
+                "mount -t devpts -o newinstance devpts dev/pts",
+                "ln -s pts/ptmx dev/ptmx",
+                "ln -s /proc/self/fd dev/fd",
+                "cp -a /dev/null /dev/zero /dev/random /dev/urandom /dev/stdout /dev/stderr dev/",
+                *mounts,
+                "pivot_root . mnt",
+                "cd /",
+                "/mnt/bin/umount -l /mnt",
+                f"exec env -i PATH={SYSTEM_PATH} LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive {shlex.join(command)}",
+            ]
+        )
 
     def beside(self, *command):
         """Return the command line that runs `command` among this machine's files, but with the /usr of this root."""
         layers = ":".join(f"{layer}/usr" for layer in (self.upper, *self.lower))
-        return ["unshare", "--mount", "sh", "-ec", f'mount -t overlay -o lowerdir={layers} overlay /usr; exec "$0" "$@"', *command]
+        return [
+            "unshare",
+            "--mount",
+            "sh",
+            "-ec",
+            f'mount -t overlay -o lowerdir={layers} overlay /usr; exec "$0" "$@"',
+            *command,
+        ]
 
     def run(self, text):
         """Run a shell script in this root, with the host's network, and return its output. Each line must succeed."""
-        result = subprocess.run([*ISOLATED, self.script(["sh", "-ec", text])], stdin=subprocess.DEVNULL, text=True,
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False, timeout=1800)
+        result = subprocess.run(
+            [*ISOLATED, self.script(["sh", "-ec", text])],
+            stdin=subprocess.DEVNULL,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            check=False,
+            timeout=1800,
+        )
         check(result.returncode == 0, f"exit status {result.returncode} of:\n{text}\n{result.stdout[-6000:]}")
         return result.stdout
 
 
 def bare_debian(directory, release=None, architecture=NATIVE):
     """Create a Debian root with only APT and the essential packages, unless it exists. Return its path. The default release is
-    this machine's, whose libraries a package built here needs. The caller must be able to run programs of `architecture`."""
+    this machine's, whose libraries a package built here needs. The caller must be able to run programs of `architecture`.
+    """
     if not directory.exists():
         release = release or platform.freedesktop_os_release()["VERSION_CODENAME"]
         partial = directory.with_suffix(".partial")
         shutil.rmtree(partial, ignore_errors=True)
-        subprocess.run([*ISOLATED, 'mmdebstrap "$@"', "sh", "--quiet", "--variant=apt", f"--architectures={architecture}",
-                        "--skip=check/qemu", "--skip=chroot/mount/sys", release, partial], check=True)
+        subprocess.run(
+            [
+                *ISOLATED,
+                'mmdebstrap "$@"',
+                "sh",
+                "--quiet",
+                "--variant=apt",
+                f"--architectures={architecture}",
+                "--skip=check/qemu",
+                "--skip=chroot/mount/sys",
+                release,
+                partial,
+            ],
+            check=True,
+        )
         partial.rename(directory)
     for name in ("etc/hosts", "etc/resolv.conf"):
         shutil.copyfile(f"/{name}", directory / name)
@@ -123,8 +164,11 @@ class Builder:
 
     def execute(self, text):
         """Run a shell script in the source tree, with its output on standard error. Each line must succeed."""
-        mounts = ["mkdir -p ringfort root/.cache/ccache", f"mount --bind {self.tree} ringfort",
-                  f"mount --bind {KEPT}/ccache root/.cache/ccache"]
+        mounts = [
+            "mkdir -p ringfort root/.cache/ccache",
+            f"mount --bind {self.tree} ringfort",
+            f"mount --bind {KEPT}/ccache root/.cache/ccache",
+        ]
         script = self.root.script(["sh", "-ec", f"export HOME=/root; cd /ringfort\n{text}"], mounts)
         self.interrupted.touch()
         status = subprocess.call([*ISOLATED, script], stdin=subprocess.DEVNULL, stdout=sys.stderr)

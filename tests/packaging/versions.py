@@ -19,19 +19,34 @@ from tools.release import CHART, LOCAL_REPOSITORY, VERSION
 
 def chart_and_compose_file_name_this_version_of_a_local_image(_):
     """An image without the name of a registry would come from Docker Hub, where the project does not own the name."""
-    chart, values, compose = (yaml.safe_load(path.read_text()) for path in
-                              (CHART / "Chart.yaml", CHART / "values.yaml", ROOT / "packaging/docker/compose.yaml"))
+    chart, values, compose = (
+        yaml.safe_load(path.read_text())
+        for path in (CHART / "Chart.yaml", CHART / "values.yaml", ROOT / "packaging/docker/compose.yaml")
+    )
     check_equal((chart["version"], chart["appVersion"]), (VERSION, VERSION), "the versions in Chart.yaml")
-    check_equal((values["image"]["repository"], values["image"]["tag"]), (LOCAL_REPOSITORY, ""), "the image in values.yaml")
-    check_equal({service["image"] for service in compose["services"].values()}, {f"{LOCAL_REPOSITORY}:{VERSION}"},
-                "the images in compose.yaml")
+    check_equal(
+        (values["image"]["repository"], values["image"]["tag"]), (LOCAL_REPOSITORY, ""), "the image in values.yaml"
+    )
+    check_equal(
+        {service["image"] for service in compose["services"].values()},
+        {f"{LOCAL_REPOSITORY}:{VERSION}"},
+        "the images in compose.yaml",
+    )
 
 
 def package_is_older_than_its_release_and_than_that_of_the_next_system(build):
     settings = dict(re.findall(r'CPACK_DEBIAN_PACKAGE_(\w+) "(.*)"', (build / "CPackConfig.cmake").read_text()))
     ours, system = "{VERSION}-{RELEASE}".format(**settings), platform.freedesktop_os_release()
     number = VERSION.removesuffix("-dev")
-    run(["dpkg", "--compare-versions", ours, "eq" if number == VERSION else "lt", f"{number}-{system['ID']}{system['VERSION_ID']}"])
+    run(
+        [
+            "dpkg",
+            "--compare-versions",
+            ours,
+            "eq" if number == VERSION else "lt",
+            f"{number}-{system['ID']}{system['VERSION_ID']}",
+        ]
+    )
     run(["dpkg", "--compare-versions", ours, "lt", f"{settings['VERSION']}-{system['ID']}100"])
 
 
@@ -43,6 +58,13 @@ def release_refuses_a_tag_of_another_version(_):
 
 
 if __name__ == "__main__":
-    main(lambda: run_cases([chart_and_compose_file_name_this_version_of_a_local_image,
-                             package_is_older_than_its_release_and_than_that_of_the_next_system,
-                             release_refuses_a_tag_of_another_version], pathlib.Path(sys.argv[1])))
+    main(
+        lambda: run_cases(
+            [
+                chart_and_compose_file_name_this_version_of_a_local_image,
+                package_is_older_than_its_release_and_than_that_of_the_next_system,
+                release_refuses_a_tag_of_another_version,
+            ],
+            pathlib.Path(sys.argv[1]),
+        )
+    )

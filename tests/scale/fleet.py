@@ -20,14 +20,29 @@ class Member(Node):
         name = f"n{index + 1:03}"
         super().__init__(name, os.path.join(fleet.root, f"{name}.log"))
         self.directory = os.path.join(fleet.root, name)
-        self.host, self.port, self.cluster_port = f"127.1.{index // 250}.{index % 250 + 1}", fleet.base, fleet.base + 100
+        self.host, self.port, self.cluster_port = (
+            f"127.1.{index // 250}.{index % 250 + 1}",
+            fleet.base,
+            fleet.base + 100,
+        )
         self.peer, self.http = f"{self.host}:{fleet.base + 1000}", f"{self.host}:{fleet.base + 2000}"
         self.rack = f"r{index % min(RACKS, fleet.nodes_count // 2)}"
         self.log_size = 0  # The part of the log that new_deaths has read.
-        options = {"node-name": name, "data-dir": self.directory, "rack": self.rack, "peer-listen": self.peer,
-                   "client-listen": f"{self.host}:{self.port}", "cluster-listen": f"{self.host}:{self.cluster_port}",
-                   "http-listen": self.http, **fleet.options}
-        self.command = [fleet.binary, "server", *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
+        options = {
+            "node-name": name,
+            "data-dir": self.directory,
+            "rack": self.rack,
+            "peer-listen": self.peer,
+            "client-listen": f"{self.host}:{self.port}",
+            "cluster-listen": f"{self.host}:{self.cluster_port}",
+            "http-listen": self.http,
+            **fleet.options,
+        }
+        self.command = [
+            fleet.binary,
+            "server",
+            *(text for key, value in options.items() for text in (f"--{key}", str(value))),
+        ]
 
     def link(self, timeout=10):
         return Link(self.host, self.port, "", timeout)
@@ -40,7 +55,7 @@ class Member(Node):
         """Return the names of the members that this node has logged as dead since the last call."""
         text = read_text(self.log)
         first, self.log_size = self.log_size, text.rfind("\n") + 1
-        return set(re.findall(r"gossip: (\S+) is dead", text[first:self.log_size]))
+        return set(re.findall(r"gossip: (\S+) is dead", text[first : self.log_size]))
 
 
 class Fleet(Cluster):

@@ -20,9 +20,9 @@ from tests.support.checks import check, count
 from tests.support.processes import read_text, spawn
 from tests.support.resp import Error
 
-CLIENTS = 4       # Of each kind.
+CLIENTS = 4  # Of each kind.
 PACE_S = 0.1
-REQUESTS = 10     # Each client completes so many after each step.
+REQUESTS = 10  # Each client completes so many after each step.
 TIMEOUT_S = 3
 POLL_S = 0.5
 PROGRESS_S = 10
@@ -48,7 +48,7 @@ class SlotLink:
                 self.owners |= dict.fromkeys(range(first, last + 1), (host.decode(), port))
 
     def pipeline(self, commands):
-        command, = commands
+        (command,) = commands
         slot = binascii.crc_hqx(command[1].encode(), 0) % SLOTS
         for _ in range(REDIRECTS_MAX):
             reply = self.link(self.owners[slot]).call(*command)
@@ -108,8 +108,10 @@ class Campaign:
             self.fleet.check_health()
             for client in self.load.clients:
                 check(client.failure is None, f"client {client.number}: {client.failure}")
-            check(time.monotonic() < self.began + 60 * self.options.minutes,
-                  f"the time is up while waiting for {text}; --minutes sets it")
+            check(
+                time.monotonic() < self.began + 60 * self.options.minutes,
+                f"the time is up while waiting for {text}; --minutes sets it",
+            )
             if time.monotonic() > self.printed + PROGRESS_S:
                 self.say(f"  waiting for {text}")
             time.sleep(POLL_S)
@@ -129,23 +131,33 @@ class Campaign:
                 wrong = sorted({name for name, _, _ in seen ^ expected})
                 moves = status["copies_left"] + status["partitions_moving"]
                 if wrong or moves or not status["ready"]:
-                    return (f"{len(left)} nodes; {left[-1].name} has {moves} moves left, and awaits news of "
-                            f"{' '.join(wrong[:10]) or 'no member'}. {status['not_ready']}")
+                    return (
+                        f"{len(left)} nodes; {left[-1].name} has {moves} moves left, and awaits news of "
+                        f"{' '.join(wrong[:10]) or 'no member'}. {status['not_ready']}"
+                    )
                 left.pop()
             return None
+
         self.wait(missing)
 
     def wait_for_clients(self):
         marks = [(client, len(client.session.rows)) for client in self.load.clients if client.is_alive()]
-        self.wait(lambda: ", ".join(f"client {client.number}" for client, mark in marks
-                                    if sum(row[4] == OK for row in client.session.rows[mark:]) < REQUESTS))
+        self.wait(
+            lambda: ", ".join(
+                f"client {client.number}"
+                for client, mark in marks
+                if sum(row[4] == OK for row in client.session.rows[mark:]) < REQUESTS
+            )
+        )
 
     def fail(self, nodes, how):
         self.fleet.failed |= names_of(nodes)
         for node in nodes:
             how(node)
         self.wait_for_all(self.fleet.healthy(), [node for node in self.fleet.nodes if node.name in self.fleet.failed])
-        check(names_of(nodes) <= self.fleet.declared, "the logs show no death, so they could not show a false one either")
+        check(
+            names_of(nodes) <= self.fleet.declared, "the logs show no death, so they could not show a false one either"
+        )
 
     def recover(self, nodes, how):
         for node in nodes:
@@ -169,7 +181,10 @@ class Campaign:
     def leave(self):
         seed, log = self.steady[0], os.path.join(self.fleet.root, "leave.log")
         self.fleet.failed |= names_of(self.leavers)
-        process = spawn([self.fleet.binary, "leave", "-h", seed.host, "-p", str(seed.port), ",".join(sorted(self.fleet.failed))], log)
+        process = spawn(
+            [self.fleet.binary, "leave", "-h", seed.host, "-p", str(seed.port), ",".join(sorted(self.fleet.failed))],
+            log,
+        )
         self.wait(lambda: process.poll() is None and "`ringfort leave`")
         check(process.returncode == 0, f"`ringfort leave` has failed:\n{read_text(log)}")
         self.wait_for_all(self.fleet.healthy())
@@ -187,21 +202,25 @@ class Campaign:
 
     def steps(self):
         """Return the name, the relative duration and the function of each step."""
-        return [("form the cluster", 2, lambda: self.wait_for_all(self.fleet.nodes)),
-                ("settle", 2, self.rest),
-                ("idle", 2, self.rest),
-                ("light load", 2, self.start_load),
-                (f"pause {self.paused.name}", 3, lambda: self.fail([self.paused], lambda node: node.pause())),
-                ("resume it", 1, lambda: self.recover([self.paused], lambda node: node.resume())),
-                (f"kill {self.rack[0].name}", 3, lambda: self.fail(self.rack[:1], lambda node: node.kill())),
-                (f"kill its rack of {len(self.rack)}", 3, lambda: self.fail(self.rack[1:], lambda node: node.kill())),
-                ("restart the rack", 2, lambda: self.recover(self.rack, lambda node: node.launch(node.command))),
-                (f"join {len(self.leavers)}", 6, self.join),
-                (f"remove {len(self.leavers)}", 6, self.leave),
-                ("check the history", 1, self.audit)]
+        return [
+            ("form the cluster", 2, lambda: self.wait_for_all(self.fleet.nodes)),
+            ("settle", 2, self.rest),
+            ("idle", 2, self.rest),
+            ("light load", 2, self.start_load),
+            (f"pause {self.paused.name}", 3, lambda: self.fail([self.paused], lambda node: node.pause())),
+            ("resume it", 1, lambda: self.recover([self.paused], lambda node: node.resume())),
+            (f"kill {self.rack[0].name}", 3, lambda: self.fail(self.rack[:1], lambda node: node.kill())),
+            (f"kill its rack of {len(self.rack)}", 3, lambda: self.fail(self.rack[1:], lambda node: node.kill())),
+            ("restart the rack", 2, lambda: self.recover(self.rack, lambda node: node.launch(node.command))),
+            (f"join {len(self.leavers)}", 6, self.join),
+            (f"remove {len(self.leavers)}", 6, self.leave),
+            ("check the history", 1, self.audit),
+        ]
 
     def run(self):
-        self.say(f"{len(self.fleet.nodes)} nodes, seed {self.options.seed}; the console is at http://{self.steady[0].http}/")
+        self.say(
+            f"{len(self.fleet.nodes)} nodes, seed {self.options.seed}; the console is at http://{self.steady[0].http}/"
+        )
         steps = self.steps()
         for name, weight, step in steps:
             began_ns, before = time.monotonic_ns(), self.fleet.cpu_seconds()
@@ -210,7 +229,10 @@ class Campaign:
             seconds = (time.monotonic_ns() - began_ns) / 1e9
             cores = sum(used - before.get(pid, 0) for pid, used in self.fleet.cpu_seconds().items()) / seconds
             text = f"{name}: {seconds:.0f} s, {cores:.2f} cores"
-            for kind, clients in ("ordinary", self.load.clients[:CLIENTS]), ("cluster-mode", self.load.clients[CLIENTS:]):
+            for kind, clients in ("ordinary", self.load.clients[:CLIENTS]), (
+                "cluster-mode",
+                self.load.clients[CLIENTS:],
+            ):
                 failed = [row[4] != OK for client in clients for row in client.session.rows if row[1] > began_ns]
                 text += f"; {sum(failed)} of {len(failed)} {kind} requests failed" if failed else ""
             self.done += weight / sum(weight for _, weight, _ in steps)
@@ -220,14 +242,22 @@ class Campaign:
 
 
 def parse():
-    parser = argparse.ArgumentParser(prog="./dev scale", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog="./dev scale", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
     parser.add_argument("checker", type=os.path.abspath, help=argparse.SUPPRESS)
     parser.add_argument("--nodes", type=int, default=100, help="the initial members, 6 to 500 (default 100)")
     parser.add_argument("--minutes", type=float, default=15, help="the time after which the run fails (default 15)")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="selects the victims and the requests")
-    parser.add_argument("--idle-seconds", type=float, default=10, help="the length of each measurement without faults (default 10)")
-    parser.add_argument("--option", nargs=2, action="append", default=[], metavar=("KEY", "VALUE"), help="an option for all nodes")
+    parser.add_argument(
+        "--seed", type=int, default=random.randrange(10**6), help="selects the victims and the requests"
+    )
+    parser.add_argument(
+        "--idle-seconds", type=float, default=10, help="the length of each measurement without faults (default 10)"
+    )
+    parser.add_argument(
+        "--option", nargs=2, action="append", default=[], metavar=("KEY", "VALUE"), help="an option for all nodes"
+    )
     options = parser.parse_args()
     if not 6 <= options.nodes <= 500:
         parser.error("--nodes must be from 6 to 500")

@@ -18,9 +18,9 @@ GIVE_UP_S = 60
 RETRY_S = 0.05
 RETRIED = ("TRYAGAIN", "UNCERTAIN", "BUSY", "LOADING")
 SESSIONS_DATABASE = 1  # It also holds the queues.
-SESSIONS = 2000        # The sessions that one client remembers and reads.
+SESSIONS = 2000  # The sessions that one client remembers and reads.
 SESSION_MS = (2000, 30000)
-QUEUE_MAX = 2000       # A queue grows to this length, and then drains.
+QUEUE_MAX = 2000  # A queue grows to this length, and then drains.
 
 
 class Client(threading.Thread):
@@ -81,8 +81,10 @@ class Client(threading.Thread):
     def get(self):
         number, first_ms = self.choose_key(), now_ms()
         reply = self.call(0, "GET", self.dataset.key(number))
-        check(reply in self.dataset.allowed(number, first_ms, now_ms()),
-              f"key {number} at version {self.dataset.versions[number]} reads as {shown(reply, 80)}")
+        check(
+            reply in self.dataset.allowed(number, first_ms, now_ms()),
+            f"key {number} at version {self.dataset.versions[number]} reads as {shown(reply, 80)}",
+        )
 
     def set(self):
         number = self.choose_key()
@@ -108,8 +110,10 @@ class Client(threading.Thread):
             self.set_session()
         (key, value, expiry_ms), first_ms = self.random.choice(self.sessions), now_ms()
         reply = self.call(SESSIONS_DATABASE, "GET", key)
-        check(reply in allowed(value, expiry_ms, first_ms, now_ms()),
-              f"{key}, which expires at {expiry_ms}, reads as {shown(reply, 80)} at {first_ms}")
+        check(
+            reply in allowed(value, expiry_ms, first_ms, now_ms()),
+            f"{key}, which expires at {expiry_ms}, reads as {shown(reply, 80)} at {first_ms}",
+        )
 
     def use_queue(self):
         """Push or pop. Three of four requests follow the queue's present direction."""
@@ -130,8 +134,14 @@ class Client(threading.Thread):
         self.call(SESSIONS_DATABASE, "DEL", key)
 
     def run(self):
-        mix = [(self.get, "read", 50), (self.get_session, "read", 10), (self.set, "write", 15),
-               (self.set_session, "write", 13), (self.delete, "write", 2), (self.use_queue, "queue", 10)]
+        mix = [
+            (self.get, "read", 50),
+            (self.get_session, "read", 10),
+            (self.set, "write", 15),
+            (self.set_session, "write", 13),
+            (self.delete, "write", 2),
+            (self.use_queue, "queue", 10),
+        ]
         choices = [(request, kind) for request, kind, percent in mix for _ in range(percent)]
         due = time.monotonic() + self.random.random() * self.period_s
         try:

@@ -4,8 +4,8 @@ import array
 import random
 import time
 
-POOL_SIZE = 1 << 26   # Values are slices of random bytes, so they do not compress.
-EXPIRING_EVERY = 20   # One key in this many is loaded with a TTL that ends during the run.
+POOL_SIZE = 1 << 26  # Values are slices of random bytes, so they do not compress.
+EXPIRING_EVERY = 20  # One key in this many is loaded with a TTL that ends during the run.
 DELETED = 0xFFFFFFFF  # The version of a deleted key.
 MIXER = 0x9E3779B97F4A7C15
 
@@ -29,7 +29,7 @@ class Dataset:
 
     def value(self, number, version):
         offset = ((number << 32 | version) * MIXER >> 32) % POOL_SIZE
-        return self.pool[offset:offset + self.value_size]
+        return self.pool[offset : offset + self.value_size]
 
     def expiry_ms(self, number):
         """Return when the key expires, or None. A key that a client has written has no TTL."""
@@ -40,8 +40,9 @@ class Dataset:
     def allowed(self, number, first_ms, last_ms):
         """Return the replies that a read of the key may give between the two times."""
         version = self.versions[number]
-        return allowed(None if version == DELETED else self.value(number, version), self.expiry_ms(number),
-                       first_ms, last_ms)
+        return allowed(
+            None if version == DELETED else self.value(number, version), self.expiry_ms(number), first_ms, last_ms
+        )
 
     def entries(self):
         """Yield what is loaded, as rdb_strings.write takes it."""

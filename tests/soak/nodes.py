@@ -9,8 +9,10 @@ from tests.support.cluster import Cluster, DemoNode
 from tests.support.processes import END_WITH_PARENT, cpu_seconds, read_text
 
 # For each version of cgroups: the pattern in /proc/self/cgroup, the mount point and the file of the limit.
-HIERARCHIES = [(r"^\d+:memory:(.*)$", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-               (r"^0::(/)", "/sys/fs/cgroup", "memory.max")]
+HIERARCHIES = [
+    (r"^\d+:memory:(.*)$", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
+    (r"^0::(/)", "/sys/fs/cgroup", "memory.max"),
+]
 
 
 def make_cgroup(name, memory_bytes):
@@ -43,10 +45,20 @@ class LimitedNode(DemoNode):
         os.makedirs(self.directory)
         self.http_port = self.port + 2000
         self.cgroup = make_cgroup(f"ringfort-soak-{os.getpid()}-{self.name}", cluster.memory_bytes)
-        options = {"node-name": self.name, "data-dir": self.directory, "client-listen": f"127.0.0.1:{self.port}",
-                   "peer-listen": f"127.0.0.1:{self.peer_port}", "http-listen": f"127.0.0.1:{self.http_port}",
-                   **({} if self.cgroup else {"memory-bytes": cluster.memory_bytes}), **cluster.options}
-        self.command = [cluster.binary, *verb, *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
+        options = {
+            "node-name": self.name,
+            "data-dir": self.directory,
+            "client-listen": f"127.0.0.1:{self.port}",
+            "peer-listen": f"127.0.0.1:{self.peer_port}",
+            "http-listen": f"127.0.0.1:{self.http_port}",
+            **({} if self.cgroup else {"memory-bytes": cluster.memory_bytes}),
+            **cluster.options,
+        }
+        self.command = [
+            cluster.binary,
+            *verb,
+            *(text for key, value in options.items() for text in (f"--{key}", str(value))),
+        ]
 
     def start(self):
         enter = ["sh", "-ec", f'echo $$ >{self.cgroup}/cgroup.procs; exec "$0" "$@"'] if self.cgroup else []
@@ -57,13 +69,21 @@ class LimitedNode(DemoNode):
         memory, io = numbers_in(f"/proc/{self.pid}/status"), numbers_in(f"/proc/{self.pid}/io")
         if "VmRSS" not in memory or not io:
             raise ProcessLookupError(self.name)
-        return {"resident": 1024 * memory["VmRSS"], "resident_peak": 1024 * memory["VmHWM"], "cpu_s": cpu_seconds([self.pid]),
-                "read": io["read_bytes"], "written": io["write_bytes"]}
+        return {
+            "resident": 1024 * memory["VmRSS"],
+            "resident_peak": 1024 * memory["VmHWM"],
+            "cpu_s": cpu_seconds([self.pid]),
+            "read": io["read_bytes"],
+            "written": io["write_bytes"],
+        }
 
     def metrics(self):
         """Return the metrics by name, including their labels. Raise OSError if the node does not answer."""
         with urllib.request.urlopen(f"http://127.0.0.1:{self.http_port}/metrics", timeout=2) as reply:
-            return {name: float(value) for name, value in re.findall(r"^(\w\S*) (\S+)$", reply.read().decode(), re.MULTILINE)}
+            return {
+                name: float(value)
+                for name, value in re.findall(r"^(\w\S*) (\S+)$", reply.read().decode(), re.MULTILINE)
+            }
 
 
 class LimitedCluster(Cluster):

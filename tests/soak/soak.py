@@ -32,9 +32,9 @@ from tests.support.resp import fields, served
 from tests.support.waiting import wait_until
 
 CLIENTS = 32
-SAMPLES = 270     # During the load, but at most one per second.
-DISK_FACTOR = 6   # Four nodes, the file that is imported or exported, and room for compaction.
-SETTLE_S = 1800   # The deadline for the end of a catch-up, a join or the expiry.
+SAMPLES = 270  # During the load, but at most one per second.
+DISK_FACTOR = 6  # Four nodes, the file that is imported or exported, and room for compaction.
+SETTLE_S = 1800  # The deadline for the end of a catch-up, a join or the expiry.
 STEADY = "steady"
 
 
@@ -42,23 +42,36 @@ def quantity(units):
     def parse(text):
         found = re.fullmatch(r"(\d+(?:\.\d+)?)([a-z]*)", text.lower())
         if found is None or found.group(2) not in units or float(found.group(1)) == 0:
-            raise argparse.ArgumentTypeError(f"'{text}' is not a positive number with one of the units {', '.join(filter(None, units))}")
+            raise argparse.ArgumentTypeError(
+                f"'{text}' is not a positive number with one of the units {', '.join(filter(None, units))}"
+            )
         return int(float(found.group(1)) * units[found.group(2)])
+
     return parse
 
 
 def parse_arguments():
-    size, number = quantity({"": 1, "kb": 1 << 10, "mb": MB, "gb": GB, "tb": 1 << 40}), quantity({"": 1, "k": 10**3, "m": 10**6})
-    parser = argparse.ArgumentParser(prog="./dev soak", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    size, number = quantity({"": 1, "kb": 1 << 10, "mb": MB, "gb": GB, "tb": 1 << 40}), quantity(
+        {"": 1, "k": 10**3, "m": 10**6}
+    )
+    parser = argparse.ArgumentParser(
+        prog="./dev soak", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
-    parser.add_argument("--size", type=size, default="500mb", help="the values of each node, in total (default: %(default)s)")
+    parser.add_argument(
+        "--size", type=size, default="500mb", help="the values of each node, in total (default: %(default)s)"
+    )
     parser.add_argument("--keys", type=number, help="the keys of each node, such as 20m (default: one per 256 bytes)")
     parser.add_argument("--memory", type=size, default="256mb", help="the memory of each node (default: %(default)s)")
     parser.add_argument("--minutes", type=float, default=5, help="the duration of the load (default: %(default)s)")
     parser.add_argument("--rate", type=number, default="500", help="requests per second (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--option", nargs=2, action="append", default=[], metavar=("KEY", "VALUE"), help="an option of all nodes")
-    parser.add_argument("--out", default="build/soak", help="the directory for the plots, results and logs (default: %(default)s)")
+    parser.add_argument(
+        "--option", nargs=2, action="append", default=[], metavar=("KEY", "VALUE"), help="an option of all nodes"
+    )
+    parser.add_argument(
+        "--out", default="build/soak", help="the directory for the plots, results and logs (default: %(default)s)"
+    )
     given = parser.parse_args()
     given.keys = given.keys or given.size // 256
     if not CLIENTS <= given.keys <= given.size // 16:
@@ -67,8 +80,10 @@ def parse_arguments():
         parser.error("--minutes must be positive")
     free = shutil.disk_usage(tempfile.gettempdir()).free
     if free < DISK_FACTOR * given.size:
-        parser.error(f"{tempfile.gettempdir()} has {free / GB:.1f} GB free, but this --size needs "
-                     f"{DISK_FACTOR * given.size / GB:.1f} GB; set TMPDIR to a larger file system")
+        parser.error(
+            f"{tempfile.gettempdir()} has {free / GB:.1f} GB free, but this --size needs "
+            f"{DISK_FACTOR * given.size / GB:.1f} GB; set TMPDIR to a larger file system"
+        )
     return given
 
 
@@ -100,7 +115,9 @@ class Soak:
     def subcommand(self, name):
         """Run `ringfort import` or `ringfort export` on the file. Return the keys per second."""
         began = time.monotonic()
-        with subprocess.Popen([*END_WITH_PARENT, self.cluster.binary, name, "-p", str(self.cluster[0].port), self.file]) as process:
+        with subprocess.Popen(
+            [*END_WITH_PARENT, self.cluster.binary, name, "-p", str(self.cluster[0].port), self.file]
+        ) as process:
             try:
                 self.wait(lambda: process.poll() is not None, f"the {name} ends", float("inf"))
             finally:
@@ -131,7 +148,9 @@ class Soak:
         ready_s = self.wait(node.is_serving, f"{node.name} serves")
         figures = {"ready_s": ready_s, "read_until_ready_mb": node.usage()["read"] / MB}
         # The backlog never reaches zero under load, because writes are in flight.
-        figures["caught_up_s"] = ready_s + self.wait(lambda: self.backlog() < self.given.rate, f"{node.name} catches up")
+        figures["caught_up_s"] = ready_s + self.wait(
+            lambda: self.backlog() < self.given.rate, f"{node.name} catches up"
+        )
         self.figures[self.monitor.phase] = figures
 
     def backlog(self):
@@ -148,28 +167,39 @@ class Soak:
         def has_joined():
             time.sleep(self.monitor.period_s / 10)  # The status is too expensive to poll often.
             state = status(self.cluster[0])
-            if state is None or not any(member["name"] == node.name and member["partitions"] > 0 for member in state["members"]):
+            if state is None or not any(
+                member["name"] == node.name and member["partitions"] > 0 for member in state["members"]
+            ):
                 return False
             estimates.append((time.monotonic() - began, state["copies_eta_s"]))
             return state["copies_left"] + state["partitions_moving"] == 0
+
         seconds = self.wait(has_joined, f"{node.name} has joined", SETTLE_S + self.given.keys / 1000)
         at, eta = min(estimates, key=lambda estimate: abs(estimate[0] - seconds / 2))
-        self.figures[self.monitor.phase] = {"seconds": seconds, "keys_per_s": self.given.keys * 3 / 4 / seconds,
-                                            "left_at_half_s": seconds - at, "eta_at_half_s": eta}
+        self.figures[self.monitor.phase] = {
+            "seconds": seconds,
+            "keys_per_s": self.given.keys * 3 / 4 / seconds,
+            "left_at_half_s": seconds - at,
+            "eta_at_half_s": eta,
+        }
 
     def wait_for(self, at_s):
         self.wait(lambda: self.monitor.now() >= at_s, "the next step is due", float("inf"))
 
     def run_load(self):
         given, nodes, began = self.given, self.cluster.nodes, self.monitor.now()
-        steps = [(0.08, "n1 restarts", lambda: self.restart(nodes[0], is_killed=False)),
-                 (0.15, "n2 is killed", lambda: self.restart(nodes[1], is_killed=True)),
-                 (0.22, "n3 is down", lambda: self.restart(nodes[2], is_killed=True, down_s=0.12 * self.load_s)),
-                 (0.45, "n4 joins", self.join)]
+        steps = [
+            (0.08, "n1 restarts", lambda: self.restart(nodes[0], is_killed=False)),
+            (0.15, "n2 is killed", lambda: self.restart(nodes[1], is_killed=True)),
+            (0.22, "n3 is down", lambda: self.restart(nodes[2], is_killed=True, down_s=0.12 * self.load_s)),
+            (0.45, "n4 joins", self.join),
+        ]
         self.monitor.phase_ends_s = began + self.load_s
         self.monitor.begin(STEADY)
-        self.clients = [Client(number, CLIENTS, given.rate, nodes, self.dataset, self.monitor.latencies, given.seed)
-                        for number in range(CLIENTS)]
+        self.clients = [
+            Client(number, CLIENTS, given.rate, nodes, self.dataset, self.monitor.latencies, given.seed)
+            for number in range(CLIENTS)
+        ]
         for client in self.clients:
             client.start()
         for fraction, name, step in steps:
@@ -191,15 +221,24 @@ class Soak:
         for database, key, value, expiry_ms in rdb_strings.read(self.file):
             if database == SESSIONS_DATABASE and expiry_ms is not None:
                 continue
-            check(database == 0 and re.fullmatch(rb"key:\d{10}", key), f"unexpected key {shown(key)} in database {database}")
+            check(
+                database == 0 and re.fullmatch(rb"key:\d{10}", key),
+                f"unexpected key {shown(key)} in database {database}",
+            )
             number = int(key[4:])
             version = dataset.versions[number]
             check(version != DELETED and dataset.expiry_ms(number) is None, f"{key} should not exist")
-            check(value == dataset.value(number, version) and expiry_ms is None, f"{key} differs from its version {version}")
+            check(
+                value == dataset.value(number, version) and expiry_ms is None,
+                f"{key} differs from its version {version}",
+            )
             seen[number] = 1
         number = seen.find(0)
         while number >= 0:
-            check(dataset.versions[number] == DELETED or dataset.expiry_ms(number) is not None, f"{dataset.key(number)} is missing")
+            check(
+                dataset.versions[number] == DELETED or dataset.expiry_ms(number) is not None,
+                f"{dataset.key(number)} is missing",
+            )
             number = seen.find(0, number + 1)
         return seen.count(1)
 
@@ -211,18 +250,25 @@ class Soak:
         with self.cluster[0].connect(60) as connection:
             check_equal(served(connection, "DBSIZE"), keys_count, "DBSIZE")
             connection.call("SELECT", SESSIONS_DATABASE)
-            self.wait(lambda: served(connection, "DBSIZE") == 0, "active expiry has removed all sessions", 60 + SESSION_MS[1] / 1000)
+            self.wait(
+                lambda: served(connection, "DBSIZE") == 0,
+                "active expiry has removed all sessions",
+                60 + SESSION_MS[1] / 1000,
+            )
 
         def is_identical(node):
             with node.connect(60) as connection:
                 reply = fields(served(connection, "RF.VERIFY"))
             check_equal(reply["differing"], 0, f"slots that differ between the replicas, as {node.name} sees them")
             return reply["state"].startswith(b"identical")
+
         self.wait(lambda: all([is_identical(node) for node in self.cluster]), "all replicas are compared")
         for node in self.cluster:
             self.monitor.note_peak(node)
-            check(self.monitor.peaks[node.name] <= self.given.memory,
-                  f"the resident size of {node.name} reached {self.monitor.peaks[node.name] / MB:.0f} MB")
+            check(
+                self.monitor.peaks[node.name] <= self.given.memory,
+                f"the resident size of {node.name} reached {self.monitor.peaks[node.name] / MB:.0f} MB",
+            )
         self.figures["keys_checked"] = keys_count
 
     def report(self):
@@ -233,10 +279,15 @@ class Soak:
             return
         monitor.join()
         results = {"figures": self.figures, **monitor.results()}
-        title = (f"{given.keys:,} keys and {given.size / GB:.3g} GB per node, {given.memory / MB:.0f} MB of memory per node, "
-                 f"{given.rate:,} requests per second")
+        title = (
+            f"{given.keys:,} keys and {given.size / GB:.3g} GB per node, {given.memory / MB:.0f} MB of memory per node, "
+            f"{given.rate:,} requests per second"
+        )
         os.makedirs(given.out, exist_ok=True)
-        for name, text in (("results.json", json.dumps({"title": title, **results})), ("soak.svg", plot(title, results))):
+        for name, text in (
+            ("results.json", json.dumps({"title": title, **results})),
+            ("soak.svg", plot(title, results)),
+        ):
             with open(os.path.join(given.out, name), "w", encoding="utf-8") as file:
                 file.write(text)
         for node in self.cluster:
@@ -247,7 +298,10 @@ class Soak:
         print("\nresident_peak_mb:", ", ".join(f"{name} {peak / MB:.0f}" for name, peak in monitor.peaks.items()))
         for name, value in self.figures.items():
             parts = value.items() if isinstance(value, dict) else [("", value)]
-            print(f"{name}:", ", ".join(f"{part} {'none' if number is None else round(number, 1)}".strip() for part, number in parts))
+            print(
+                f"{name}:",
+                ", ".join(f"{part} {'none' if number is None else round(number, 1)}".strip() for part, number in parts),
+            )
         print(f"\nThe plots are in {given.out}/soak.svg.", flush=True)
 
 

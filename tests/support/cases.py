@@ -86,8 +86,7 @@ def run_steps(steps, *given):
 
 
 def arguments(*more):
-    """Parse the command line: the ringfort binary, then the positional arguments named in `more`.
-    """
+    """Parse the command line: the ringfort binary, then the positional arguments named in `more`."""
     parser = argparse.ArgumentParser()
     for name in ("ringfort", *more):
         parser.add_argument(name, type=os.path.abspath)

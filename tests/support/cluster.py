@@ -41,13 +41,11 @@ class DemoNode(Node):
     def start_command(self):
         """Return the restart command that the demo printed for this node."""
         text = read_text(self.cluster.output)
-        found = re.search(rf"^n{self.number} \(pid {self.pid}\).*start it again with: (.*)$", text,
-                          re.MULTILINE)
+        found = re.search(rf"^n{self.number} \(pid {self.pid}\).*start it again with: (.*)$", text, re.MULTILINE)
         return shlex.split(found.group(1)) if found else None
 
     def start(self, *more):
-        """Restart the node with the demo's command. The options in `more` apply to this start only.
-        """
+        """Restart the node with the demo's command. The options in `more` apply to this start only."""
         self.command = self.start_command() or self.command
         self.launch([*self.command, *more])
 
@@ -62,6 +60,7 @@ class DemoNode(Node):
         def serves():
             check(self.is_running(), f"{self.name} has exited; its log:\n{tail(self.log)}")
             return self.is_serving()
+
         wait_until(serves, lambda: f"{self.name} serves; its log:\n{tail(self.log)}", seconds)
 
     def live_count(self):
@@ -119,8 +118,17 @@ class Cluster:
     def command(self):
         """Return the command line of the demo."""
         options = [text for key, value in self.options.items() for text in (f"--{key}", str(value))]
-        return [self.binary, "demo", "--nodes", str(self.nodes_count), "--dir", self.directory,
-                "--port", str(self.base), *options]
+        return [
+            self.binary,
+            "demo",
+            "--nodes",
+            str(self.nodes_count),
+            "--dir",
+            self.directory,
+            "--port",
+            str(self.base),
+            *options,
+        ]
 
     def start(self):
         """Start all nodes, reusing any existing data."""
@@ -132,6 +140,7 @@ class Cluster:
             text = read_text(self.output)
             check(self.process.poll() is None, f"the demo has exited:\n{text}")
             return "Ctrl-C stops all nodes" in text
+
         wait_until(is_up, "the demo serves", 2 * START_S)
         pids = re.findall(r"^  n(\d+) +(\d+) +127", read_text(self.output), re.MULTILINE)
         check_equal(len(pids), self.nodes_count, "nodes that the demo lists")
@@ -145,9 +154,20 @@ class Cluster:
         """Join a node, and wait until it reaches all members."""
         node = DemoNode(self, len(self.nodes) + 1)
         node.log = os.path.join(self.root, f"{node.name}.log")
-        node.command = [self.binary, "join", f"127.0.0.1:{self[0].port}", "--node-name", node.name,
-                        "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-                        "--peer-listen", f"127.0.0.1:{node.peer_port}", *options]
+        node.command = [
+            self.binary,
+            "join",
+            f"127.0.0.1:{self[0].port}",
+            "--node-name",
+            node.name,
+            "--data-dir",
+            node.directory,
+            "--client-listen",
+            f"127.0.0.1:{node.port}",
+            "--peer-listen",
+            f"127.0.0.1:{node.peer_port}",
+            *options,
+        ]
         self.nodes.append(node)
         node.launch(node.command)
         node.wait_serving()
@@ -157,9 +177,12 @@ class Cluster:
     def wait_all_live(self, seconds=START_S):
         """Wait until every node sees all nodes alive."""
         for node in self.nodes:
-            wait_until(lambda node=node: node.live_count() == self.nodes_count,
-                       lambda node=node: f"{node.name} sees {self.nodes_count} nodes alive, not "
-                       f"{node.live_count()}; its log:\n{tail(node.log)}", seconds)
+            wait_until(
+                lambda node=node: node.live_count() == self.nodes_count,
+                lambda node=node: f"{node.name} sees {self.nodes_count} nodes alive, not "
+                f"{node.live_count()}; its log:\n{tail(node.log)}",
+                seconds,
+            )
 
     def stop(self):
         """Shut all nodes down gracefully and check their logs."""

@@ -18,12 +18,12 @@ from tests.support.resp import Connection, Error, served
 from tests.support.waiting import wait_until
 
 THREADS_PER_NODE = 2
-HOT_KEYS = 40         # Keys per thread that are overwritten repeatedly.
-FRESH_PART = 0.5      # Fraction of writes that go to a new key.
+HOT_KEYS = 40  # Keys per thread that are overwritten repeatedly.
+FRESH_PART = 0.5  # Fraction of writes that go to a new key.
 ANSWER_S = 5
-BURST = 10            # Operations between two pauses.
-AUDIT_KEYS = 100      # Reads in one pipeline.
-CLOCK_S = 1.0         # Tolerance for expiry times.
+BURST = 10  # Operations between two pauses.
+AUDIT_KEYS = 100  # Reads in one pipeline.
+CLOCK_S = 1.0  # Tolerance for expiry times.
 PADDING = " and so on" * 10000  # The suffix of a large value. A KeyTruth leaves it out.
 NEVER = (math.inf, math.inf)
 
@@ -243,7 +243,10 @@ class Load:
         def is_reached():
             self.check()
             return all(client.writes >= goal for client, goal in zip(self.clients, goals))
-        wait_until(is_reached, lambda: f"the clients write; their errors: {[client.errors() for client in self.clients]}")
+
+        wait_until(
+            is_reached, lambda: f"the clients write; their errors: {[client.errors() for client in self.clients]}"
+        )
 
     def of_others(self, victim):
         return [client for client in self.clients if client.node is not victim]
@@ -273,7 +276,7 @@ def audit(cluster, load, retries=True):
     for node in cluster:
         with Connection(node.port, 30) as connection:
             for i in range(0, len(keys), AUDIT_KEYS):
-                part, asked = keys[i:i + AUDIT_KEYS], time.monotonic()
+                part, asked = keys[i : i + AUDIT_KEYS], time.monotonic()
                 replies = connection.pipeline([("GET", key) for key in part])
                 for key, reply in zip(part, replies):
                     if isinstance(reply, Error):  # A busy machine can stall a replica for longer than the timeout.

@@ -12,8 +12,11 @@ from tests.support.processes import END_WITH_PARENT, STOP_S, read_text, spawn, t
 from tests.support.waiting import START_S, wait_until
 
 # Patterns that must never appear in a node's log.
-LOG_ALARMS = re.compile(r"AddressSanitizer|LeakSanitizer|UndefinedBehavior|runtime error:"
-                        r"|ThreadSanitizer|assertion|ASSERT|broken invariant", re.IGNORECASE)
+LOG_ALARMS = re.compile(
+    r"AddressSanitizer|LeakSanitizer|UndefinedBehavior|runtime error:"
+    r"|ThreadSanitizer|assertion|ASSERT|broken invariant",
+    re.IGNORECASE,
+)
 
 
 def note_of(data_directory):

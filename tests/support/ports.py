@@ -13,8 +13,12 @@ def _bases():
     """Return the bases of non-overlapping port blocks below the ephemeral range.
 
     A demo uses base, +100, +1000 and +2000, each for up to NODES_MAX nodes."""
-    bases = [10000 + 3000 * block + 200 * group + NODES_MAX * slot
-             for block in range(7) for group in range(5) for slot in range(10)]
+    bases = [
+        10000 + 3000 * block + 200 * group + NODES_MAX * slot
+        for block in range(7)
+        for group in range(5)
+        for slot in range(10)
+    ]
     random.SystemRandom().shuffle(bases)
     return bases
 

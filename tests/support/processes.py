@@ -41,8 +41,23 @@ def start_redis(directory, *options, program="redis-server"):
     """Start redis-server in `directory`, wait until it responds, and return (process, port)."""
     port = reserve_ports()
     os.makedirs(directory, exist_ok=True)
-    process = spawn([program, "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--dir", directory,
-                     "--cluster-port", str(port + 100), *options], os.path.join(directory, "redis.log"))
+    process = spawn(
+        [
+            program,
+            "--bind",
+            "127.0.0.1",
+            "--port",
+            str(port),
+            "--save",
+            "",
+            "--dir",
+            directory,
+            "--cluster-port",
+            str(port + 100),
+            *options,
+        ],
+        os.path.join(directory, "redis.log"),
+    )
 
     def answers():
         check(process.poll() is None, "redis-server runs")
@@ -51,6 +66,7 @@ def start_redis(directory, *options, program="redis-server"):
                 return connection.call("PING") == "PONG"
         except OSError:
             return False
+
     wait_until(answers, "redis-server answers")
     return process, port
 
@@ -70,19 +86,33 @@ def stop(process, seconds=STOP_S):
 
 def run(command, seconds=60, check_status=True, **more):
     """Run a command and return its output. With `check_status`, fail on a nonzero exit status."""
-    result = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                            errors="replace", timeout=seconds, check=False, **more)
+    result = subprocess.run(
+        command,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        timeout=seconds,
+        check=False,
+        **more,
+    )
     if check_status and result.returncode != 0:
-        raise Failed(f"{shlex.join(map(str, command))}: exit status {result.returncode}\n"
-                     f"{result.stdout[-2000:]}")
+        raise Failed(f"{shlex.join(map(str, command))}: exit status {result.returncode}\n" f"{result.stdout[-2000:]}")
     return result.stdout
 
 
 def exit_of(command, seconds=30):
     """Run a command that is expected to fail. Return its exit status and output."""
-    result = subprocess.run(END_WITH_PARENT + command, stdin=subprocess.DEVNULL,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                            errors="replace", timeout=seconds, check=False)
+    result = subprocess.run(
+        END_WITH_PARENT + command,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        timeout=seconds,
+        check=False,
+    )
     return result.returncode, result.stdout
 
 

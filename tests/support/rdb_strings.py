@@ -35,13 +35,13 @@ def length_at(data, at):
     if first < 0x80:
         return (first & 0x3F) << 8 | data[at + 1], at + 2
     if first == 0x80:
-        return int.from_bytes(data[at + 1:at + 5], "big"), at + 5
+        return int.from_bytes(data[at + 1 : at + 5], "big"), at + 5
     raise ValueError(f"unsupported length encoding {first:#x} at offset {at}")
 
 
 def string_at(data, at):
     size, at = length_at(data, at)
-    return data[at:at + size], at + size
+    return data[at : at + size], at + size
 
 
 def read(path):

@@ -42,8 +42,9 @@ def quoted(word):
     """Quote an argument as redis-cli does."""
     if word and all(33 <= byte < 127 and byte not in b"\"'\\" for byte in word):
         return word.decode()
-    return '"' + "".join(chr(byte) if 32 <= byte < 127 and byte not in b"\"\\" else f"\\x{byte:02x}"
-                         for byte in word) + '"'
+    return (
+        '"' + "".join(chr(byte) if 32 <= byte < 127 and byte not in b'"\\' else f"\\x{byte:02x}" for byte in word) + '"'
+    )
 
 
 def encode_inline(*words):
@@ -204,10 +205,12 @@ class RawConnection:
 
 def served(connection, *command):
     """Repeat a command while the node asks for that, and return its reply, which must not be an error."""
+
     def attempt():
         reply = connection.call(*command)
         return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
-    reply, = wait_until(attempt, f"{command[0]} is served")
+
+    (reply,) = wait_until(attempt, f"{command[0]} is served")
     check(not isinstance(reply, Error), f"{shown(command, 100)}: {reply}")
     return reply
 

@@ -66,26 +66,47 @@ class Subscribers(Bystander):
 
     def __init__(self, load):
         super().__init__(load)
-        self.skipped = {}  # By node: the last round before its subscription. A node that has just started delivers those late.
+        self.skipped = (
+            {}
+        )  # By node: the last round before its subscription. A node that has just started delivers those late.
 
     def connect(self, node):
         super().connect(node)
         self.listeners[node], self.skipped[node] = node.link(TIMEOUT_S), self.steps
         self.listeners[node].call(self.random.choice(("SUBSCRIBE", "PSUBSCRIBE")), "news")
         for link in self.links.values():  # SUBSCRIBE does not wait for a slow node.
-            wait_until(lambda link=link: link.call("PUBLISH", "news", "0a") == len(self.listeners), "all subscribers are known")
+            wait_until(
+                lambda link=link: link.call("PUBLISH", "news", "0a") == len(self.listeners), "all subscribers are known"
+            )
 
     def step(self):
         number, sender = self.steps + 1, self.any_node()
         messages = [f"{number}{letter}".encode() for letter in "abc"]
-        replies = self.links[sender].pipeline([
-            ("PUBLISH", "news", messages[0]), ("MULTI",), ("INCR", "published"), ("PUBLISH", "news", messages[1]), ("EXEC",),
-            ("EVAL", "redis.call('PUBLISH', 'news', ARGV[1]) return redis.call('INCR', KEYS[1])", 1, "published", messages[2])])
-        check(isinstance(replies[0], int) and [replies[4][0], replies[5]] == [2 * number - 1, 2 * number],
-              f"the replies of {sender.name} in round {number}: {replies}")
+        replies = self.links[sender].pipeline(
+            [
+                ("PUBLISH", "news", messages[0]),
+                ("MULTI",),
+                ("INCR", "published"),
+                ("PUBLISH", "news", messages[1]),
+                ("EXEC",),
+                (
+                    "EVAL",
+                    "redis.call('PUBLISH', 'news', ARGV[1]) return redis.call('INCR', KEYS[1])",
+                    1,
+                    "published",
+                    messages[2],
+                ),
+            ]
+        )
+        check(
+            isinstance(replies[0], int) and [replies[4][0], replies[5]] == [2 * number - 1, 2 * number],
+            f"the replies of {sender.name} in round {number}: {replies}",
+        )
         for node, listener in self.listeners.items():
             received = (text for *_, text in iter(listener.read, None) if int(text[:-1]) > self.skipped[node])
-            check_equal(list(itertools.islice(received, 3)), messages, f"the messages from {sender.name} at {node.name}")
+            check_equal(
+                list(itertools.islice(received, 3)), messages, f"the messages from {sender.name} at {node.name}"
+            )
 
 
 class Tracking(Bystander):
@@ -101,8 +122,11 @@ class Tracking(Bystander):
 
     def step(self):
         self.expect(*self.random.choice((("OK", "SET", self.key, 1), (1, "INCR", self.key))))
-        invalidated = [next(keys for _, _, keys in iter(listener.read, None) if keys is None or self.key.encode() in keys)
-                       for listener in self.listeners.values() if listener in self.readers]
+        invalidated = [
+            next(keys for _, _, keys in iter(listener.read, None) if keys is None or self.key.encode() in keys)
+            for listener in self.listeners.values()
+            if listener in self.readers
+        ]
         self.key, self.readers = f"tracked:{next(self.numbers)}", list(self.listeners.values())
         for node in self.links:
             self.expect(None, "GET", self.key, node=node)
@@ -174,7 +198,9 @@ class Scans(Bystander):
         size, node = next(self.numbers) % 50, self.any_node()
         self.expect("OK", *(("SET", size - 1, "value") if size else ("FLUSHDB",)))
         keys = self.links[node].call("KEYS", "*")
-        check(sorted(keys) == sorted(b"%d" % number for number in range(size)), f"{node.name} lists {size} keys: {keys}")
+        check(
+            sorted(keys) == sorted(b"%d" % number for number in range(size)), f"{node.name} lists {size} keys: {keys}"
+        )
 
 
 class Bystanders:

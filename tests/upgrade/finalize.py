@@ -50,8 +50,13 @@ def check_logs(cluster):
 
 def expect(program, node, words, status, *texts):
     """Run a subcommand against a node, and check its exit status and its output."""
-    result, output = exit_of(["env", f"REDISCLI_AUTH={node.password}", program, words[0], "-h", node.host, *words[1:]], 120)
-    check(result == status and all(text in output for text in texts), f"{words} ends with {status} and {texts}: {result}, {output}")
+    result, output = exit_of(
+        ["env", f"REDISCLI_AUTH={node.password}", program, words[0], "-h", node.host, *words[1:]], 120
+    )
+    check(
+        result == status and all(text in output for text in texts),
+        f"{words} ends with {status} and {texts}: {result}, {output}",
+    )
 
 
 class Samples:
@@ -69,7 +74,9 @@ class Samples:
 
 def check_not_adopted(new, node, samples):
     """Every way to create a queue is refused."""
-    check(figure(node, "feature_level") < samples.level == figure(node, "feature_level_supported"), "the levels in INFO")
+    check(
+        figure(node, "feature_level") < samples.level == figure(node, "feature_level_supported"), "the levels in INFO"
+    )
     with contextlib.closing(node.link(60)) as link:
         for command in (("QPUSH", "queue", "a"), SCRIPT, ("RESTORE", "queue", 0, samples.payload)):
             wait_until(lambda command=command: NEEDS_LEVEL in str(link.call(*command)), f"{command[0]} is refused")
@@ -82,14 +89,18 @@ def check_not_adopted(new, node, samples):
 
 def begin_without(chaos, node, absent):
     """Begin the adoption while a member is stopped but not yet missed, and kill that member before it learns of it."""
+
     def has_begun():
         chaos.pause(absent)
         with contextlib.closing(node.link(60)) as link:
-            reply = wait_until(lambda: (reply := link.call("RF.FINALIZE")) is not None and [reply], "the members agree")[0]
+            reply = wait_until(
+                lambda: (reply := link.call("RF.FINALIZE")) is not None and [reply], "the members agree"
+            )[0]
         if isinstance(reply, Error):
             chaos.resume(absent)
             chaos.cluster.wait_whole(60)
         return not isinstance(reply, Error)
+
     wait_until(has_begun, "the adoption has begun")
     chaos.kill(absent)
     chaos.paused.discard(absent)
@@ -120,8 +131,14 @@ def adoption_script(old, new, samples, replace_program):
             check_refused(third, old, f"requires feature level {samples.level}")
             third.binary = new
             # Until n2 has reported that it has stored the configuration, the status names n2 as well.
-            wait_until(lambda: b"is being adopted, and waits for n3" in call_all(first, [("RF.STATUS",)])[0], "the status names n3")
-            check(b"is being adopted, and waits for n3" in call_all(first, [("RF.STATUS", "JSON")])[0], "the JSON names n3")
+            wait_until(
+                lambda: b"is being adopted, and waits for n3" in call_all(first, [("RF.STATUS",)])[0],
+                "the status names n3",
+            )
+            check(
+                b"is being adopted, and waits for n3" in call_all(first, [("RF.STATUS", "JSON")])[0],
+                "the JSON names n3",
+            )
             check_not_adopted(new, first, samples)
         with chaos.phase("n1 crashes during the adoption", seconds=0):
             chaos.kill(0)
@@ -130,6 +147,7 @@ def adoption_script(old, new, samples, replace_program):
         chaos.calm("the adoption ends by itself")
         wait_until(lambda: second.status()["feature_level"] == samples.level, "the level is adopted")
         expect(new, third, ("finalize-upgrade",), 0, "finalized", f"has feature level {samples.level}")
+
     return Script("finalize", upgrade_and_finalize, 3, ("kill", "pause"), None, 0)
 
 
@@ -139,8 +157,13 @@ def check_adopted(old, new, cluster, samples):
         if not node.should_run:
             start(node, new)
     wait_ready(cluster)
-    check_equal(call_all(first, [("QPUSH", "queue", "a")]) + call_all(second, [("MULTI",), ("QPUSH", "queue", "b"), ("EXEC",)])[2] +
-                call_all(third, [SCRIPT, ("RESTORE", "restored", 0, samples.payload)]), [1, 2, 3, "OK"], "the new commands")
+    check_equal(
+        call_all(first, [("QPUSH", "queue", "a")])
+        + call_all(second, [("MULTI",), ("QPUSH", "queue", "b"), ("EXEC",)])[2]
+        + call_all(third, [SCRIPT, ("RESTORE", "restored", 0, samples.payload)]),
+        [1, 2, 3, "OK"],
+        "the new commands",
+    )
     expect(new, first, ("restore", "--replace", samples.backup), 0)
     expect(new, first, ("import", samples.rdb), 0)
     expect(old, first, ("status",), 0, f"feature_level:{samples.level}")
@@ -164,8 +187,11 @@ def check_adopted(old, new, cluster, samples):
     spare.is_member = True
     cluster.wait_whole(120)
     for length, node in enumerate(cluster.nodes, 4):
-        check_equal(call_all(node, [("QPUSH", "queue", "d"), ("TYPE", "restored"), ("DUMP", "sample")]),
-                    [length, "queue", samples.payload], f"the queues through {node.name}")
+        check_equal(
+            call_all(node, [("QPUSH", "queue", "d"), ("TYPE", "restored"), ("DUMP", "sample")]),
+            [length, "queue", samples.payload],
+            f"the queues through {node.name}",
+        )
     check_logs(cluster)
 
 

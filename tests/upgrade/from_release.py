@@ -20,8 +20,13 @@ from tests.upgrade.stored_data import call_all, figure
 
 COUNTED = 9  # A database in which OBJECT FREQ counts each use.
 SLOWDOWN = 8  # The script is long, and the audit reads every snapshot. A busy machine must not cause a timeout either.
-OPTIONS = {**bystanders.OPTIONS, "request-timeout-ms": 1000 * SLOWDOWN,
-           f"db.{COUNTED}.maxmemory-policy": "allkeys-lfu", "lfu-log-factor": 0, "lfu-decay-time": 0}
+OPTIONS = {
+    **bystanders.OPTIONS,
+    "request-timeout-ms": 1000 * SLOWDOWN,
+    f"db.{COUNTED}.maxmemory-policy": "allkeys-lfu",
+    "lfu-log-factor": 0,
+    "lfu-decay-time": 0,
+}
 STEPS = 10
 
 
@@ -33,7 +38,9 @@ def unexcused(rows, outages, causal_writes):
         since = invoked if invoked in ERRORS else last_used.get(node, invoked)
         last_used[node] = invoked
         is_excepted = outcome == UNCERTAIN and invoked in causal_writes  # By guarantee 18.
-        if outcome != OK and not any((down == node or is_excepted) and since <= end and begin <= answered for down, begin, end in outages):
+        if outcome != OK and not any(
+            (down == node or is_excepted) and since <= end and begin <= answered for down, begin, end in outages
+        ):
             yield invoked, node, outcome
 
 
@@ -43,11 +50,16 @@ def check_errors(run, outages):
     for session in sessions:
         finding.looked += len(session.rows)
         for invoked, node, outcome in unexcused(session.rows, outages, run.load.causal_writes):
-            finding.object(f"at {(invoked - run.chaos.began) / 1e9:.2f} s, a request to {run.chaos.name(node)} was {outcome}: "
-                           f"{ERRORS.get(invoked, 'no reply')}")
+            finding.object(
+                f"at {(invoked - run.chaos.began) / 1e9:.2f} s, a request to {run.chaos.name(node)} was {outcome}: "
+                f"{ERRORS.get(invoked, 'no reply')}"
+            )
     print("\n".join(finding.lines()), flush=True)
     check(finding.is_passed(), "see the errors above")
-    check(any(any(unexcused(session.rows, outages[:-1], ())) for session in sessions), "the check notices an outage that is not listed")
+    check(
+        any(any(unexcused(session.rows, outages[:-1], ())) for session in sessions),
+        "the check notices an outage that is not listed",
+    )
 
 
 def check_uses(node, prefix):
@@ -56,14 +68,19 @@ def check_uses(node, prefix):
         link.call("SELECT", COUNTED)
         for key in (f"{prefix}:{number}" for number in range(12)):
             check_equal(link.pipeline([("HINCRBY", key, "field", 1)] * 8)[-1], 8, f"HINCRBY through {node.name}")
-            wait_until(lambda key=key: link.call("OBJECT", "FREQ", key) >= 10, f"the uses of {key} through {node.name} are counted")
+            wait_until(
+                lambda key=key: link.call("OBJECT", "FREQ", key) >= 10,
+                f"the uses of {key} through {node.name} are counted",
+            )
 
 
 def check_new_user(node, nodes, name):
     call_all(node, [("ACL", "SETUSER", name, "on", ">secret", "%R~*", "+@read")])
     for other in nodes:
         with contextlib.closing(other.link(60)) as link:
-            wait_until(lambda link=link: link.call("AUTH", name, "secret") == "OK", f"{other.name} knows the user {name}")
+            wait_until(
+                lambda link=link: link.call("AUTH", name, "secret") == "OK", f"{other.name} knows the user {name}"
+            )
 
 
 class Operator:
@@ -122,7 +139,9 @@ def release_script(old, new, replace_program, outages):
         chaos.wait_increments(1)
         expect(new, first, ("rebalance", "--reshape", "--plan"), *((1, "finalize-upgrade") if level == 0 else (0,)))
         if level == 0:
-            expect(new, first, ("finalize-upgrade",), 0, "has feature level 0", "restart all nodes with the new version")
+            expect(
+                new, first, ("finalize-upgrade",), 0, "has feature level 0", "restart all nodes with the new version"
+            )
         operator.roll(order[:1], new, "upgraded")
         operator.join(chaos.nodes[3], new)
         operator.roll(order[1:], new, "upgraded")
@@ -139,10 +158,12 @@ def release_script(old, new, replace_program, outages):
             chaos.kill(index)
             if supported > level:
                 check_refused(chaos.nodes[index], old, f"requires feature level {supported}", "unchanged")
+
         operator.restart(chaos.pick()[0], new, "restarted", kill_and_try_to_go_back)
         chaos.wait_increments(1)
         for client in operator.clients.clients:
             count(f"upgrade_steps_{client.number}", client.steps)
+
     return Script("release", upgrade_return_and_finalize, 3, ("kill", "members", "copies"), None, 1)
 
 

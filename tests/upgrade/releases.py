@@ -22,9 +22,17 @@ HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = HERE / "releases"
 ADVICE = "see docs/internals/format-changes.md"
 # A value for each kind of option that has no default, or whose values the reference does not list.
-EXAMPLES = {"text": "/etc/ringfort/file", "name": "name-1", "host:port": "host.example:6379", "event class letters": "KEA",
-            "size": "2gb", "list of host:port": "a:6379,[::1]:6379", "list of host:port=host:port": "a:8379=b:8379",
-            "list of name@host:port": "n1@a:8379 rack=eu/r1 weight=2,n2@b:8379", "list of region=count": "eu=3,us=3,tie=1"}
+EXAMPLES = {
+    "text": "/etc/ringfort/file",
+    "name": "name-1",
+    "host:port": "host.example:6379",
+    "event class letters": "KEA",
+    "size": "2gb",
+    "list of host:port": "a:6379,[::1]:6379",
+    "list of host:port=host:port": "a:8379=b:8379",
+    "list of name@host:port": "n1@a:8379 rack=eu/r1 weight=2,n2@b:8379",
+    "list of region=count": "eu=3,us=3,tie=1",
+}
 
 
 def frozen():
@@ -34,8 +42,9 @@ def frozen():
 
 def digest(directory):
     files = sorted(directory.iterdir())
-    return hashlib.sha256(b"".join(path.name.encode() + hashlib.sha256(path.read_bytes()).digest()
-                                   for path in files)).hexdigest()
+    return hashlib.sha256(
+        b"".join(path.name.encode() + hashlib.sha256(path.read_bytes()).digest() for path in files)
+    ).hexdigest()
 
 
 def protocol_lines():
@@ -70,7 +79,10 @@ def record(ringfort, unit_test):
     version = run([ringfort, "--version"]).split()[1]
     check("-" not in version, f"{version} is not a release: remove the suffix in CMakeLists.txt")
     release = version.rpartition(".")[0]
-    check(release not in frozen(), f"the formats of {release} are frozen, and only a new release can be recorded; {ADVICE}")
+    check(
+        release not in frozen(),
+        f"the formats of {release} are frozen, and only a new release can be recorded; {ADVICE}",
+    )
     directory = HERE / "golden" / release
     shutil.rmtree(directory, ignore_errors=True)  # An earlier attempt has failed.
     directory.mkdir(parents=True)
@@ -87,12 +99,20 @@ def verify():
     major, minor = re.search(r"project\(ringfort VERSION (\d+)\.(\d+)", project).groups()
     is_unreleased = minor == "0" and '"${PROJECT_VERSION}-dev"' in project
     check(is_unreleased or f"{major}.0" in frozen(), f"{RELEASES} lacks the first release of this major version")
-    check_equal({directory.name: digest(directory) for directory in (HERE / "golden").iterdir()}, frozen(),
-                f"the digests of the recordings, which must never change ({ADVICE})")
+    check_equal(
+        {directory.name: digest(directory) for directory in (HERE / "golden").iterdir()},
+        frozen(),
+        f"the digests of the recordings, which must never change ({ADVICE})",
+    )
     current = set(protocol_lines())
     for name in (name for name in frozen() if name.startswith(f"{major}.")):
-        lost = [line for line in (HERE / "golden" / name / "protocol.txt").read_text().splitlines() if line not in current]
-        check(not lost, "\n".join([f"the peer protocol of {name} has these numbers, and this build does not; {ADVICE}", *lost]))
+        lost = [
+            line for line in (HERE / "golden" / name / "protocol.txt").read_text().splitlines() if line not in current
+        ]
+        check(
+            not lost,
+            "\n".join([f"the peer protocol of {name} has these numbers, and this build does not; {ADVICE}", *lost]),
+        )
 
 
 if __name__ == "__main__":

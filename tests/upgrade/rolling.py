@@ -32,12 +32,19 @@ def arguments():
     parser = argparse.ArgumentParser(prog="./dev upgrade", description=__doc__)
     for program in ("ringfort", "newer", "checker", "store_dump"):
         parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
-    parser.add_argument("--from", dest="old", metavar="RELEASE|COMMIT|PROGRAM",
-                        help="the older version, such as 2.0 (default: the latest earlier release)")
+    parser.add_argument(
+        "--from",
+        dest="old",
+        metavar="RELEASE|COMMIT|PROGRAM",
+        help="the older version, such as 2.0 (default: the latest earlier release)",
+    )
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="run only these parts")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
-    parser.add_argument("--quick", action="store_true",
-                        help="use a light load, no crashes, and this build as the older version; omit the part `release`")
+    parser.add_argument(
+        "--quick",
+        action="store_true",
+        help="use a light load, no crashes, and this build as the older version; omit the part `release`",
+    )
     return parser.parse_args()
 
 
@@ -52,8 +59,11 @@ def older_program(given):
 def replace_program(chaos, index, program, action, stop, verify):
     """Follow docs/operating/upgrade.md for one node. The other nodes must serve while it is down."""
     node = chaos.nodes[index]
-    run([program, "status", "-h", node.host, "-p", str(node.port), "--check", "restart", "--wait", "60"], 90,
-        env={**os.environ, "REDISCLI_AUTH": node.password})
+    run(
+        [program, "status", "-h", node.host, "-p", str(node.port), "--check", "restart", "--wait", "60"],
+        90,
+        env={**os.environ, "REDISCLI_AUTH": node.password},
+    )
     with chaos.phase(f"{node.name} is down to be {action}", chaos.others(index)):
         stop(index)
     node.binary = program
@@ -72,8 +82,10 @@ def check_kept_keys(node, command, *arguments, reply):
     """Run a command on each of the keys that the load leaves alone, with all replicas."""
     with contextlib.closing(node.link(60)) as link:
         for key in KEPT_KEYS:
-            wait_until(lambda key=key: link.call("RF.WITH", "R", NODES, "W", NODES, command, key, *arguments) == reply,
-                       f"{command} {key} through {node.name} returns {reply}")
+            wait_until(
+                lambda key=key: link.call("RF.WITH", "R", NODES, "W", NODES, command, key, *arguments) == reply,
+                f"{command} {key} through {node.name} returns {reply}",
+            )
 
 
 def rolling_script(old, new, has_crashes):
@@ -96,6 +108,7 @@ def rolling_script(old, new, has_crashes):
                 # After a crash, each version must also recover from the other's write-ahead log.
                 stop = chaos.kill if has_crashes and step == 1 else chaos.terminate
                 replace_program(chaos, index, program, action, stop, verify)
+
     return Script("extensions", upgrade_and_downgrade, NODES, ("kill",), None, 0)
 
 
@@ -113,9 +126,18 @@ def check_stores(cluster, store_dump):
 
 def test_rolling(given, old, again):
     def run_under_load(script, cluster, new=given.newer, slowdown=1):
-        result = run_script(script, cluster, given.seed, 0.2 if given.quick else 1, given.checker,
-                            f"from {old} ({version_of(old)}) to {new}", f"{again} --only {script.name}", collections=not given.quick,
-                            pace_s=QUICK_PACE_S if given.quick else PACE_S, slowdown=slowdown)
+        result = run_script(
+            script,
+            cluster,
+            given.seed,
+            0.2 if given.quick else 1,
+            given.checker,
+            f"from {old} ({version_of(old)}) to {new}",
+            f"{again} --only {script.name}",
+            collections=not given.quick,
+            pace_s=QUICK_PACE_S if given.quick else PACE_S,
+            slowdown=slowdown,
+        )
         print("\n".join(result.lines()), flush=True)
         check(result.is_passed(), "see the report above")
         count("upgrade_operations", len(result.load.rows()))

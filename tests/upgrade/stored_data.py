@@ -30,8 +30,14 @@ GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 
 # Database 1 is a regional `quorum` database. One node in us is always a fallback, and so can store a hint.
 REGIONS = {"eu": 2, "us": 2}
-OPTIONS = {"n": "eu=2,us=1", "partitions": 8, "disk-reserve": 0, "large-value-bytes": "4kb", "request-timeout-ms": 20000,
-           "cache-bytes": "16mb"}
+OPTIONS = {
+    "n": "eu=2,us=1",
+    "partitions": 8,
+    "disk-reserve": 0,
+    "large-value-bytes": "4kb",
+    "request-timeout-ms": 20000,
+    "cache-bytes": "16mb",
+}
 YEAR_2200_MS = 7258118400000
 ELEMENTS = [f"element-{number:04}-{'x' * 40}" for number in range(400)]  # Enough for several pages.
 PAIRS = [text for element in ELEMENTS for text in (element, "value")]
@@ -39,56 +45,139 @@ HINTED = [f"hinted-{number}" for number in range(8)]
 LIBRARY = "#!lua name=golden\nredis.register_function('answer', function() return 42 end)"
 
 WRITES = [
-    ("SET", "string", "value"), ("SET", "expiring", "value", "PXAT", YEAR_2200_MS), ("SET", "large", "0123456789" * 7000),
-    ("SET", "paged", "0123456789" * 3000), ("SET", "large-expiring", "9876543210" * 7000), ("PEXPIREAT", "large-expiring", YEAR_2200_MS),
-    ("SET", "deleted", "value"), ("DEL", "deleted"), ("INCRBY", "counter", 41), ("MSET", "first", 1, "second", 2),
-    ("SETBIT", "sparse", 1 << 24, 1), ("RF.SET", "siblings", "a"), ("RF.SET", "siblings", "b"), ("RF.SET", "causal", "a"),
-    ("HSET", "small-hash", "field", "value"), ("HSET", "hash", *PAIRS), ("HSET", "field-ttls", *PAIRS),
-    *(("HPEXPIREAT", key, YEAR_2200_MS, "FIELDS", 1, field) for key, field in (("small-hash", "field"),
-                                                                               ("field-ttls", ELEMENTS[300]))),
-    ("RPUSH", "small-list", "a", "b"), ("RPUSH", "list", *ELEMENTS), ("SADD", "small-set", "a"), ("SADD", "set", *ELEMENTS),
-    ("GEOADD", "geo", 13.4, 52.5, "Berlin"), ("PFADD", "hyperloglog", *ELEMENTS),
+    ("SET", "string", "value"),
+    ("SET", "expiring", "value", "PXAT", YEAR_2200_MS),
+    ("SET", "large", "0123456789" * 7000),
+    ("SET", "paged", "0123456789" * 3000),
+    ("SET", "large-expiring", "9876543210" * 7000),
+    ("PEXPIREAT", "large-expiring", YEAR_2200_MS),
+    ("SET", "deleted", "value"),
+    ("DEL", "deleted"),
+    ("INCRBY", "counter", 41),
+    ("MSET", "first", 1, "second", 2),
+    ("SETBIT", "sparse", 1 << 24, 1),
+    ("RF.SET", "siblings", "a"),
+    ("RF.SET", "siblings", "b"),
+    ("RF.SET", "causal", "a"),
+    ("HSET", "small-hash", "field", "value"),
+    ("HSET", "hash", *PAIRS),
+    ("HSET", "field-ttls", *PAIRS),
+    *(
+        ("HPEXPIREAT", key, YEAR_2200_MS, "FIELDS", 1, field)
+        for key, field in (("small-hash", "field"), ("field-ttls", ELEMENTS[300]))
+    ),
+    ("RPUSH", "small-list", "a", "b"),
+    ("RPUSH", "list", *ELEMENTS),
+    ("SADD", "small-set", "a"),
+    ("SADD", "set", *ELEMENTS),
+    ("GEOADD", "geo", 13.4, 52.5, "Berlin"),
+    ("PFADD", "hyperloglog", *ELEMENTS),
     ("ZADD", "zset", *(text for number, element in enumerate(ELEMENTS) for text in (number / 4, element))),
-    *(("XADD", "stream", f"{number + 1}-1", "field", ELEMENTS[number]) for number in range(150)), ("XDEL", "stream", "3-1"),
-    ("XGROUP", "CREATE", "stream", "group", 0), ("XREADGROUP", "GROUP", "group", "consumer", "COUNT", 2, "STREAMS", "stream", ">"),
-    ("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+get", "(~queue +lpop)"),
+    *(("XADD", "stream", f"{number + 1}-1", "field", ELEMENTS[number]) for number in range(150)),
+    ("XDEL", "stream", "3-1"),
+    ("XGROUP", "CREATE", "stream", "group", 0),
+    ("XREADGROUP", "GROUP", "group", "consumer", "COUNT", 2, "STREAMS", "stream", ">"),
+    ("FUNCTION", "LOAD", LIBRARY),
+    ("ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+get", "(~queue +lpop)"),
     ("CONFIG", "SET", "slowlog-max-len", 500),
     ("ACL", "SETUSER", "limited", "on", ">secret", "max-requests-per-second=1000", "max-connections=7"),
-    ("CONFIG", "SET", "db.3.maxmemory", "64kb", "db.3.maxmemory-policy", "allkeys-lru"), ("CONFIG", "SET", "db.1.r", 2),
-    ("SET", "replaced", "first"), ("SET", "removed", "first"),
-    ("SELECT", 1), ("SET", "string", "value"), ("PEXPIREAT", "string", YEAR_2200_MS), ("INCRBY", "counter", 40),
-    ("INCRBYFLOAT", "counter", 1.5), ("PEXPIREAT", "counter", YEAR_2200_MS), ("SADD", "set", "a", "b"), ("SREM", "set", "b"),
-    ("HSET", "hash", "field", "value"), ("HINCRBY", "hash", "sum", 5), ("PEXPIREAT", "hash", YEAR_2200_MS),
-    ("ZADD", "zset", 1.5, "a", 2, "b"), ("ZINCRBY", "zset", 2, "a"),
-    ("SELECT", 2), ("SET", "flushed", "value"), ("RPUSH", "flushed-list", *ELEMENTS), ("FLUSHDB",), ("SET", "kept", "value"),
-    ("SELECT", 3), *(("SET", f"cached-{number}", "x" * 1000) for number in range(20)),
+    ("CONFIG", "SET", "db.3.maxmemory", "64kb", "db.3.maxmemory-policy", "allkeys-lru"),
+    ("CONFIG", "SET", "db.1.r", 2),
+    ("SET", "replaced", "first"),
+    ("SET", "removed", "first"),
+    ("SELECT", 1),
+    ("SET", "string", "value"),
+    ("PEXPIREAT", "string", YEAR_2200_MS),
+    ("INCRBY", "counter", 40),
+    ("INCRBYFLOAT", "counter", 1.5),
+    ("PEXPIREAT", "counter", YEAR_2200_MS),
+    ("SADD", "set", "a", "b"),
+    ("SREM", "set", "b"),
+    ("HSET", "hash", "field", "value"),
+    ("HINCRBY", "hash", "sum", 5),
+    ("PEXPIREAT", "hash", YEAR_2200_MS),
+    ("ZADD", "zset", 1.5, "a", 2, "b"),
+    ("ZINCRBY", "zset", 2, "a"),
+    ("SELECT", 2),
+    ("SET", "flushed", "value"),
+    ("RPUSH", "flushed-list", *ELEMENTS),
+    ("FLUSHDB",),
+    ("SET", "kept", "value"),
+    ("SELECT", 3),
+    *(("SET", f"cached-{number}", "x" * 1000) for number in range(20)),
 ]
 # These follow the first snapshot of the backup, and the creation of a consumer of changes.
 WRITES_OF_INCREMENT = [("SET", "replaced", "second"), ("DEL", "removed"), ("HSET", "hash", ELEMENTS[200], "changed")]
 WRITERS = 6  # Of the transactions that are open at the crash.
 # These add a second writer, in the other region.
-WRITES_IN_US = [("SELECT", 1), ("RF.CONSISTENCY", "SET", "SCOPE", "global"), ("SADD", "set", "c"),
-                ("INCRBYFLOAT", "counter", 1), ("HINCRBY", "hash", "sum", 2)]
-WRITES_OF_HINTS = [("SELECT", 1), ("RF.CONSISTENCY", "SET", "W", 3, "sloppy", "SCOPE", "global"),
-                   *(("SET", key, "value") for key in HINTED)]
+WRITES_IN_US = [
+    ("SELECT", 1),
+    ("RF.CONSISTENCY", "SET", "SCOPE", "global"),
+    ("SADD", "set", "c"),
+    ("INCRBYFLOAT", "counter", 1),
+    ("HINCRBY", "hash", "sum", 2),
+]
+WRITES_OF_HINTS = [
+    ("SELECT", 1),
+    ("RF.CONSISTENCY", "SET", "W", 3, "sloppy", "SCOPE", "global"),
+    *(("SET", key, "value") for key in HINTED),
+]
 READS = [
-    ("GET", "string"), ("PEXPIRETIME", "expiring"), ("STRLEN", "large"), ("GETRANGE", "large", 65530, 65545),
-    *(("GETRANGE", key, -10, -1) for key in ("blob", "paged", "large-expiring")), ("PEXPIRETIME", "large-expiring"),
-    ("EXISTS", "deleted"), ("GET", "counter"), ("MGET", "first", "second"), ("BITPOS", "sparse", 1),
-    ("HGETALL", "small-hash"), ("HPEXPIRETIME", "small-hash", "FIELDS", 1, "field"), ("HLEN", "hash"),
-    ("HGET", "hash", ELEMENTS[300]), ("HPEXPIRETIME", "field-ttls", "FIELDS", 2, *ELEMENTS[299:301]),
-    ("LRANGE", "small-list", 0, -1), ("LRANGE", "list", 299, 300), ("SMEMBERS", "small-set"), ("SCARD", "set"),
-    ("SISMEMBER", "set", ELEMENTS[300]), ("GEOHASH", "geo", "Berlin"), ("PFCOUNT", "hyperloglog"),
-    ("ZRANGE", "zset", 299, 300, "WITHSCORES"), ("ZRANK", "zset", ELEMENTS[301]), ("XLEN", "stream"),
-    ("XRANGE", "stream", "2", "4"), ("XRANGE", "stream", "150", "+"), ("XPENDING", "stream", "group"),
-    ("XINFO", "GROUPS", "stream"), ("FCALL", "answer", 0), ("ACL", "DRYRUN", "app", "GET", "app:1"),
-    ("ACL", "DRYRUN", "app", "LPOP", "queue"), ("AUTH", "app", "secret"), ("AUTH", "default", "password"), ("RF.CONFIG", "LIST"),
-    ("MGET", "replaced", "removed"), ("HGET", "hash", ELEMENTS[200]), ("ACL", "GETUSER", "limited"),
-    ("MEMORY", "USAGE", "string"), ("SELECT", 3), ("STRLEN", "cached-19"),
-    ("SELECT", 1), ("RF.CONSISTENCY", "SET", "SCOPE", "global", "R", 3), ("GET", "string"), ("PEXPIRETIME", "string"),
-    ("GET", "counter"), ("PEXPIRETIME", "counter"), ("SMISMEMBER", "set", "a", "b", "c"), ("HMGET", "hash", "field", "sum"),
-    ("PEXPIRETIME", "hash"), ("ZRANGE", "zset", 0, -1, "WITHSCORES"), ("MGET", *HINTED), ("RF.CONSISTENCY", "SET", "default"),
-    ("SELECT", 2), ("MGET", "flushed", "kept"),
+    ("GET", "string"),
+    ("PEXPIRETIME", "expiring"),
+    ("STRLEN", "large"),
+    ("GETRANGE", "large", 65530, 65545),
+    *(("GETRANGE", key, -10, -1) for key in ("blob", "paged", "large-expiring")),
+    ("PEXPIRETIME", "large-expiring"),
+    ("EXISTS", "deleted"),
+    ("GET", "counter"),
+    ("MGET", "first", "second"),
+    ("BITPOS", "sparse", 1),
+    ("HGETALL", "small-hash"),
+    ("HPEXPIRETIME", "small-hash", "FIELDS", 1, "field"),
+    ("HLEN", "hash"),
+    ("HGET", "hash", ELEMENTS[300]),
+    ("HPEXPIRETIME", "field-ttls", "FIELDS", 2, *ELEMENTS[299:301]),
+    ("LRANGE", "small-list", 0, -1),
+    ("LRANGE", "list", 299, 300),
+    ("SMEMBERS", "small-set"),
+    ("SCARD", "set"),
+    ("SISMEMBER", "set", ELEMENTS[300]),
+    ("GEOHASH", "geo", "Berlin"),
+    ("PFCOUNT", "hyperloglog"),
+    ("ZRANGE", "zset", 299, 300, "WITHSCORES"),
+    ("ZRANK", "zset", ELEMENTS[301]),
+    ("XLEN", "stream"),
+    ("XRANGE", "stream", "2", "4"),
+    ("XRANGE", "stream", "150", "+"),
+    ("XPENDING", "stream", "group"),
+    ("XINFO", "GROUPS", "stream"),
+    ("FCALL", "answer", 0),
+    ("ACL", "DRYRUN", "app", "GET", "app:1"),
+    ("ACL", "DRYRUN", "app", "LPOP", "queue"),
+    ("AUTH", "app", "secret"),
+    ("AUTH", "default", "password"),
+    ("RF.CONFIG", "LIST"),
+    ("MGET", "replaced", "removed"),
+    ("HGET", "hash", ELEMENTS[200]),
+    ("ACL", "GETUSER", "limited"),
+    ("MEMORY", "USAGE", "string"),
+    ("SELECT", 3),
+    ("STRLEN", "cached-19"),
+    ("SELECT", 1),
+    ("RF.CONSISTENCY", "SET", "SCOPE", "global", "R", 3),
+    ("GET", "string"),
+    ("PEXPIRETIME", "string"),
+    ("GET", "counter"),
+    ("PEXPIRETIME", "counter"),
+    ("SMISMEMBER", "set", "a", "b", "c"),
+    ("HMGET", "hash", "field", "sum"),
+    ("PEXPIRETIME", "hash"),
+    ("ZRANGE", "zset", 0, -1, "WITHSCORES"),
+    ("MGET", *HINTED),
+    ("RF.CONSISTENCY", "SET", "default"),
+    ("SELECT", 2),
+    ("MGET", "flushed", "kept"),
 ]
 
 
@@ -109,15 +198,21 @@ class RegionalCluster(Cluster):
 
     def subcommand(self, name, *words, index=0):
         """A consumer's position from an earlier run would show that the recorded cluster has gone back in time."""
-        return run([self.binary, name, "-h", self.nodes[index].host, *words], 120, cwd=self.directory,
-                   env={**os.environ, "REDISCLI_AUTH": self.password, "XDG_STATE_HOME": self.directory})
+        return run(
+            [self.binary, name, "-h", self.nodes[index].host, *words],
+            120,
+            cwd=self.directory,
+            env={**os.environ, "REDISCLI_AUTH": self.password, "XDG_STATE_HOME": self.directory},
+        )
 
 
 def call(link, command):
     """Return the reply to a command, which is repeated while the cluster is unavailable."""
+
     def attempt():
         reply = link.call(*command)
         return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "UNCERTAIN", "LOADING") else [reply]
+
     reply = wait_until(attempt, f"{command[:2]} is answered")[0]
     check(not isinstance(reply, Error), f"{command[:2]}: {reply}")
     return reply
@@ -129,7 +224,9 @@ def call_all(node, commands):
 
 
 def siblings(node, key):
-    return sorted(fields(sibling)["value"].decode() for sibling in fields(call_all(node, [("RF.GET", key)])[0])["siblings"])
+    return sorted(
+        fields(sibling)["value"].decode() for sibling in fields(call_all(node, [("RF.GET", key)])[0])["siblings"]
+    )
 
 
 def figure(node, name):
@@ -167,7 +264,9 @@ def kill_in_transactions(victim, others):
     wait_until(lambda: min(counts) >= 5, "every writer has committed")
     victim.pause()
     for node in others:
-        wait_until(lambda node=node: not all(member["live"] for member in node.status()["members"]), f"{victim.name} is down")
+        wait_until(
+            lambda node=node: not all(member["live"] for member in node.status()["members"]), f"{victim.name} is down"
+        )
     victim.kill()
     is_over.set()
     for thread in threads:
@@ -181,10 +280,15 @@ def record(binary, directory):
         cluster.wait_ready()
         cluster.subcommand("rebalance", "n2=2")
         call_all(first, [("SET", "blob", "0123456789" * 7000)])
-        wait_until(lambda: cluster.subcommand("compact") and list(pathlib.Path(first.directory).glob("store/*.blob")), "n1 has a blob file")
+        wait_until(
+            lambda: cluster.subcommand("compact") and list(pathlib.Path(first.directory).glob("store/*.blob")),
+            "n1 has a blob file",
+        )
         call_all(first, WRITES)
         call_all(third, WRITES_IN_US)
-        causal, session = call_all(first, [("RF.GET", "causal"), ("RF.SESSION",), ("SET", "session", 1), ("RF.SESSION",)])[::3]
+        causal, session = call_all(
+            first, [("RF.GET", "causal"), ("RF.SESSION",), ("SET", "session", 1), ("RF.SESSION",)]
+        )[::3]
         for node in (first, second):  # A restart moves the data into table files.
             node.terminate()
             node.start()
@@ -209,17 +313,27 @@ def record(binary, directory):
         with tarfile.open(directory / "cluster.tar.xz", "w:xz") as archive:
             for name in ("backup", "encrypted", "key", *(node.name for node in cluster.nodes)):
                 archive.add(os.path.join(cluster.directory, name), name, filter=anonymous)
-    tokens = {"context": fields(causal)["context"].decode(), "session": session.decode(),
-              "feature_level": level, "acknowledged": acknowledged, "time_s": int(time.time())}
+    tokens = {
+        "context": fields(causal)["context"].decode(),
+        "session": session.decode(),
+        "feature_level": level,
+        "acknowledged": acknowledged,
+        "time_s": int(time.time()),
+    }
     (directory / "tokens.json").write_text(f"{json.dumps(tokens, indent=1)}\n")
-    (directory / "replies.jsonl").write_text("".join(f"{json.dumps([command, repr(reply)])}\n"
-                                                     for command, reply in zip(READS, replies)))
+    (directory / "replies.jsonl").write_text(
+        "".join(f"{json.dumps([command, repr(reply)])}\n" for command, reply in zip(READS, replies))
+    )
 
 
 def check_replies(node, recording, source):
     commands, expected = zip(*map(json.loads, (recording / "replies.jsonl").read_text().splitlines()))
     for command, reply, wanted in zip(commands, call_all(node, commands), expected):
-        check_equal(repr(reply), wanted, f"{command} from the {source} of {recording.name} (see docs/internals/format-changes.md)")
+        check_equal(
+            repr(reply),
+            wanted,
+            f"{command} from the {source} of {recording.name} (see docs/internals/format-changes.md)",
+        )
     check_equal(siblings(node, "siblings"), ["a", "b"], f"the siblings from the {source} of {recording.name}")
     count("upgrade_golden_replies", len(expected))
 
@@ -228,33 +342,51 @@ def has_exact_size(node):
     """Release 1.0 has stored no sizes, so 2.0.0 has estimated them until the scrub has read the keys."""
     info, keys = call_all(node, [("INFO", "databases"), ("KEYS", "*")])
     size = sum(call_all(node, [("MEMORY", "USAGE", key) for key in keys]))
-    siblings_size = int(re.search(rb"database0:.*?bytes=(\d+)", info)[1]) - size  # MEMORY USAGE shows one value of a key.
+    siblings_size = (
+        int(re.search(rb"database0:.*?bytes=(\d+)", info)[1]) - size
+    )  # MEMORY USAGE shows one value of a key.
     return 0 <= siblings_size < 100
 
 
 def check_since_2_0(cluster, tokens):
     """Check what release 1.0 did not store."""
     first = cluster.nodes[0]
-    check_equal([node.status()["feature_level"] for node in cluster.nodes], [tokens["feature_level"]] * 4, "the feature level")
+    check_equal(
+        [node.status()["feature_level"] for node in cluster.nodes], [tokens["feature_level"]] * 4, "the feature level"
+    )
 
     for writer, acknowledged in enumerate(tokens["acknowledged"]):
         left, right = map(int, call_all(first, [("MGET", *pair_of(writer))])[0])
-        check(left == right and left - acknowledged in (0, 1), f"{acknowledged} transactions have left {left} and {right}")
+        check(
+            left == right and left - acknowledged in (0, 1), f"{acknowledged} transactions have left {left} and {right}"
+        )
     wait_until(lambda: not any(figure(node, "txn_locks") for node in cluster.nodes), "the open transactions have ended")
 
     lines = cluster.subcommand("changes", "--once", "consumer").splitlines()
-    events = {(entry["event"], entry.get("key")) for entry in map(json.loads, filter(lambda line: line[:1] == "{", lines))}
-    check({("set", "replaced"), ("del", "removed"), ("set", "hash")} <= events and ("set", "zset") not in events,
-          f"the consumer continues at its cursors: {events}")
-    check("increment" in (output := cluster.subcommand("backup", "backup")), f"the backup continues at its cursors: {output}")
+    events = {
+        (entry["event"], entry.get("key")) for entry in map(json.loads, filter(lambda line: line[:1] == "{", lines))
+    }
+    check(
+        {("set", "replaced"), ("del", "removed"), ("set", "hash")} <= events and ("set", "zset") not in events,
+        f"the consumer continues at its cursors: {events}",
+    )
+    check(
+        "increment" in (output := cluster.subcommand("backup", "backup")),
+        f"the backup continues at its cursors: {output}",
+    )
 
     cluster.subcommand("undo-flush")
-    check_equal(call_all(first, [("SELECT", 2), ("GET", "flushed"), ("LLEN", "flushed-list")])[1:], [b"value", len(ELEMENTS)],
-                "the keys of the recorded flush")
+    check_equal(
+        call_all(first, [("SELECT", 2), ("GET", "flushed"), ("LLEN", "flushed-list")])[1:],
+        [b"value", len(ELEMENTS)],
+        "the keys of the recorded flush",
+    )
 
     call_all(first, [("SELECT", 3), *(("SET", f"newer-{number}", "x" * 1000) for number in range(200))])
-    wait_until(lambda: call_all(first, [("SELECT", 3), ("EXISTS", *(f"cached-{number}" for number in range(20)))])[1] < 10,
-               "the recorded limit evicts the recorded keys")
+    wait_until(
+        lambda: call_all(first, [("SELECT", 3), ("EXISTS", *(f"cached-{number}" for number in range(20)))])[1] < 10,
+        "the recorded limit evicts the recorded keys",
+    )
 
 
 def check_since_2_1(cluster):
@@ -280,7 +412,9 @@ def verify(binary, recording, skew_library=None):
             check_replies(node, recording, "data directories")
         wait_until(lambda: has_exact_size(first), "the sizes are counted")
         for index in range(len(cluster.nodes)):
-            cluster.subcommand("repair", index=index)  # It computes the stored checksums again, and compares them with the peers.
+            cluster.subcommand(
+                "repair", index=index
+            )  # It computes the stored checksums again, and compares them with the peers.
         if skew_library:
             check_since_2_0(cluster, tokens)
         if tokens.get("feature_level", 0) >= 1:
@@ -289,20 +423,30 @@ def verify(binary, recording, skew_library=None):
         call_all(first, [("RF.SESSION", tokens["session"]), ("RF.SET", "causal", "b", "CONTEXT", tokens["context"])])
         check_equal(siblings(first, "causal"), ["b"], "the value after a write with the recorded context")
 
-        check_equal(call_all(first, [("INCR", "counter"), ("SETNX", "deleted", 1), ("RPUSH", "list", "last")]),
-                    [42, 1, len(ELEMENTS) + 1], "transactions on the recorded keys")
+        check_equal(
+            call_all(first, [("INCR", "counter"), ("SETNX", "deleted", 1), ("RPUSH", "list", "last")]),
+            [42, 1, len(ELEMENTS) + 1],
+            "transactions on the recorded keys",
+        )
 
         call_all(first, [("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app", "limited")])
         cluster.subcommand("backup", "--verify", "recorded")
         cluster.subcommand("restore", "--match", "sibling?", "recorded")
-        check_equal((call_all(first, [("KEYS", "*")]), siblings(first, "siblings")), ([[b"siblings"]], ["a", "b"]), "a part")
+        check_equal(
+            (call_all(first, [("KEYS", "*")]), siblings(first, "siblings")), ([[b"siblings"]], ["a", "b"]), "a part"
+        )
         call_all(first, [("FLUSHALL",)])
         cluster.subcommand("restore", "--users", "missing", "recorded")
         check_replies(first, recording, "backup")
         for node in cluster.nodes:
             node.terminate()
             node.check_log()
-            check(not re.search(r"corrupt|malformed|damaged|unreadable|cannot be read|lost data", log := read_text(node.log)), log)
+            check(
+                not re.search(
+                    r"corrupt|malformed|damaged|unreadable|cannot be read|lost data", log := read_text(node.log)
+                ),
+                log,
+            )
 
 
 def body():

@@ -74,8 +74,12 @@ def test_directories(cluster):
 def test_backup(cluster):
     backup, host = f"{cluster.directory}/backup", cluster.nodes[0].host
     before = contents(backup)
-    for words in (("restore", "-h", host, backup), ("backup", "--verify", backup), ("backup", "--list", backup),
-                  ("export", "--from", backup, f"{cluster.directory}/export.rdb")):
+    for words in (
+        ("restore", "-h", host, backup),
+        ("backup", "--verify", backup),
+        ("backup", "--list", backup),
+        ("export", "--from", backup, f"{cluster.directory}/export.rdb"),
+    ):
         check_subcommand(cluster, 1, REMEDY, *words)
     check_subcommand(cluster, 1, ["a location of its own"], "backup", "-h", host, backup)
     check_unchanged(backup, before)
@@ -86,7 +90,9 @@ def test_upgraded(cluster):
     for node in cluster.nodes:
         run([cluster.binary, "repair", "-h", node.host], 120, env={**os.environ, "REDISCLI_AUTH": cluster.password})
     first.terminate()
-    check_equal(call_all(last, [("INCR", f"counter-{number}") for number in range(COUNTERS)]), [4] * COUNTERS, "the counters")
+    check_equal(
+        call_all(last, [("INCR", f"counter-{number}") for number in range(COUNTERS)]), [4] * COUNTERS, "the counters"
+    )
     check_logs(cluster)
 
 

@@ -13,8 +13,10 @@ FUZZERS = len(list(ROOT.glob("tests/fuzz/fuzz_*.c")))
 DIFFER_MODES = 8
 # The unit tests of modules with threads, and the end-to-end tests that keep those threads busy.
 THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction test_rocks_filters"
-THREADED_TESTS = (THREADED_UNITS.replace(" ", "|") + "|e2e_kill9|e2e_large|e2e_compact|e2e_checkpoints|e2e_partition_transfer|"
-                  "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced")
+THREADED_TESTS = (
+    THREADED_UNITS.replace(" ", "|") + "|e2e_kill9|e2e_large|e2e_compact|e2e_checkpoints|e2e_partition_transfer|"
+    "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced"
+)
 TOTALS = r"^[1-9]\d* passed, .*failed$"
 APPS_TOTALS = r"^[1-9]\d* passed, .*skipped$"
 CASES = {"cases": r"^ok \w+ \("}  # As tests/support/cases.py prints them.
@@ -37,7 +39,9 @@ class Step:
         return "{minutes}" in self.command or "{seconds}" in self.command
 
     def command_for(self, seconds, seed):
-        return self.command.format(minutes=f"{seconds / 60:.2f}", seconds=max(round(seconds / self.parts), 1), seed=seed)
+        return self.command.format(
+            minutes=f"{seconds / 60:.2f}", seconds=max(round(seconds / self.parts), 1), seed=seed
+        )
 
 
 def counted(name):
@@ -45,69 +49,185 @@ def counted(name):
 
 
 def sim(name, subject, words, minutes):
-    return Step(name, subject, f"./dev sim --minutes {{minutes}} --seed {{seed}} {words}".strip(), minutes,
-                counts={"seeds": counted("sim_runs")}, failure=r"^SEED=.*\n  replay: .*")
+    return Step(
+        name,
+        subject,
+        f"./dev sim --minutes {{minutes}} --seed {{seed}} {words}".strip(),
+        minutes,
+        counts={"seeds": counted("sim_runs")},
+        failure=r"^SEED=.*\n  replay: .*",
+    )
 
 
 def chaos(name, subject, words, minutes):
-    return Step(name, subject, f"./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(), minutes,
-                counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")})
+    return Step(
+        name,
+        subject,
+        f"./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(),
+        minutes,
+        counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")},
+    )
 
 
 def long_cases(name, subject, module, counts):
-    return Step(name, subject, f"./dev build && /usr/bin/python3 -B -m tests.e2e.data.{module} build/release/ringfort --long", 1, counts=counts)
+    return Step(
+        name,
+        subject,
+        f"./dev build && /usr/bin/python3 -B -m tests.e2e.data.{module} build/release/ringfort --long",
+        1,
+        counts=counts,
+    )
 
 
 STEPS = [
-    Step("build/release", "The release build, with its test programs",
-         "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt", 2),
-    Step("models", "The randomised models", "./dev models --minutes {minutes} --seed {seed}", 2,
-         counts={"seeds": counted("model_seeds")}),
-    Step("differ", "Random commands, compared with Redis and Valkey",
-         "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}", 3, parts=2 * DIFFER_MODES,
-         counts={"commands": counted("commands_compared_with_redis")}, failure=r"^.*\n  redis: .*\n  ours: .*"),
+    Step(
+        "build/release",
+        "The release build, with its test programs",
+        "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt",
+        2,
+    ),
+    Step(
+        "models",
+        "The randomised models",
+        "./dev models --minutes {minutes} --seed {seed}",
+        2,
+        counts={"seeds": counted("model_seeds")},
+    ),
+    Step(
+        "differ",
+        "Random commands, compared with Redis and Valkey",
+        "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}",
+        3,
+        parts=2 * DIFFER_MODES,
+        counts={"commands": counted("commands_compared_with_redis")},
+        failure=r"^.*\n  redis: .*\n  ours: .*",
+    ),
     sim("sim", "The simulator", "", 7),
     sim("sim/changes", "The simulator with a consumer of the change stream", "--aim changes", 2),
     sim("sim/scans", "The simulator with a client that scans keys", "--aim scans", 1),
     Step("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 2),
-    Step("fuzz", "The fuzzers, with all checks of both sanitizers", "./dev fuzz --seconds {seconds}", 6, parts=FUZZERS,
-         counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"}, failure=r"^artifact_prefix=.*"),
-    Step("test", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test --all", 20,
-         summary=TOTALS, failure=r"^  NOT PASSED: .*"),
-    Step("damage", "Disks that lose synced data", "./dev damage --seconds {seconds} --seed {seed}", 2,
-         counts={"damaged disks": counted("damage_rounds")}),
-    Step("crash", "Power failures and failing system calls", "./dev crash --minutes {minutes}", 2,
-         counts={"power failures": counted("crash_power_cuts"), "failed calls": counted("crash_injections")}),
-    Step("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 7,
-         summary=r"^killed \d+ of [1-9]\d*", failure=r"^\w+ .*SURVIVED.*"),
+    Step(
+        "fuzz",
+        "The fuzzers, with all checks of both sanitizers",
+        "./dev fuzz --seconds {seconds}",
+        6,
+        parts=FUZZERS,
+        counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"},
+        failure=r"^artifact_prefix=.*",
+    ),
+    Step(
+        "test",
+        "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
+        "./dev test --all",
+        20,
+        summary=TOTALS,
+        failure=r"^  NOT PASSED: .*",
+    ),
+    Step(
+        "damage",
+        "Disks that lose synced data",
+        "./dev damage --seconds {seconds} --seed {seed}",
+        2,
+        counts={"damaged disks": counted("damage_rounds")},
+    ),
+    Step(
+        "crash",
+        "Power failures and failing system calls",
+        "./dev crash --minutes {minutes}",
+        2,
+        counts={"power failures": counted("crash_power_cuts"), "failed calls": counted("crash_injections")},
+    ),
+    Step(
+        "mutants",
+        "The simulator and the transcripts find every known bug",
+        "./dev sim --mutants",
+        7,
+        summary=r"^killed \d+ of [1-9]\d*",
+        failure=r"^\w+ .*SURVIVED.*",
+    ),
     chaos("chaos", "Real nodes under partitions, pauses and kills", "", 5),
     chaos("backup/faults", "A backup and two followers during those faults", "--copies", 3),
-    chaos("backup/changes", "The same through flushes, membership changes and their own crashes", "copies copies-and-everything", 3),
-    Step("drill", "Accidents, and recoveries by the manual", "./dev drill --minutes {minutes} --seed {seed}", 4,
-         counts={"rounds": counted("drill_rounds")}),
-    Step("scale", "A hundred real nodes through failures, joins and leaves", "./dev scale", 4, is_alone=True,
-         counts={"requests": counted("scale_requests")}),
-    Step("soak", "300 MB of data with 256 MB of memory, through restarts and a join, on an idle machine", "./dev soak --size 300mb --minutes 4", 7,
-         is_alone=True, counts={"keys checked": r"^keys_checked: (\d+)$"}),
-    Step("upgrade", "A rolling upgrade from the last release, its downgrade and its finalization, under load",
-         "./dev upgrade", 7, counts={"operations": counted("upgrade_operations")}),
+    chaos(
+        "backup/changes",
+        "The same through flushes, membership changes and their own crashes",
+        "copies copies-and-everything",
+        3,
+    ),
+    Step(
+        "drill",
+        "Accidents, and recoveries by the manual",
+        "./dev drill --minutes {minutes} --seed {seed}",
+        4,
+        counts={"rounds": counted("drill_rounds")},
+    ),
+    Step(
+        "scale",
+        "A hundred real nodes through failures, joins and leaves",
+        "./dev scale",
+        4,
+        is_alone=True,
+        counts={"requests": counted("scale_requests")},
+    ),
+    Step(
+        "soak",
+        "300 MB of data with 256 MB of memory, through restarts and a join, on an idle machine",
+        "./dev soak --size 300mb --minutes 4",
+        7,
+        is_alone=True,
+        counts={"keys checked": r"^keys_checked: (\d+)$"},
+    ),
+    Step(
+        "upgrade",
+        "A rolling upgrade from the last release, its downgrade and its finalization, under load",
+        "./dev upgrade",
+        7,
+        counts={"operations": counted("upgrade_operations")},
+    ),
     Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 4, summary=APPS_TOTALS),
     Step("apps/calm", "Unmodified applications", "./dev apps", 3, summary=APPS_TOTALS),
-    long_cases("backup/long", "The long cases of backup and restore", "backup", {"restores": counted("backup_restores")}),
+    long_cases(
+        "backup/long", "The long cases of backup and restore", "backup", {"restores": counted("backup_restores")}
+    ),
     long_cases("import/long", "The long cases of import", "migrate", CASES),
-    Step("tsan", "The tests with threads, under ThreadSanitizer",
-         f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'", 6,
-         summary=r"\d+ tests failed out of [1-9]\d*$", failure=r"^\s+\d+ - \w+ \(.*"),
+    Step(
+        "tsan",
+        "The tests with threads, under ThreadSanitizer",
+        f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'",
+        6,
+        summary=r"\d+ tests failed out of [1-9]\d*$",
+        failure=r"^\s+\d+ - \w+ \(.*",
+    ),
     Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 7, summary=TOTALS),
-    Step("platform/debian-13", "The build, the short suite and the crash tests on Debian 13", "./dev platform debian-13", 10,
-         summary=TOTALS),
+    Step(
+        "platform/debian-13",
+        "The build, the short suite and the crash tests on Debian 13",
+        "./dev platform debian-13",
+        10,
+        summary=TOTALS,
+    ),
     Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 7, summary=TOTALS),
-    Step("platform/arm64", "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
-         "./dev platform arm64", 14, summary=TOTALS),
-    Step("package", "The Debian package under systemd, and a cluster from the image that buildah builds", "./dev package --test", 8, counts=CASES),
+    Step(
+        "platform/arm64",
+        "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
+        "./dev platform arm64",
+        14,
+        summary=TOTALS,
+    ),
+    Step(
+        "package",
+        "The Debian package under systemd, and a cluster from the image that buildah builds",
+        "./dev package --test",
+        8,
+        counts=CASES,
+    ),
     Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
     Step("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 5, summary=TOTALS),
-    Step("clients", "The latest clients from npm, through a restart", "./dev clients", 1,
-         counts={"cases": counted("npm_client_claims")}),
+    Step(
+        "clients",
+        "The latest clients from npm, through a restart",
+        "./dev clients",
+        1,
+        counts={"cases": counted("npm_client_claims")},
+    ),
     Step("console", "The web console in Chromium", "./dev console", 3, counts=CASES),
 ]

@@ -44,8 +44,10 @@ def machine():
     model = re.search(r"^model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     system = re.search(r'^PRETTY_NAME="(.*)"', pathlib.Path("/etc/os-release").read_text(), re.MULTILINE)
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    return (f"{os.cpu_count()} cores of {model[1] if model else os.uname().machine}, {memory:.0f} GB, "
-            f"{system[1] if system else os.uname().sysname}, Linux {os.uname().release}")
+    return (
+        f"{os.cpu_count()} cores of {model[1] if model else os.uname().machine}, {memory:.0f} GB, "
+        f"{system[1] if system else os.uname().sysname}, Linux {os.uname().release}"
+    )
 
 
 def busy_seconds():
@@ -91,12 +93,16 @@ class Qualification:
         return re.sub(MEASURED_BLOCK, "", before) != re.sub(MEASURED_BLOCK, "", now)
 
     def check_tree(self, commit):
-        paths = (git(self.root, "diff", "--name-only", "--no-renames", commit).splitlines() +
-                 git(self.root, "ls-files", "--others", "--exclude-standard").splitlines())
+        paths = (
+            git(self.root, "diff", "--name-only", "--no-renames", commit).splitlines()
+            + git(self.root, "ls-files", "--others", "--exclude-standard").splitlines()
+        )
         changed = [path for path in paths if self.is_code(commit, path)]
         if changed:
-            raise Refusal(f"the working tree differs from commit {commit[:12]} in {', '.join(changed[:10])}. " +
-                          ("Undo that, or commit it and use --restart." if self.record else "Commit or undo that first."))
+            raise Refusal(
+                f"the working tree differs from commit {commit[:12]} in {', '.join(changed[:10])}. "
+                + ("Undo that, or commit it and use --restart." if self.record else "Commit or undo that first.")
+            )
 
     def begin(self):
         """Start a new record of the current commit."""
@@ -121,14 +127,21 @@ class Qualification:
                 return step, 60 * step.minutes
         left_s = total_s - self.record.seconds()
         # A step that fails at once would otherwise repeat until the time is up.
-        timed = [step for step in self.steps if step.is_timed() and not any(run.failures for run in self.record.runs_of(step))]
+        timed = [
+            step
+            for step in self.steps
+            if step.is_timed() and not any(run.failures for run in self.record.runs_of(step))
+        ]
         if left_s <= 0 or not timed:
             return None
         step = min(timed, key=lambda step: len(self.record.runs_of(step)))
         return step, min(60 * step.minutes, max(left_s, RUN_MIN_S))
 
     def remaining(self, total_s):
-        return max(total_s - self.record.seconds(), sum(60 * step.minutes for step in self.steps if not self.record.runs_of(step)))
+        return max(
+            total_s - self.record.seconds(),
+            sum(60 * step.minutes for step in self.steps if not self.record.runs_of(step)),
+        )
 
     # -- Running.
 
@@ -144,13 +157,22 @@ class Qualification:
         """Run a command with its output in `log`. Return how it has failed, or an empty string."""
         began = time.monotonic()
         with log.open("w") as output:
-            process = subprocess.Popen(command, shell=True, cwd=self.root, stdin=subprocess.DEVNULL, stdout=output,
-                                       stderr=subprocess.STDOUT, start_new_session=True,
-                                       env={**os.environ, MARK: str(self.directory)})
+            process = subprocess.Popen(
+                command,
+                shell=True,
+                cwd=self.root,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+                env={**os.environ, MARK: str(self.directory)},
+            )
         try:
             while True:
                 try:
-                    return f"The command has ended with status {process.returncode}." if process.wait(PROGRESS_S) else ""
+                    return (
+                        f"The command has ended with status {process.returncode}." if process.wait(PROGRESS_S) else ""
+                    )
                 except subprocess.TimeoutExpired:
                     took = time.monotonic() - began
                 if took > HANG_FACTOR * expected_s + HANG_MARGIN_S:
@@ -158,8 +180,10 @@ class Qualification:
                 with log.open("rb") as output:
                     output.seek(max(log.stat().st_size - 1000, 0))
                     last = "".join(output.read().decode(errors="replace").strip().splitlines()[-1:])
-                print(f"   {report.duration(took)}, and {report.duration(left_s - min(took, expected_s))} left in all: {last[:90]}",
-                      flush=True)
+                print(
+                    f"   {report.duration(took)}, and {report.duration(left_s - min(took, expected_s))} left in all: {last[:90]}",
+                    flush=True,
+                )
         finally:
             stop(process)
             self.kill_leftovers()
@@ -172,19 +196,26 @@ class Qualification:
             command = step.command_for(seconds, random.randrange(1 << 30))
             log = self.directory / f"{len(self.record.runs) + 1:03}-{step.name.replace('/', '-')}.log"
             left_s = self.remaining(total_s)
-            print(f"{step.name}, for about {report.duration(seconds)} of the remaining {report.duration(left_s)}: {command}",
-                  flush=True)
+            print(
+                f"{step.name}, for about {report.duration(seconds)} of the remaining {report.duration(left_s)}: {command}",
+                flush=True,
+            )
             if step.is_alone:
                 wait_until_idle()
             began = time.monotonic()
             problem = self.execute(command, log, seconds, left_s)
             took = time.monotonic() - began
             self.check_tree(self.record.commit)
-            run = self.record.add(step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", ""))
+            run = self.record.add(
+                step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", "")
+            )
             self.save()
             numbers = ", ".join(str(failure.number) for failure in run.failures)
-            print(f"   {f'FAILED ({numbers}); see {log.relative_to(self.root)}' if numbers else 'passed'} "
-                  f"after {report.duration(took)}. {report.amount([run])}", flush=True)
+            print(
+                f"   {f'FAILED ({numbers}); see {log.relative_to(self.root)}' if numbers else 'passed'} "
+                f"after {report.duration(took)}. {report.amount([run])}",
+                flush=True,
+            )
 
     def save(self):
         self.record.save(self.path)
@@ -192,11 +223,19 @@ class Qualification:
 
 
 def arguments(words):
-    parser = argparse.ArgumentParser(prog="./dev qualify", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--minutes", type=float, default=120,
-                        help="repeat the timed steps until all steps together have taken this long (default: %(default)s)")
+    parser = argparse.ArgumentParser(
+        prog="./dev qualify", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--minutes",
+        type=float,
+        default=120,
+        help="repeat the timed steps until all steps together have taken this long (default: %(default)s)",
+    )
     action = parser.add_mutually_exclusive_group()
-    action.add_argument("--restart", action="store_true", help="discard the record, and begin again on the current commit")
+    action.add_argument(
+        "--restart", action="store_true", help="discard the record, and begin again on the current commit"
+    )
     action.add_argument("--list", action="store_true", help="show the steps and their commands")
     return parser.parse_args(words)
 
@@ -206,8 +245,10 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
     if given.list:
         for step in steps:
             print(f"{step.name:24} {step.minutes:2g} min  {step.command_for(60 * step.minutes, 'SEED')}")
-        print(f"The steps take about {sum(step.minutes for step in steps):g} minutes on two cores, "
-              f"of which {sum(step.minutes for step in steps if step.is_timed()):g} are for the timed ones.")
+        print(
+            f"The steps take about {sum(step.minutes for step in steps):g} minutes on two cores, "
+            f"of which {sum(step.minutes for step in steps if step.is_timed()):g} are for the timed ones."
+        )
         return 0
     try:
         qualification = Qualification(root, steps)

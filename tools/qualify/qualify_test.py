@@ -14,7 +14,9 @@ GOOD = Step("good/one", "Passes", "echo ran >>build/good; echo 3 passed, 0 faile
 FIXABLE = Step("fixable", "Needs a fix", "test -f fix || (echo FAILED: a; echo FAILED: b; exit 1)", 1)
 SILENT = Step("silent", "Fails without a report", "echo the last words; exit 3", 1)
 IDLE = Step("idle", "Does nothing", "true", 1, counts={"seeds": r"(\d+) seeds"})
-INTERRUPTED = Step("interrupted", "Is interrupted once", "test -f build/once || (touch build/once; kill -INT $PPID; sleep 60)", 1)
+INTERRUPTED = Step(
+    "interrupted", "Is interrupted once", "test -f build/once || (touch build/once; kill -INT $PPID; sleep 60)", 1
+)
 
 
 class QualifyTest(unittest.TestCase):
@@ -28,7 +30,9 @@ class QualifyTest(unittest.TestCase):
     def commit(self, name, text=""):
         (self.root / name).write_text(text)
         qualify.git(self.root, "add", "-A")
-        qualify.git(self.root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", f"add {name}")
+        qualify.git(
+            self.root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", f"add {name}"
+        )
 
     def qualify(self, steps, *words):
         return qualify.main(list(words), self.root, steps)
@@ -47,7 +51,13 @@ class QualifyTest(unittest.TestCase):
     def test_each_failure_is_reported_and_stays(self):
         steps = [FIXABLE, SILENT, IDLE]
         self.assertEqual(self.qualify(steps), 1)
-        for text in ("FAILED: a", "FAILED: b", "status 3.\nthe last words", "did nothing", "have failed: " + ", ".join(step.name for step in steps)):
+        for text in (
+            "FAILED: a",
+            "FAILED: b",
+            "status 3.\nthe last words",
+            "did nothing",
+            "have failed: " + ", ".join(step.name for step in steps),
+        ):
             self.assertIn(text, self.page())
         self.assertEqual(self.qualify(steps), 1)
 
@@ -85,7 +95,9 @@ class QualifyTest(unittest.TestCase):
         qualification.record = Record("", "", "")
         while (planned := qualification.next_run(total_s)) is not None:
             step, seconds = planned
-            qualification.record.add(step, "", seconds * (1 if step.is_timed() else overrun), "Failed." * (step.name == "bad"), "")
+            qualification.record.add(
+                step, "", seconds * (1 if step.is_timed() else overrun), "Failed." * (step.name == "bad"), ""
+            )
             runs.append(f"{step.name} {seconds / 60:g}")
         return ", ".join(runs)
 
@@ -95,11 +107,18 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual(self.schedule(steps, 780, 100), "good/one 1, a 2, bad 1, b 3")
 
     def test_no_process_outlives_its_step(self):
-        leave = Step("leave", "", "mkfifo build/up; setsid flock build/lock sh -c 'echo >build/up; exec sleep 1000' & cat build/up", 1)
+        leave = Step(
+            "leave",
+            "",
+            "mkfifo build/up; setsid flock build/lock sh -c 'echo >build/up; exec sleep 1000' & cat build/up",
+            1,
+        )
         self.assertEqual(self.qualify([leave, Step("lock", "", "flock -w 100 build/lock true", 1)]), 0)
 
     def test_a_step_that_runs_alone_waits_for_an_idle_machine(self):
-        with mock.patch.object(qualify, "busy_seconds", side_effect=[0, 9, 9, 18, 18, 18]) as busy, mock.patch.object(qualify, "IDLE_WINDOW_S", 0.01):
+        with mock.patch.object(qualify, "busy_seconds", side_effect=[0, 9, 9, 18, 18, 18]) as busy, mock.patch.object(
+            qualify, "IDLE_WINDOW_S", 0.01
+        ):
             self.assertEqual(self.qualify([Step("alone", "", "true", 1, is_alone=True)]), 0)
         self.assertEqual(busy.call_count, 6)
 
@@ -109,16 +128,22 @@ class QualifyTest(unittest.TestCase):
             for output in [] if step.name.startswith("build/") else ["", totals.format(0)]:
                 self.assertTrue(Record("", "", "").add(step, "", 1, "", output).failures, step.name)
             if step.summary or step.counts == qualify.campaigns.CASES:
-                self.assertFalse(Record("", "", "").add(step, "", 1, "", totals.format(10) + "ok a_case (0.1 s)").failures, step.name)
+                self.assertFalse(
+                    Record("", "", "").add(step, "", 1, "", totals.format(10) + "ok a_case (0.1 s)").failures, step.name
+                )
 
     def test_the_timed_steps_have_half_an_hour(self):
         self.assertGreaterEqual(sum(step.minutes for step in STEPS if step.is_timed()), 30)
 
     def test_the_real_steps_have_commands(self):
-        help_text = subprocess.run([qualify.campaigns.ROOT / "dev", "help", "--all"], capture_output=True, text=True, check=True).stdout
+        help_text = subprocess.run(
+            [qualify.campaigns.ROOT / "dev", "help", "--all"], capture_output=True, text=True, check=True
+        ).stdout
         for step in STEPS:
             words = step.command_for(60, 1).split()
-            self.assertTrue(f"\n  {words[1]} " in help_text if words[0] == "./dev" else (qualify.campaigns.ROOT / words[0]).exists())
+            self.assertTrue(
+                f"\n  {words[1]} " in help_text if words[0] == "./dev" else (qualify.campaigns.ROOT / words[0]).exists()
+            )
 
 
 if __name__ == "__main__":

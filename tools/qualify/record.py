@@ -37,7 +37,9 @@ class Record:
     @staticmethod
     def load(path):
         record = Record(**json.loads(path.read_text()))
-        record.runs = [Run(**{**run, "failures": [Failure(**failure) for failure in run["failures"]]}) for run in record.runs]
+        record.runs = [
+            Run(**{**run, "failures": [Failure(**failure) for failure in run["failures"]]}) for run in record.runs
+        ]
         return record
 
     def save(self, path):
@@ -60,7 +62,7 @@ class Record:
         summaries = [match[0] for match in re.finditer(step.summary, output, re.MULTILINE)] if step.summary else []
         texts = [match[0] for match in re.finditer(step.failure, output, re.MULTILINE)] if problem else []
         if problem and not texts:
-            texts = ["\n".join([problem, *output.splitlines()[1 - FAILURE_LINES_MAX:]])]
+            texts = ["\n".join([problem, *output.splitlines()[1 - FAILURE_LINES_MAX :]])]
         if not problem and (not all(counts.values()) or step.summary and not summaries):
             texts = ["The command has succeeded, but reports that it did nothing."]
         first = len(self.failures()) + 1

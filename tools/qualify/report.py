@@ -23,7 +23,11 @@ def table(record, steps):
     lines = ["| Step | Subject | Time | Amount | Result |", "| --- | --- | ---: | --- | --- |"]
     for step in steps:
         runs = record.runs_of(step)
-        cells = [duration(sum(run.seconds for run in runs)), amount(runs), result(runs)] if runs else ["", "", "**Not run**"]
+        cells = (
+            [duration(sum(run.seconds for run in runs)), amount(runs), result(runs)]
+            if runs
+            else ["", "", "**Not run**"]
+        )
         lines.append(f"| {step.name} | {step.subject} | {' | '.join(cells)} |")
     return lines
 
@@ -43,14 +47,33 @@ def verdict(record, steps):
 
 
 def page(record, steps):
-    lines = ["# Qualification", "",
-             "Before a release, all test campaigns run on one commit, one after another. `./dev qualify` has written this page",
-             "from their results. [Making a release](releasing.md#qualification) describes the procedure.", "",
-             f"* **Commit:** {record.commit[:12]}", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
-             f"* **Time:** {duration(record.seconds())}", "", verdict(record, steps)[0], "", *table(record, steps)]
+    lines = [
+        "# Qualification",
+        "",
+        "Before a release, all test campaigns run on one commit, one after another. `./dev qualify` has written this page",
+        "from their results. [Making a release](releasing.md#qualification) describes the procedure.",
+        "",
+        f"* **Commit:** {record.commit[:12]}",
+        f"* **Machine:** {record.machine}",
+        f"* **Date:** {record.date}",
+        f"* **Time:** {duration(record.seconds())}",
+        "",
+        verdict(record, steps)[0],
+        "",
+        *table(record, steps),
+    ]
     if record.failures():
         lines += ["", "## Failures"]
     for run, failure in record.failures():
-        lines += ["", f"### Failure {failure.number}", "", f"In the step {run.step}:", "",
-                  "```text", f"$ {run.command}", failure.text.replace("```", "'''"), "```"]
+        lines += [
+            "",
+            f"### Failure {failure.number}",
+            "",
+            f"In the step {run.step}:",
+            "",
+            "```text",
+            f"$ {run.command}",
+            failure.text.replace("```", "'''"),
+            "```",
+        ]
     return "\n".join(lines) + "\n"

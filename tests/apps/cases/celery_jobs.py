@@ -39,11 +39,17 @@ def clock():
 def total(numbers):
     return sum(numbers)
 
+
 if "NODE" in os.environ:
     sys.exit(app.worker_main(["-q", "worker", "-c1", "-lERROR", f"-nw{os.getpid()}"]))
 nodes, tally = sys.argv[1:], tempfile.NamedTemporaryFile("r")
-workers = [subprocess.Popen([sys.executable, __file__], env={**os.environ, "NODE": nodes[i % len(nodes)],
-           "TALLY": tally.name, "C_FORCE_ROOT": "1"}) for i in range(4)]
+workers = [
+    subprocess.Popen(
+        [sys.executable, __file__],
+        env={**os.environ, "NODE": nodes[i % len(nodes)], "TALLY": tally.name, "C_FORCE_ROOT": "1"},
+    )
+    for i in range(4)
+]
 try:
     while len(app.control.ping(timeout=1, limit=4)) < 4:
         assert all(w.poll() is None for w in workers), "a worker has exited"

@@ -19,11 +19,8 @@ from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import caches
 
 
-
 def everywhere(f):
     return list(ThreadPoolExecutor(6).map(lambda i: f(caches[f"c{i}"], i), range(6)))
-
-
 
 
 def add():
@@ -52,6 +49,7 @@ def session():
     s.save()
     s.cycle_key()
     return SessionStore(s.session_key).get("user"), "ann"
+
 
 bad, start = [], time.time()
 for check in (add, get_or_set, incr, set_many, session):

@@ -18,11 +18,8 @@ django.setup()
 from django.core.cache import caches
 
 
-
 def everywhere(f):
     return list(ThreadPoolExecutor(6).map(lambda i: f(caches[f"c{i}"], i), range(6)))
-
-
 
 
 def add():
@@ -46,6 +43,7 @@ def lock():
         for _ in range(20):
             with c.lock("lock", timeout=10, sleep=0.005):
                 c.set("guarded", c.get("guarded", 0) + 1)
+
     everywhere(work)
     return caches["c0"].get("guarded"), 120
 
@@ -54,6 +52,7 @@ def delete_pattern():
     [caches["c0"].set(f"page{k}", k) for k in range(20)]
     caches["c1"].delete_pattern("page*")
     return caches["c2"].keys("page*"), []
+
 
 bad, start = [], time.time()
 for check in (add, incr, set_many, lock, delete_pattern):

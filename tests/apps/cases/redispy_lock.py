@@ -18,6 +18,7 @@ def work(r):
             assert holders == [r], "two holders"
             holders.pop()
 
+
 start = time.time()
 list(ThreadPoolExecutor(6).map(work, clients))
 rate = 240 / (time.time() - start)

@@ -28,16 +28,22 @@ def result(job):
         time.sleep(0.05)
     return job.return_value(refresh=True)
 
+
 if __name__ == "__main__" and "NODE" in os.environ:
     import rq_jobs  # noqa: F401 (The worker forks for each job. This loads the jobs' module only once.)
 
     Worker(["default"], connection=Redis.from_url("redis://" + os.environ["NODE"])).work(
-        with_scheduler=True, logging_level="CRITICAL")
+        with_scheduler=True, logging_level="CRITICAL"
+    )
 elif __name__ == "__main__":
     nodes, tally = sys.argv[1:], tempfile.NamedTemporaryFile("r")
     queue = Queue(connection=Redis.from_url("redis://" + nodes[0]))
-    workers = [subprocess.Popen([sys.executable, __file__], env={**os.environ, "NODE": nodes[i % len(nodes)],
-               "TALLY": tally.name}) for i in range(4)]
+    workers = [
+        subprocess.Popen(
+            [sys.executable, __file__], env={**os.environ, "NODE": nodes[i % len(nodes)], "TALLY": tally.name}
+        )
+        for i in range(4)
+    ]
     try:
         while Worker.count(queue=queue) < 4:
             assert all(w.poll() is None for w in workers), "a worker has exited"
@@ -53,7 +59,9 @@ elif __name__ == "__main__":
         assert result(child) >= result(late), "a job ran before the one that it depends on"
         assert result(retried) == "third time" and result(bad) is None
         assert queue.failed_job_registry.get_job_ids() == [bad.id] and queue.count == 0, "registries"
-        assert sorted(tally.read().split()) == sorted([str(i) for i in range(150)] + ["try"] * 3), "a job was lost or repeated"
+        assert sorted(tally.read().split()) == sorted(
+            [str(i) for i in range(150)] + ["try"] * 3
+        ), "a job was lost or repeated"
     finally:
         for w in workers:
             w.terminate()

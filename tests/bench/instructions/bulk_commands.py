@@ -5,7 +5,10 @@ The limit is a ratio, so it holds for every toolchain and needs no recording.
 
 SIZES = (100, 800)
 # In the order of count_bulk_commands in main.c.
-WORKLOADS = ["MGET-absent", *(command + state for command in ("MGET", "MSET", "MULTI", "DEL") for state in ("-uncached", ""))]
+WORKLOADS = [
+    "MGET-absent",
+    *(command + state for command in ("MGET", "MSET", "MULTI", "DEL") for state in ("-uncached", "")),
+]
 NAMES = [f"{workload}-{size}" for size in SIZES for workload in WORKLOADS]
 GROWTH_MAX = 1.2
 

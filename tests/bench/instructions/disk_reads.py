@@ -12,7 +12,7 @@ from tests.support.processes import run
 
 PAIRS, SIZE = 3, 1 << 20  # A pair is a string and a list, each of this size.
 SCANNED_SHARE_MAX = 0.25
-REPETITIONS = 5           # Background work only adds reads, so the lowest count is taken.
+REPETITIONS = 5  # Background work only adds reads, so the lowest count is taken.
 KEYS, VALUE_SIZE, PIPELINE = 1000, 4096, 20  # Four times the cache.
 READS_PER_SET_MAX = 2.2
 

@@ -24,7 +24,7 @@ RECORDED = pathlib.Path(__file__).resolve().with_name("recorded.json")
 WORKLOADS = ["GET", "GET-uncached", "GET-absent", "SET", "HSET"]
 SIZES = (500, 100)  # The requests per workload, and the value size.
 NEGATIVE_SIZES = (50, 4000)
-CALLS_SIZE = 5000             # Each value fills a block of RocksDB, so no read caches another key.
+CALLS_SIZE = 5000  # Each value fills a block of RocksDB, so no read caches another key.
 NEGATIVE_CALLS_SIZE = 100000  # A node needs several calls to read such a request.
 TOLERANCE = 0.05
 ANY_TOOLCHAIN = "any"
@@ -32,16 +32,32 @@ FIGURES_OF_TOOLCHAIN = ["instructions", "bytes_copied", "value_copies", "system_
 
 # glibc and OpenSSL choose their routines by CPU model. These settings select the baseline ones.
 CPU_FEATURES = "AVX AVX2 AVX512F AVX512VL BMI2 ERMS FSRM SSSE3 SSE4_1 SSE4_2 AVX_Fast_Unaligned_Load".split()
-ENVIRONMENT = {"GLIBC_TUNABLES": "glibc.cpu.hwcaps=" + ",".join(f"-{name}" for name in CPU_FEATURES),
-               "OPENSSL_ia32cap": "0:0", "LD_BIND_NOW": "1", "PATH": "/usr/bin:/bin"}
+ENVIRONMENT = {
+    "GLIBC_TUNABLES": "glibc.cpu.hwcaps=" + ",".join(f"-{name}" for name in CPU_FEATURES),
+    "OPENSSL_ia32cap": "0:0",
+    "LD_BIND_NOW": "1",
+    "PATH": "/usr/bin:/bin",
+}
 
 
 def run_callgrind(program, arguments, name, workloads):
     """Return {workload: instructions}, and leave the profiles beside `program`."""
     base = program.with_name(f"callgrind-{name}")
-    subprocess.run(["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", "--collect-atstart=no",
-                    "--vgdb=no", f"--callgrind-out-file={base}", program, *map(str, arguments)],
-                   env=ENVIRONMENT, check=True)
+    subprocess.run(
+        [
+            "valgrind",
+            "--quiet",
+            "--tool=callgrind",
+            "--instr-atstart=no",
+            "--collect-atstart=no",
+            "--vgdb=no",
+            f"--callgrind-out-file={base}",
+            program,
+            *map(str, arguments),
+        ],
+        env=ENVIRONMENT,
+        check=True,
+    )
     counts = {}
     for number, workload in enumerate(workloads, 1):
         profile = pathlib.Path(f"{base}.{number}").rename(f"{base}.{workload}")
@@ -73,7 +89,9 @@ def count_work(program, value_size):
     table = subprocess.run([program, str(value_size)], check=True, stdout=subprocess.PIPE, text=True).stdout
     print(table)
     header, *rows = [line.split() for line in table.splitlines()]
-    return {figure: {row[0]: json.loads(row[column]) for row in rows} for column, figure in enumerate(header) if column > 0}
+    return {
+        figure: {row[0]: json.loads(row[column]) for row in rows} for column, figure in enumerate(header) if column > 0
+    }
 
 
 def compare(figures, recorded):
@@ -97,8 +115,9 @@ def main():
     parser.add_argument("program", type=lambda text: pathlib.Path(text).resolve(), help=argparse.SUPPRESS)
     parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
     parser.add_argument("--record", action="store_true", help="write the counts to recorded.json")
-    parser.add_argument("--negative", action="store_true",
-                        help="use larger values, and succeed only if the gate rejects them")
+    parser.add_argument(
+        "--negative", action="store_true", help="use larger values, and succeed only if the gate rejects them"
+    )
     given = parser.parse_args()
     toolchain = given.program.with_name("toolchain.txt").read_text().strip()
     recorded = json.loads(RECORDED.read_text())
@@ -119,8 +138,10 @@ def main():
         return 0 if set(expected) <= set(grown) and bulk_commands.rejects_excesses() else 1
     if grown:
         names = ", ".join(f"{figure} of {workload}" for figure, workload in grown)
-        print(f"FAILED: {names} grew by more than {TOLERANCE:.0%}. If that is intended, run "
-              "./dev bench --instructions --record and commit recorded.json with the change.")
+        print(
+            f"FAILED: {names} grew by more than {TOLERANCE:.0%}. If that is intended, run "
+            "./dev bench --instructions --record and commit recorded.json with the change."
+        )
     check_bulk_commands(given.program)
     disk_reads.check_limits(given.ringfort)
     disk_writes.check_limits(given.ringfort)

@@ -8,8 +8,8 @@ from tests.support.cluster import Cluster
 from tests.support.processes import run
 from tests.support.waiting import wait_until
 
-SHARE_MAX = 0.5 / 3      # Of the value, on each of three replicas.
-CHANGES_MAX = 100 // 3   # The puts and deletes of an overwrite, on each of three replicas.
+SHARE_MAX = 0.5 / 3  # Of the value, on each of three replicas.
+CHANGES_MAX = 100 // 3  # The puts and deletes of an overwrite, on each of three replicas.
 COMMANDS = [["TTL"], ["EXISTS"], ["STRLEN"], ["TYPE"], ["EXPIRE", 7200], ["PERSIST"], ["DEL"], ["SET", "small"]]
 
 
@@ -45,7 +45,9 @@ def check_commands(binary, node, client, value):
 
 def check_overwrite(client, value):
     def counters():
-        fields = dict(line.split(":", 1) for line in client.call("INFO", "everything").decode().splitlines() if ":" in line)
+        fields = dict(
+            line.split(":", 1) for line in client.call("INFO", "everything").decode().splitlines() if ":" in line
+        )
         return int(fields["storage_commit_bytes"]), int(fields["storage_puts"]) + int(fields["storage_deletes"])
 
     def overwrite():
@@ -56,7 +58,10 @@ def check_overwrite(client, value):
         return counters()[1] - before[1]
 
     overwrite()
-    check(any(overwrite() <= CHANGES_MAX for _ in range(REPETITIONS)), f"an overwrite makes at most {CHANGES_MAX} puts and deletes")
+    check(
+        any(overwrite() <= CHANGES_MAX for _ in range(REPETITIONS)),
+        f"an overwrite makes at most {CHANGES_MAX} puts and deletes",
+    )
 
 
 def check_limits(binary):

@@ -19,23 +19,28 @@ OMITTED = re.compile(
     r"futex|epoll_p?wait|sched_yield|restart_syscall"
     r"|timer_settime|rt_sigreturn"  # The timer of scripts fires more often on a slower machine.
     r"|clock_gettime|gettimeofday"  # Only some clock sources need a system call.
-    r"|mmap|madvise|sigaltstack")   # AddressSanitizer maps memory as it likes, and checks the stack at each long jump.
+    r"|mmap|madvise|sigaltstack"
+)  # AddressSanitizer maps memory as it likes, and checks the stack at each long jump.
 
 
 def workloads(value):
     """Return {name: (the request for key number i, its reply)}. The keys `old` are only on the disk."""
-    return {"GET-uncached": (lambda i: ("GET", f"old:{i}"), value),
-            "GET": (lambda i: ("GET", f"old:{i}"), value),
-            "GET-absent": (lambda i: ("GET", f"new:{i}"), None),
-            "SET": (lambda i: ("SET", f"old:{i}", value), "OK"),
-            "INCR": (lambda i: ("INCR", f"new:{i}"), 1),
-            "EVAL": (lambda i: ("EVAL", SCRIPT, 1, f"old:{i}", value), "OK")}
+    return {
+        "GET-uncached": (lambda i: ("GET", f"old:{i}"), value),
+        "GET": (lambda i: ("GET", f"old:{i}"), value),
+        "GET-absent": (lambda i: ("GET", f"new:{i}"), None),
+        "SET": (lambda i: ("SET", f"old:{i}", value), "OK"),
+        "INCR": (lambda i: ("INCR", f"new:{i}"), 1),
+        "EVAL": (lambda i: ("EVAL", SCRIPT, 1, f"old:{i}", value), "OK"),
+    }
 
 
 def start_traced(binary, node, path):
     """Start the node under strace, which may need root to attach later. LeakSanitizer fails in a traced process."""
-    node.launch(["strace", "-D", "-f", "-e", "signal=none", "-o", path, binary, "server", "-c", node.configuration],
-                env={**os.environ, "LSAN_OPTIONS": "detect_leaks=0"})
+    node.launch(
+        ["strace", "-D", "-f", "-e", "signal=none", "-o", path, binary, "server", "-c", node.configuration],
+        env={**os.environ, "LSAN_OPTIONS": "detect_leaks=0"},
+    )
     node.wait_serving()
 
 

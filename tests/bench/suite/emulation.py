@@ -27,7 +27,19 @@ PEER = 1000  # The distance of a server's peer port from its client port.
 def build_tools(directory):
     """Compile the two programs of the emulation into `directory`, so that no build tree is needed."""
     for name in ("delay_link", "delay_sync"):
-        run(["cc", "-O2", "-D_GNU_SOURCE", "-pthread", "-I", ROOT, ROOT / f"tests/bench/{name}.c", "-o", os.path.join(directory, name)])
+        run(
+            [
+                "cc",
+                "-O2",
+                "-D_GNU_SOURCE",
+                "-pthread",
+                "-I",
+                ROOT,
+                ROOT / f"tests/bench/{name}.c",
+                "-o",
+                os.path.join(directory, name),
+            ]
+        )
 
 
 class Zoned:
@@ -38,8 +50,10 @@ class Zoned:
         self.nodes = []
         base = reserve_ports()
         self.ports = [base + number for number in range(count)]
-        self.homes = [stack.enter_context(tempfile.TemporaryDirectory(prefix="ringfort-bench-", dir=volume))
-                      for volume, _ in zip(itertools.cycle(volumes or [None]), self.ports)]
+        self.homes = [
+            stack.enter_context(tempfile.TemporaryDirectory(prefix="ringfort-bench-", dir=volume))
+            for volume, _ in zip(itertools.cycle(volumes or [None]), self.ports)
+        ]
 
     def pids(self):
         return [node.pid for node in self.nodes]
@@ -64,6 +78,7 @@ class Zoned:
             for node in self.nodes:
                 node.check_alive()
             return condition()
+
         return wait_until(holds, what)
 
 
@@ -79,10 +94,28 @@ class ZonedRingfort(Zoned):
         for number, home in enumerate(self.homes):
             distant = [port for other, port in enumerate(peers) if other % ZONES != number % ZONES]
             stack.callback(remove_data, f"{home}/data")
-            self.start(program, "server", "--data-dir", f"{home}/data", "--node-name", f"n{number}", "--initial-members", members,
-                       "--client-listen", f"{HOST}:{self.ports[number]}", "--peer-listen", f"{HOST}:{peers[number]}",
-                       "--peer-address-map", ",".join(f"{HOST}:{port}={RELAY}:{port}" for port in distant),
-                       "--memory-bytes", "1gb", "--disk-reserve", 0, "--request-timeout-ms", 20000)
+            self.start(
+                program,
+                "server",
+                "--data-dir",
+                f"{home}/data",
+                "--node-name",
+                f"n{number}",
+                "--initial-members",
+                members,
+                "--client-listen",
+                f"{HOST}:{self.ports[number]}",
+                "--peer-listen",
+                f"{HOST}:{peers[number]}",
+                "--peer-address-map",
+                ",".join(f"{HOST}:{port}={RELAY}:{port}" for port in distant),
+                "--memory-bytes",
+                "1gb",
+                "--disk-reserve",
+                0,
+                "--request-timeout-ms",
+                20000,
+            )
         stack.callback(lambda: [node.process.terminate() for node in self.nodes])
         self.wait_for(lambda: all(ask(port, "PING") for port in self.ports), "the nodes listen")
         for port in self.ports:
@@ -98,13 +131,41 @@ class ZonedValkey(Zoned):
         primary = self.ports[0]
         self.start_relay([primary])
         for port, home in zip(self.ports, self.homes):
-            self.start("valkey-server", "--bind", HOST, "--port", port, "--dir", home, "--save", "", "--appendonly", "yes",
-                       "--appendfsync", "always", "--auto-aof-rewrite-percentage", 0, "--repl-diskless-sync-delay", 0,
-                       *([] if port == primary else ["--replicaof", RELAY, primary]))
-        self.wait_for(lambda: (ask(primary, "INFO", "replication") or b"").count(b"state=online") == ZONES - 1, "the replicas are online")
+            self.start(
+                "valkey-server",
+                "--bind",
+                HOST,
+                "--port",
+                port,
+                "--dir",
+                home,
+                "--save",
+                "",
+                "--appendonly",
+                "yes",
+                "--appendfsync",
+                "always",
+                "--auto-aof-rewrite-percentage",
+                0,
+                "--repl-diskless-sync-delay",
+                0,
+                *([] if port == primary else ["--replicaof", RELAY, primary]),
+            )
+        self.wait_for(
+            lambda: (ask(primary, "INFO", "replication") or b"").count(b"state=online") == ZONES - 1,
+            "the replicas are online",
+        )
         # A replica writes its append-only file anew after it has copied the primary.
-        self.wait_for(lambda: all(re.search(rb"aof_enabled:1\s+aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0",
-                                            ask(port, "INFO", "persistence")) for port in self.ports), "all servers log their writes")
+        self.wait_for(
+            lambda: all(
+                re.search(
+                    rb"aof_enabled:1\s+aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0",
+                    ask(port, "INFO", "persistence"),
+                )
+                for port in self.ports
+            ),
+            "all servers log their writes",
+        )
 
 
 class ZonedEtcd(Zoned):
@@ -116,17 +177,33 @@ class ZonedEtcd(Zoned):
         members = ",".join(f"m{port}=http://{RELAY}:{port + PEER}" for port in self.ports)
         self.start_relay([port + PEER for port in self.ports])
         for port, home in zip(self.ports, self.homes):
-            self.start("etcd", "--name", f"m{port}", "--data-dir", f"{home}/data", "--initial-cluster", members,
-                       "--listen-client-urls", f"http://{HOST}:{port}", "--advertise-client-urls", f"http://{HOST}:{port}",
-                       "--listen-peer-urls", f"http://{HOST}:{port + PEER}", "--initial-advertise-peer-urls", f"http://{RELAY}:{port + PEER}")
+            self.start(
+                "etcd",
+                "--name",
+                f"m{port}",
+                "--data-dir",
+                f"{home}/data",
+                "--initial-cluster",
+                members,
+                "--listen-client-urls",
+                f"http://{HOST}:{port}",
+                "--advertise-client-urls",
+                f"http://{HOST}:{port}",
+                "--listen-peer-urls",
+                f"http://{HOST}:{port + PEER}",
+                "--initial-advertise-peer-urls",
+                f"http://{RELAY}:{port + PEER}",
+            )
         stack.callback(lambda: [node.process.kill() for node in self.nodes])  # A leader would wait to hand over.
         leader = self.wait_for(lambda: next(filter(is_etcd_leader, self.ports), None), "etcd has a leader")
         self.ports.sort(key=lambda port: port != leader)
 
 
 def is_etcd_leader(port):
-    output = run(["env", "ETCDCTL_API=3", "etcdctl", "--endpoints", f"{HOST}:{port}", "endpoint", "status", "-w", "json"],
-                 check_status=False)
+    output = run(
+        ["env", "ETCDCTL_API=3", "etcdctl", "--endpoints", f"{HOST}:{port}", "endpoint", "status", "-w", "json"],
+        check_status=False,
+    )
     try:
         status = json.loads(output.strip().splitlines()[-1])[0]["Status"]
     except (ValueError, IndexError, TypeError):

@@ -46,12 +46,20 @@ class EtcdClient:
     def call(self, method, *fields):
         """Send a message whose fields 1, 2, ... are these strings, and return the encoded response."""
         self.stream += 2
-        headers = {b":method": b"POST", b":scheme": b"http", b":path": b"/etcdserverpb.KV/" + method, b":authority": b"etcd",
-                   b"content-type": b"application/grpc", b"te": b"trailers"}
+        headers = {
+            b":method": b"POST",
+            b":scheme": b"http",
+            b":path": b"/etcdserverpb.KV/" + method,
+            b":authority": b"etcd",
+            b"content-type": b"application/grpc",
+            b"te": b"trailers",
+        }
         block = b"".join(b"\0" + short_string(name) + short_string(value) for name, value in headers.items())
         message = b"".join(bytes([number << 3 | 2]) + short_string(field) for number, field in enumerate(fields, 1))
-        self.socket.sendall(frame(HEADERS, END_HEADERS, self.stream, block) +
-                            frame(DATA, END_STREAM, self.stream, struct.pack(">BI", 0, len(message)) + message))
+        self.socket.sendall(
+            frame(HEADERS, END_HEADERS, self.stream, block)
+            + frame(DATA, END_STREAM, self.stream, struct.pack(">BI", 0, len(message)) + message)
+        )
         response = self.read_response()
         check(response, f"etcd has answered {method.decode()} with an error")  # An error has only trailers.
         return response

@@ -38,7 +38,12 @@ class Trial:
         self.seconds_per_key = (time.time() - began) / self.keys
 
     def bench(self, *arguments):
-        return list(map(str, [self.given.ringfort, "bench", "-p", self.cluster[0].port, "--quiet", "--timeout", LIMIT_S, *arguments]))
+        return list(
+            map(
+                str,
+                [self.given.ringfort, "bench", "-p", self.cluster[0].port, "--quiet", "--timeout", LIMIT_S, *arguments],
+            )
+        )
 
     def settle(self):
         """Give the flushes and compactions of earlier work a moment to end."""
@@ -56,17 +61,39 @@ class Trial:
         """Call work(), and return the figures of the small SETs that were due meanwhile."""
         log, output = (os.path.join(self.cluster.root, name) for name in ("latency.csv", "bench.log"))
         sets_before, spawned = self.sets_count(), time.time()
-        load = spawn(self.bench("--keys", self.keys, "--reads", 0, "--rate", RATE, "--duration", 10 * LIMIT_S,
-                                "--connections", CONNECTIONS, "--latency-log", log), output)
+        load = spawn(
+            self.bench(
+                "--keys",
+                self.keys,
+                "--reads",
+                0,
+                "--rate",
+                RATE,
+                "--duration",
+                10 * LIMIT_S,
+                "--connections",
+                CONNECTIONS,
+                "--latency-log",
+                log,
+            ),
+            output,
+        )
         try:
             with self.cluster[0].connect(LIMIT_S) as connection:
-                wait_until(lambda: int(connection.info("clients")["connected_clients"]) > CONNECTIONS, "the clients are connected")
+                wait_until(
+                    lambda: int(connection.info("clients")["connected_clients"]) > CONNECTIONS,
+                    "the clients are connected",
+                )
             time.sleep(max(not_before - time.time(), POLL_S / 2))
             began = time.time()
             work()
             ended = time.time()
             # The signal discards the requests that are overdue, which would be the slowest.
-            wait_until(lambda: self.sets_count() - sets_before > RATE * (ended - spawned) + CONNECTIONS, "the clients have caught up", LIMIT_S)
+            wait_until(
+                lambda: self.sets_count() - sets_before > RATE * (ended - spawned) + CONNECTIONS,
+                "the clients have caught up",
+                LIMIT_S,
+            )
             load.send_signal(signal.SIGINT)
             load.wait(LIMIT_S)
         finally:
@@ -74,8 +101,12 @@ class Trial:
         requests = [request for request in read_requests(log) if began <= float(request[0]) <= ended]
         check(requests, f"no request was sent: {read_text(output)}")
         waits = sorted(float(request[1]) for request in requests)
-        return {"requests": len(waits), "failed": sum(request[3] != "ok" for request in requests), "seconds": round(ended - began, 2),
-                **{f"p{percent:g}": waits[int(len(waits) * percent / 100)] for percent in (50, 99, 99.9)}}
+        return {
+            "requests": len(waits),
+            "failed": sum(request[3] != "ok" for request in requests),
+            "seconds": round(ended - began, 2),
+            **{f"p{percent:g}": waits[int(len(waits) * percent / 100)] for percent in (50, 99, 99.9)},
+        }
 
     def nothing(self):
         return self.beside(lambda: time.sleep(self.seconds))
@@ -90,10 +121,13 @@ class Trial:
                     connection.send(request)
                     check_equal(connection.read(), "OK", f"the reply to {command[0]}")
                     time.sleep(max(began + 1 - time.time(), 0))
+
         return self.beside(work)
 
     def mset(self, count):
-        return self.every_second("MSET", *(part for number in range(count) for part in (f"many:{number}", os.urandom(VALUE_SIZE))))
+        return self.every_second(
+            "MSET", *(part for number in range(count) for part in (f"many:{number}", os.urandom(VALUE_SIZE)))
+        )
 
     def expire(self, count):
         """All keys expire in the same millisecond, which has to be chosen before they are written."""
@@ -104,21 +138,30 @@ class Trial:
                 began = time.time()
                 expiry = began + allowed_s
                 for first in range(0, count, 2000):
-                    replies = connection.pipeline([("SET", f"expiring:{number}", os.urandom(VALUE_SIZE), "PXAT", int(expiry * 1000))
-                                                   for number in range(first, min(first + 2000, count))])
+                    replies = connection.pipeline(
+                        [
+                            ("SET", f"expiring:{number}", os.urandom(VALUE_SIZE), "PXAT", int(expiry * 1000))
+                            for number in range(first, min(first + 2000, count))
+                        ]
+                    )
                     check_equal(set(replies), {"OK"}, "the replies to SET")
                 if time.time() + POLL_S < expiry:
-                    return self.beside(lambda: poll(lambda: connection.call("DBSIZE") == remaining, "the keys have expired"), expiry)
+                    return self.beside(
+                        lambda: poll(lambda: connection.call("DBSIZE") == remaining, "the keys have expired"), expiry
+                    )
                 allowed_s = 1.5 * (time.time() - began + POLL_S)
                 check(allowed_s < LIMIT_S, "the keys cannot be written before they expire")
 
     def join(self):
         def work():
             with self.cluster.add_node("--request-timeout-ms", str(TIMEOUT_MS)).connect(LIMIT_S) as connection:
+
                 def has_joined():
                     info = connection.info()
                     return int(info["partitions"]) > 0 and info["partitions_moving"] == "0"
+
                 poll(has_joined, "the node has joined")
+
         return self.beside(work)
 
 
@@ -131,6 +174,7 @@ def poll(condition, what):
     def after_a_pause():
         time.sleep(POLL_S)
         return condition()
+
     wait_until(after_a_pause, what, LIMIT_S)
 
 
@@ -142,11 +186,12 @@ def measure_round(program, given):
     with Cluster(program, options={"request-timeout-ms": TIMEOUT_MS}) as cluster:
         trial = Trial(cluster, given)
         for workload, measure in (
-                (NOTHING, trial.nothing),
-                (f"One `MSET` of {many:,} keys a second", lambda: trial.mset(many)),
-                ("One `SET` of 4 MB a second", lambda: trial.every_second("SET", "large", os.urandom(4_000_000))),
-                (f"{expiring:,} keys expire", lambda: trial.expire(expiring)),
-                (f"A node joins, with {trial.keys + many:,} keys in the cluster", trial.join)):
+            (NOTHING, trial.nothing),
+            (f"One `MSET` of {many:,} keys a second", lambda: trial.mset(many)),
+            ("One `SET` of 4 MB a second", lambda: trial.every_second("SET", "large", os.urandom(4_000_000))),
+            (f"{expiring:,} keys expire", lambda: trial.expire(expiring)),
+            (f"A node joins, with {trial.keys + many:,} keys in the cluster", trial.join),
+        ):
             trial.settle()
             figures[workload] = measure()
     return figures
@@ -161,12 +206,23 @@ def rows(given):
             print(f"round {number + 1} of {given.rounds}: {program}", file=sys.stderr, flush=True)
             for workload, figures in measure_round(program, given).items():
                 rounds.setdefault((system, workload), []).append(figures)
-    return [{"system": system, "version": run([programs[system], "--version"]).split()[1], "workload": workload, "x": None,
-             "rounds": figures} for (system, workload), figures in rounds.items()]
+    return [
+        {
+            "system": system,
+            "version": run([programs[system], "--version"]).split()[1],
+            "workload": workload,
+            "x": None,
+            "rounds": figures,
+        }
+        for (system, workload), figures in rounds.items()
+    ]
 
 
 def targets(section):
     """Return (description, measured ratio, limit) for each kind of large work."""
     usual = section.median(RINGFORT, NOTHING, figure="p99")
-    return [(f"{workload}: multiple of the usual p99", section.median(RINGFORT, workload, figure="p99") / usual, RATIO_MAX)
-            for workload in section.distinct("workload") if workload != NOTHING]
+    return [
+        (f"{workload}: multiple of the usual p99", section.median(RINGFORT, workload, figure="p99") / usual, RATIO_MAX)
+        for workload in section.distinct("workload")
+        if workload != NOTHING
+    ]

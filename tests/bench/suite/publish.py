@@ -34,10 +34,15 @@ def generated_files(runs):
     files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
     common = tables.common_conditions([run for name, run in runs.items() if name not in SELF_CONTAINED])
-    files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
-                              tables.for_manual(name, run, has_conditions=not common or name in SELF_CONTAINED)
-                              for name, run in runs.items()} |
-                       {"origin": common or tables.origin(runs.values())})
+    files[page] = fill(
+        page,
+        {
+            name: (image(name, "images") + "\n\n" if name in plots.TITLES else "")
+            + tables.for_manual(name, run, has_conditions=not common or name in SELF_CONTAINED)
+            for name, run in runs.items()
+        }
+        | {"origin": common or tables.origin(runs.values())},
+    )
     if all(name in runs for name in sizing.SECTIONS):
         page = results.ROOT / "docs/operating/sizing.md"
         files[page] = fill(page, {"sizing": sizing.example(runs)})
@@ -52,7 +57,9 @@ def publish(runs):
         check(run.conditions["rounds"] >= ROUNDS_MIN, f"the section {name} has fewer than {ROUNDS_MIN} rounds")
         check(name != "default" or tables.write_buffers(run), "the section default must be measured by work")
         check(name != "cache" or run.distinct("x") == list(STORED_SIZES), "the section cache must have all value sizes")
-        check(name != "zones" or not run.rows[0]["has_real_syncs"], "the section zones must be measured without --volumes")
+        check(
+            name != "zones" or not run.rows[0]["has_real_syncs"], "the section zones must be measured without --volumes"
+        )
     merged = {**results.read(PUBLISHED), **runs}
     check(merged, "there are no results: run ./dev bench first")
     files = generated_files(merged)

@@ -35,13 +35,18 @@ class Run:
 
     def row(self, system, workload=None, x=None):
         """Return the first row that matches. Without `workload`, any row of `system` matches."""
-        return next(row for row in self.rows if row["system"] == system and
-                    (workload is None or (row["workload"], row["x"]) == (workload, x)))
+        return next(
+            row
+            for row in self.rows
+            if row["system"] == system and (workload is None or (row["workload"], row["x"]) == (workload, x))
+        )
 
     def values(self, system, workload, x=None, figure="cpu_us"):
         """Return a figure of every round. The figure time_us is the inverse of the rate."""
-        return [1e6 / max(figures["rate"], 1e-3) if figure == "time_us" else figures[figure]
-                for figures in self.row(system, workload, x)["rounds"]]
+        return [
+            1e6 / max(figures["rate"], 1e-3) if figure == "time_us" else figures[figure]
+            for figures in self.row(system, workload, x)["rounds"]
+        ]
 
     def median(self, system, workload, x=None, figure="cpu_us"):
         return statistics.median(self.values(system, workload, x, figure))
@@ -55,15 +60,26 @@ def conditions(given):
     """Describe the machine, the source and the settings of a run that starts now."""
     model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
     memory_gb = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    commit = subprocess.run("git rev-parse --short HEAD", shell=True, cwd=ROOT, text=True, capture_output=True,
-                            check=False).stdout.strip()
-    changes = subprocess.run("git status --porcelain -- . ':!docs' ':!*.md'", shell=True, cwd=ROOT, text=True, capture_output=True,
-                             check=False).stdout
+    commit = subprocess.run(
+        "git rev-parse --short HEAD", shell=True, cwd=ROOT, text=True, capture_output=True, check=False
+    ).stdout.strip()
+    changes = subprocess.run(
+        "git status --porcelain -- . ':!docs' ':!*.md'",
+        shell=True,
+        cwd=ROOT,
+        text=True,
+        capture_output=True,
+        check=False,
+    ).stdout
     if not given.ringfort.startswith(f"{ROOT}/build/"):
         commit = ""  # The program may have been built from any.
-    return {"date": datetime.date.today().isoformat(), "commit": commit + "-dirty" * bool(changes) if commit else "unknown",
-            "machine": f"{os.cpu_count()} cores of {model[1] if model else platform.machine()}, {memory_gb:.0f} GB",
-            "rounds": given.rounds, "seconds": given.seconds}
+    return {
+        "date": datetime.date.today().isoformat(),
+        "commit": commit + "-dirty" * bool(changes) if commit else "unknown",
+        "machine": f"{os.cpu_count()} cores of {model[1] if model else platform.machine()}, {memory_gb:.0f} GB",
+        "rounds": given.rounds,
+        "seconds": given.seconds,
+    }
 
 
 def read(path):

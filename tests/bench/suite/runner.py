@@ -57,8 +57,12 @@ class Progress:
         self.rounds_count = given.rounds * len(cases)
         self.rounds_left = {case: given.rounds for case in cases}
         # The duration of a round. The guess is replaced when the case has had its first one.
-        self.round_s = {case: write_buffer_of(case) * ROUND_S_PER_BYTE if case.is_by_work else
-                        given.seconds * case.length + OVERHEAD_S for case in cases}
+        self.round_s = {
+            case: write_buffer_of(case) * ROUND_S_PER_BYTE
+            if case.is_by_work
+            else given.seconds * case.length + OVERHEAD_S
+            for case in cases
+        }
         sizes = collections.Counter()
         for case in cases:
             key = case.instance, case.dataset.prefix
@@ -69,8 +73,9 @@ class Progress:
         self.keys_per_s = collections.defaultdict(lambda: LOAD_KEYS_PER_S)
 
     def report(self, text):
-        left = (sum(count * self.round_s[case] for case, count in self.rounds_left.items()) +
-                sum(count / self.keys_per_s[name] for name, count in self.keys_left.items()))
+        left = sum(count * self.round_s[case] for case, count in self.rounds_left.items()) + sum(
+            count / self.keys_per_s[name] for name, count in self.keys_left.items()
+        )
         eta = f"{max(left, 0):.0f} s" if left < 100 else f"{left / 60:.1f} min"
         done = self.rounds_count - sum(self.rounds_left.values())
         print(f"[{done}/{self.rounds_count}, about {eta} left] {text}", file=sys.stderr, flush=True)
@@ -132,8 +137,14 @@ def load_with_mset(system, dataset, first):
     step = max(1, min(MSET_KEYS, MSET_BYTES // dataset.value_size))
     with Connection(system.ports[0], 120) as connection:
         for begin in range(0, len(numbers), step):
-            words = [word for number in numbers[begin:begin + step] for word in
-                     (f"{dataset.prefix}{number:012}", base64.b64encode(os.urandom(dataset.value_size))[:dataset.value_size])]
+            words = [
+                word
+                for number in numbers[begin : begin + step]
+                for word in (
+                    f"{dataset.prefix}{number:012}",
+                    base64.b64encode(os.urandom(dataset.value_size))[: dataset.value_size],
+                )
+            ]
             check_equal(connection.call("MSET", *words), "OK", "reply to MSET")
 
 
@@ -144,7 +155,9 @@ def load_sorted_set(system, dataset, first):
         for begin in range(first, dataset.keys, ZADD_MEMBERS):
             numbers = range(begin, min(begin + ZADD_MEMBERS, dataset.keys))
             words = [word for number in numbers for word in (score(dataset.keys), f"{number:012}")]
-            wait_until(lambda words=words: isinstance(connection.call("ZADD", SORTED_SET, *words), int), "ZADD succeeds", 120)
+            wait_until(
+                lambda words=words: isinstance(connection.call("ZADD", SORTED_SET, *words), int), "ZADD succeeds", 120
+            )
         check_equal(connection.call("ZCARD", SORTED_SET), dataset.keys, "members")
 
 
@@ -176,9 +189,22 @@ class Runner:
         """Return the command line of `ringfort bench` on the data set of a case."""
         dataset = case.dataset
         prefix = f"{dataset.prefix}{self.progress.rounds_left[case]}:" if dataset.is_fresh else dataset.prefix
-        command = [self.given.ringfort, "bench", "-p", self.systems[case.instance].ports[0], "--timeout", 120,
-                   *([] if "--connections" in arguments else ["--connections", dataset.connections]), "--prefix", prefix,
-                   "--keys", dataset.keys, "--value-size", dataset.value_size, *arguments]
+        command = [
+            self.given.ringfort,
+            "bench",
+            "-p",
+            self.systems[case.instance].ports[0],
+            "--timeout",
+            120,
+            *([] if "--connections" in arguments else ["--connections", dataset.connections]),
+            "--prefix",
+            prefix,
+            "--keys",
+            dataset.keys,
+            "--value-size",
+            dataset.value_size,
+            *arguments,
+        ]
         return END_WITH_PARENT + [str(word) for word in command]
 
     def start(self, case):
@@ -187,7 +213,9 @@ class Runner:
         if instance in self.systems:
             return
         if instance.program in (RINGFORT, BASELINE):
-            options = {"cache-bytes": case.cache_bytes, "scrub-bytes-per-second": SCRUB_RATE} if case.cache_bytes else {}
+            options = (
+                {"cache-bytes": case.cache_bytes, "scrub-bytes-per-second": SCRUB_RATE} if case.cache_bytes else {}
+            )
             options.update({"write-buffer-bytes": instance.write_buffer} if instance.write_buffer else {})
             binary = self.given.ringfort if instance.program == RINGFORT else self.given.baseline
             self.systems[instance] = Ringfort(binary, options, instance.nodes)
@@ -216,24 +244,37 @@ class Runner:
         elif isinstance(system, Kvrocks):
             load_with_mset(system, dataset, first)
         else:
-            command = self.bench_command(case, "--preload-from", first, "--requests", 0,
-                                         *(["--command", dataset.command] if dataset.command else []),
-                                         *(["--quiet"] if count < 10 * LOAD_KEYS_PER_S else []))
-            check_equal(subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode, 0, "exit status of the preload")
+            command = self.bench_command(
+                case,
+                "--preload-from",
+                first,
+                "--requests",
+                0,
+                *(["--command", dataset.command] if dataset.command else []),
+                *(["--quiet"] if count < 10 * LOAD_KEYS_PER_S else []),
+            )
+            check_equal(
+                subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode,
+                0,
+                "exit status of the preload",
+            )
         taken_s = time.monotonic() - begin
         if isinstance(system, Kvrocks):
             self.wait_for_backlog(system)
         wait_quiet(system, SETTLE_FACTOR * taken_s)
         written = (io_bytes(system) - io_before)["write_bytes"]
-        self.loads[instance, dataset.prefix] = {"keys_per_s": round(count / taken_s),
-                                                "written": round(written / count / len(system.pids()))}
+        self.loads[instance, dataset.prefix] = {
+            "keys_per_s": round(count / taken_s),
+            "written": round(written / count / len(system.pids())),
+        }
         self.loaded[instance, dataset.prefix] = dataset.keys
         self.progress.add_keys(instance.program, count, time.monotonic() - begin)
 
     def run_bench(self, case, arguments, watch):
         """Run `ringfort bench` for one round. Return the number of requests, and the client's figures."""
-        seconds = (CYCLE_S_MAX * max(1, write_buffer_of(case) >> 20) if case.is_by_work else
-                   self.given.seconds * case.length)
+        seconds = (
+            CYCLE_S_MAX * max(1, write_buffer_of(case) >> 20) if case.is_by_work else self.given.seconds * case.length
+        )
         end = ("--requests", case.requests) if case.requests else ("--duration", f"{seconds:.3f}")
         command = self.bench_command(case, "--json", "--quiet", *end, *arguments)
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
@@ -250,12 +291,18 @@ class Runner:
                 stop(client)
         check(output, "ringfort bench printed no results")
         result = json.loads(output)
-        check_equal(result["misses"], result["requests"] if case.workload.startswith(ABSENT) else 0,
-                    f"keys that {case.instance.program} lacks")
+        check_equal(
+            result["misses"],
+            result["requests"] if case.workload.startswith(ABSENT) else 0,
+            f"keys that {case.instance.program} lacks",
+        )
         if result["failed"]:
             self.progress.report(f"errors: {result['errors']}")
-        return result["requests"], {"rate": result["requests_per_second"], "failed": result["failed"],
-                                    **{name: result["latency_ms"]["all"][name] for name in ("p50", "p99", "p99.9")}}
+        return result["requests"], {
+            "rate": result["requests_per_second"],
+            "failed": result["failed"],
+            **{name: result["latency_ms"]["all"][name] for name in ("p50", "p99", "p99.9")},
+        }
 
     def run_scans(self, case):
         """Scan all keys, at least once, for the length of a round. Return the same as run_bench."""
@@ -299,15 +346,23 @@ class Runner:
         cpu_us, io, divisor = (cpu_seconds(system) - cpu_before) * 1e6, io_bytes(system) - io_before, max(1, requests)
         if case.requests and system.has_backlog():
             self.unfinished[case.instance] = cpu_seconds(system), io_bytes(system)
-        figures = {"cpu_us": round(cpu_us / divisor, 2), "lookups": round((records_read() - records_before) / divisor, 2),
-                   "file_bytes": round(io["rchar"] / divisor), "disk_bytes": round(io["read_bytes"] / divisor),
-                   "written": round(io["write_bytes"] / divisor / len(system.pids())),
-                   "stored": stored_bytes(system) // len(system.pids()), "requests": requests, **figures,
-                   **({"flushes": min(watch.flushes), "compactions": min(watch.compactions)} if watch else {})}
+        figures = {
+            "cpu_us": round(cpu_us / divisor, 2),
+            "lookups": round((records_read() - records_before) / divisor, 2),
+            "file_bytes": round(io["rchar"] / divisor),
+            "disk_bytes": round(io["read_bytes"] / divisor),
+            "written": round(io["write_bytes"] / divisor / len(system.pids())),
+            "stored": stored_bytes(system) // len(system.pids()),
+            "requests": requests,
+            **figures,
+            **({"flushes": min(watch.flushes), "compactions": min(watch.compactions)} if watch else {}),
+        }
         self.progress.add_round(case, time.monotonic() - begin)
-        self.progress.report(f"{case.instance.program} {case.workload}{'' if case.x is None else f' at {case.x}'}: "
-                             f"{figures['cpu_us']:,.1f} us, {figures['rate']:,.1f}/s" +
-                             (", {flushes} flushes, {compactions} compactions".format(**figures) if watch else ""))
+        self.progress.report(
+            f"{case.instance.program} {case.workload}{'' if case.x is None else f' at {case.x}'}: "
+            f"{figures['cpu_us']:,.1f} us, {figures['rate']:,.1f}/s"
+            + (", {flushes} flushes, {compactions} compactions".format(**figures) if watch else "")
+        )
         return figures
 
     def align(self, batch):
@@ -315,8 +370,11 @@ class Runner:
         for case in {case.instance: case for case in reversed(batch) if case.is_by_work}.values():
             system = self.systems[case.instance]
             self.progress.report("writing until the next compaction")
-            self.run_bench(case, [*case.arguments, *([] if "--pipeline" in case.arguments else ["--pipeline", 16])],
-                           StoreWatch(system))
+            self.run_bench(
+                case,
+                [*case.arguments, *([] if "--pipeline" in case.arguments else ["--pipeline", 16])],
+                StoreWatch(system),
+            )
             wait_quiet(system)
 
     def run_batch(self, batch):
@@ -332,14 +390,23 @@ class Runner:
         rows = []
         for case in batch:
             system = self.systems[case.instance]
-            rows.append({"system": case.instance.program, "version": system.version, "workload": case.workload,
-                         "x": case.x, "keys": case.dataset.keys, "rounds": rounds[case],
-                         "load": self.loads.get((case.instance, case.dataset.prefix)),
-                         **({"write_buffer": case.instance.write_buffer} if case.instance.write_buffer else {}),
-                         **({"cache_bytes": system.cache_bytes()} if isinstance(system, Ringfort) else {})})
+            rows.append(
+                {
+                    "system": case.instance.program,
+                    "version": system.version,
+                    "workload": case.workload,
+                    "x": case.x,
+                    "keys": case.dataset.keys,
+                    "rounds": rounds[case],
+                    "load": self.loads.get((case.instance, case.dataset.prefix)),
+                    **({"write_buffer": case.instance.write_buffer} if case.instance.write_buffer else {}),
+                    **({"cache_bytes": system.cache_bytes()} if isinstance(system, Ringfort) else {}),
+                }
+            )
             if not case.load:
                 self.capacity[case.instance, case.workload] = statistics.median(
-                    figures["rate"] for figures in rounds[case])
+                    figures["rate"] for figures in rounds[case]
+                )
             self.uses_left[case.instance] -= 1
             if self.uses_left[case.instance] == 0:
                 self.systems.pop(case.instance).close()

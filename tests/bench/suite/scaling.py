@@ -40,8 +40,11 @@ REPLIES = {"SET": b"+OK\r\n", "GET": b"$%d\r\n%s\r\n" % (len(VALUE), VALUE)}
 def primaries(ports):
     """Return the client port of each slot's primary, or None until all nodes are in the slot map."""
     ranges = ask(ports[0] + CLUSTER, "CLUSTER", "SLOTS")
-    found = {slot: primary[1] - CLUSTER for first, last, primary, *_ in (ranges if isinstance(ranges, list) else ())
-             for slot in range(first, last + 1)}
+    found = {
+        slot: primary[1] - CLUSTER
+        for first, last, primary, *_ in (ranges if isinstance(ranges, list) else ())
+        for slot in range(first, last + 1)
+    }
     return found if len(found) == SLOTS and set(found.values()) == set(ports) else None
 
 
@@ -69,10 +72,29 @@ class Side:
             self.stack.callback(remove_data, data)
             node = Node(f"n{number}", f"{data}.log")
             node.launch(
-                [self.program, "server", "--data-dir", data, "--node-name", f"n{number}", "--initial-members", members,
-                 "--client-listen", f"127.0.0.1:{port}", "--peer-listen", f"127.0.0.1:{port + PEER}",
-                 "--cluster-listen", f"127.0.0.1:{port + CLUSTER}", "--memory-bytes", "1gb", "--disk-reserve", "0",
-                 "--request-timeout-ms", "20000"])
+                [
+                    self.program,
+                    "server",
+                    "--data-dir",
+                    data,
+                    "--node-name",
+                    f"n{number}",
+                    "--initial-members",
+                    members,
+                    "--client-listen",
+                    f"127.0.0.1:{port}",
+                    "--peer-listen",
+                    f"127.0.0.1:{port + PEER}",
+                    "--cluster-listen",
+                    f"127.0.0.1:{port + CLUSTER}",
+                    "--memory-bytes",
+                    "1gb",
+                    "--disk-reserve",
+                    "0",
+                    "--request-timeout-ms",
+                    "20000",
+                ]
+            )
             self.nodes.append(node)
             self.stack.callback(stop, node.process)
 
@@ -88,14 +110,16 @@ class Side:
             # The two kinds of client differ only in their keys: in cluster mode, each key goes to its primary.
             for number in range(CLIENTS_PER_NODE):
                 socket = self.stack.enter_context(Connection(port, 120)).socket
-                for clients, chosen in zip(CLIENTS, (own, keys[index::len(ports)])):
+                for clients, chosen in zip(CLIENTS, (own, keys[index :: len(ports)])):
                     self.keys[clients][socket] = chosen[number::CLIENTS_PER_NODE]
 
     def measure(self, command, clients, seconds):
         """Return the figures of a round, in which each connection has one request in flight."""
         with selectors.DefaultSelector() as selector:
             for socket, keys in self.keys[clients].items():
-                selector.register(socket, selectors.EVENT_READ, [encode(command, key, *[VALUE] * (command == "SET")) for key in keys])
+                selector.register(
+                    socket, selectors.EVENT_READ, [encode(command, key, *[VALUE] * (command == "SET")) for key in keys]
+                )
             cpu, calls, requests, end = cpu_seconds(self), io_bytes(self)["syscw"], 0, time.monotonic() + seconds
             for client in selector.get_map().values():
                 client.fileobj.send(random.choice(client.data))
@@ -110,27 +134,43 @@ class Side:
                         client.fileobj.send(random.choice(client.data))
                     else:
                         selector.unregister(client.fileobj)
-        return {"cpu_us": round((cpu_seconds(self) - cpu) * 1e6 / requests, 2),
-                "write_calls": round((io_bytes(self)["syscw"] - calls) / requests, 2), "requests": requests}
+        return {
+            "cpu_us": round((cpu_seconds(self) - cpu) * 1e6 / requests, 2),
+            "write_calls": round((io_bytes(self)["syscw"] - calls) / requests, 2),
+            "requests": requests,
+        }
 
 
 def real_rows(given, count):
     version, rounds = run([given.ringfort, "--version"]).split()[1], {}
     with contextlib.ExitStack() as stack:
-        sides = [(RINGFORT, Side(stack, given.ringfort, count, count)), (SEPARATE, Side(stack, given.ringfort, count, 3))]
+        sides = [
+            (RINGFORT, Side(stack, given.ringfort, count, count)),
+            (SEPARATE, Side(stack, given.ringfort, count, 3)),
+        ]
         for number, clients, command in itertools.product(range(given.rounds), CLIENTS, REPLIES):
             for system, side in sides[::-1] if number % 2 else sides:
-                rounds.setdefault((system, f"{command}, {clients}"), []).append(side.measure(command, clients, given.seconds))
-    return [{"system": system, "version": version, "workload": workload, "x": count, "rounds": figures}
-            for (system, workload), figures in rounds.items()]
+                rounds.setdefault((system, f"{command}, {clients}"), []).append(
+                    side.measure(command, clients, given.seconds)
+                )
+    return [
+        {"system": system, "version": version, "workload": workload, "x": count, "rounds": figures}
+        for (system, workload), figures in rounds.items()
+    ]
 
 
 def model_rows(program, count):
     """Return rows whose figure `relative` is the throughput per node, relative to three nodes."""
-    return [{"system": system, "workload": workload, "x": count, "rounds": [{"relative": float(relative)}]}
-            for system, founders in ((MODEL, count), (MODEL_GROWN, 3))
-            for workload, relative in dict(re.findall(r"(\w+, [a-z ]+?) +\d+ per node and second \((.*?)\)", run(
-                [program, "--capacity", str(count), "--founders", str(founders)], seconds=3600))).items()]
+    return [
+        {"system": system, "workload": workload, "x": count, "rounds": [{"relative": float(relative)}]}
+        for system, founders in ((MODEL, count), (MODEL_GROWN, 3))
+        for workload, relative in dict(
+            re.findall(
+                r"(\w+, [a-z ]+?) +\d+ per node and second \((.*?)\)",
+                run([program, "--capacity", str(count), "--founders", str(founders)], seconds=3600),
+            )
+        ).items()
+    ]
 
 
 def rows(given):
@@ -150,5 +190,7 @@ def sizes(section, system):
 
 def multiple(section, workload, count, figure="cpu_us"):
     """Return the median over the rounds of a figure of one cluster, divided by that of separate clusters."""
-    return statistics.median(one / separate for one, separate in
-                             zip(*(section.values(system, workload, count, figure) for system in (RINGFORT, SEPARATE))))
+    return statistics.median(
+        one / separate
+        for one, separate in zip(*(section.values(system, workload, count, figure) for system in (RINGFORT, SEPARATE)))
+    )

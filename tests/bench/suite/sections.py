@@ -92,7 +92,9 @@ class Case:
     @property
     def is_by_work(self):
         """Whether a round lasts until every node has finished a compaction, instead of a fixed time."""
-        return self.writes and (self.instance.write_buffer > 0 or (self.has_whole_cycles and self.instance.program == RINGFORT))
+        return self.writes and (
+            self.instance.write_buffer > 0 or (self.has_whole_cycles and self.instance.program == RINGFORT)
+        )
 
 
 def pair(role, write_buffer=0):
@@ -101,24 +103,46 @@ def pair(role, write_buffer=0):
 
 def strings(instances, dataset, pipelines, **more):
     """Return GET and SET cases for each pipeline depth and instance."""
-    return [Case(instance, dataset, f"{command} -P {depth}", ("--reads", reads, "--pipeline", depth),
-                 writes=reads == 0, **more)
-            for command, reads in (("GET", 100), ("SET", 0)) for depth in pipelines for instance in instances]
+    return [
+        Case(
+            instance,
+            dataset,
+            f"{command} -P {depth}",
+            ("--reads", reads, "--pipeline", depth),
+            writes=reads == 0,
+            **more,
+        )
+        for command, reads in (("GET", 100), ("SET", 0))
+        for depth in pipelines
+        for instance in instances
+    ]
 
 
 def commands_on(instances, given, names, arguments=(), **more):
     """Return the cases of some COMMANDS, on small keys that fit the cache."""
     creators = {prefix: template for _, prefix, template in reversed(COMMANDS)}
-    return [Case(instance, Dataset(max(1, given.keys // 100), prefix, command=creators[prefix],
-                                   is_fresh=name in GROWING_COMMANDS),
-                 name, ("--command", template, *arguments), writes=not arguments and name != "HGET", **more)
-            for name, prefix, template in COMMANDS if name in names for instance in instances]
+    return [
+        Case(
+            instance,
+            Dataset(max(1, given.keys // 100), prefix, command=creators[prefix], is_fresh=name in GROWING_COMMANDS),
+            name,
+            ("--command", template, *arguments),
+            writes=not arguments and name != "HGET",
+            **more,
+        )
+        for name, prefix, template in COMMANDS
+        if name in names
+        for instance in instances
+    ]
 
 
 def default(given):
     """GET and SET, beside every other system that is installed."""
-    peers = [Instance(program, "strings") for program in ("valkey-server", KVROCKS)
-             if shutil.which(program) and not given.no_peers]
+    peers = [
+        Instance(program, "strings")
+        for program in ("valkey-server", KVROCKS)
+        if shutil.which(program) and not given.no_peers
+    ]
     return [strings(pair("strings", given.write_buffer) + peers, Dataset(max(1, given.keys // 10)), (16, 1))]
 
 
@@ -134,42 +158,78 @@ def commands(given):
 
 def scans(given):
     """The time of KEYS and of a full SCAN, with few keys and with many."""
-    return [[Case(instance, Dataset(count), name, tuple(name.split()), client="scan", x=count, length=0.1)
-             for name in SCANS for instance in pair("scans")]
-            for count in sorted({SMALL_KEYS, max(1, given.keys // 10)})]
+    return [
+        [
+            Case(instance, Dataset(count), name, tuple(name.split()), client="scan", x=count, length=0.1)
+            for name in SCANS
+            for instance in pair("scans")
+        ]
+        for count in sorted({SMALL_KEYS, max(1, given.keys // 10)})
+    ]
 
 
 def apps(given):
     """Jobs per second of the job queues in tests/apps that are installed."""
+
     def cases(name, application, instances, queue=QUEUE):
         script, program = APPLICATIONS[application]
-        return [Case(instance, Dataset(0), name, (script, max(1, round(500 * given.seconds)), queue), client="application", length=3)
-                for instance in instances if shutil.which(program)]
+        return [
+            Case(
+                instance,
+                Dataset(0),
+                name,
+                (script, max(1, round(500 * given.seconds)), queue),
+                client="application",
+                length=3,
+            )
+            for instance in instances
+            if shutil.which(program)
+        ]
 
     # On three nodes, all keys have the same replicas, with or without a hash tag.
     nine = [Instance(RINGFORT, "apps", nodes=9), Instance(REDIS, "apps")]
-    return [[case for name in APPLICATIONS for case in cases(name, name, pair("apps"))],
-            cases("BullMQ, 9 nodes", "BullMQ", nine) + cases("BullMQ, 9 nodes, hash tag", "BullMQ", nine, f"{{{QUEUE}}}")]
+    return [
+        [case for name in APPLICATIONS for case in cases(name, name, pair("apps"))],
+        cases("BullMQ, 9 nodes", "BullMQ", nine) + cases("BullMQ, 9 nodes, hash tag", "BullMQ", nine, f"{{{QUEUE}}}"),
+    ]
 
 
 def beyond_cache(programs, given, size):
     """Return the batches of one value size, whose data is ten times the cache."""
     data_factor, buffer_factor = STORED_SIZES[size]
     data_bytes = given.keys * data_factor
-    dataset = Dataset(max(1, data_bytes // (KEY_SIZE + size)), value_size=size,
-                      connections=CONNECTIONS if size < LARGE_SIZE else LARGE_CONNECTIONS)
+    dataset = Dataset(
+        max(1, data_bytes // (KEY_SIZE + size)),
+        value_size=size,
+        connections=CONNECTIONS if size < LARGE_SIZE else LARGE_CONNECTIONS,
+    )
     # Kvrocks sorts by key, and would need no filter for a key beyond the last one.
     absent = Dataset(10**9, f"{dataset.prefix}{dataset.keys // 2:012}", is_fresh=True)
-    instances = [Instance(program, f"stored {size}", write_buffer=given.write_buffer * buffer_factor) for program in programs]
+    instances = [
+        Instance(program, f"stored {size}", write_buffer=given.write_buffer * buffer_factor) for program in programs
+    ]
 
     def cases(name, cold, keys=dataset, **more):
-        return [Case(instance, keys, name + COLD * cold, ("--reads", 0 if name == "SET" else 100), x=size, cold=cold,
-                     cache_bytes=f"{max(1, data_bytes // 10 >> 20)}mb", **more) for instance in instances]
+        return [
+            Case(
+                instance,
+                keys,
+                name + COLD * cold,
+                ("--reads", 0 if name == "SET" else 100),
+                x=size,
+                cold=cold,
+                cache_bytes=f"{max(1, data_bytes // 10 >> 20)}mb",
+                **more,
+            )
+            for instance in instances
+        ]
 
     batches = []
     for cold in False, True:  # A cold round would leave the page cache empty for the others.
         # Three rounds pass `data_bytes` through the buffers, or half as much if they are cold.
-        writes = cases("SET", cold, requests=max(1, data_bytes // (size + RECORD_OVERHEAD) // (6 if cold else 3)), length=1.5)
+        writes = cases(
+            "SET", cold, requests=max(1, data_bytes // (size + RECORD_OVERHEAD) // (6 if cold else 3)), length=1.5
+        )
         if size == VALUE_SIZE:  # Small reads depend on the number of files, which the writes change in each round.
             batches.append(writes + cases("GET", cold, length=0.4) + cases(ABSENT, cold, absent, length=0.25))
         else:  # Large writes can leave a backlog, which must not count toward the reads.
@@ -179,21 +239,46 @@ def beyond_cache(programs, given, size):
 
 def cache(given):
     """Overwrites and reads of data ten times the cache, beside --baseline and Kvrocks. --keys scales the data."""
-    programs = [RINGFORT] + [BASELINE] * bool(given.baseline) + [KVROCKS] * bool(shutil.which(KVROCKS) and not given.no_peers)
+    programs = (
+        [RINGFORT] + [BASELINE] * bool(given.baseline) + [KVROCKS] * bool(shutil.which(KVROCKS) and not given.no_peers)
+    )
     cached = [Instance(program, "cached") for program in programs]
     members = Dataset(max(1, given.keys * 3 // 10), SORTED_SET, is_sorted_set=True)
-    return [strings(cached, Dataset(max(1, given.keys // 100)), (1,), length=0.5),
-            [Case(instance, members, "ZINCRBY", ("--command", f"ZINCRBY {SORTED_SET} __number__ __number__"),
-                  requests=max(1, given.keys // 100), length=1.5) for instance in cached],
-            *[batch for size in given.value_sizes for batch in beyond_cache(programs, given, size)]]
+    return [
+        strings(cached, Dataset(max(1, given.keys // 100)), (1,), length=0.5),
+        [
+            Case(
+                instance,
+                members,
+                "ZINCRBY",
+                ("--command", f"ZINCRBY {SORTED_SET} __number__ __number__"),
+                requests=max(1, given.keys // 100),
+                length=1.5,
+            )
+            for instance in cached
+        ],
+        *[batch for size in given.value_sizes for batch in beyond_cache(programs, given, size)],
+    ]
 
 
 def latency(given):
     """Open-loop latency of an even mix of GET and SET, at fractions of each system's capacity."""
+
     def cases(load):
         # The target on p99.9 applies at half of capacity, where longer rounds include more flushes.
-        return [Case(instance, Dataset(given.keys), "mix", ("--reads", 50), x=load or None, load=load,
-                     length=3 if load == 0.5 else 1) for instance in pair("main")]
+        return [
+            Case(
+                instance,
+                Dataset(given.keys),
+                "mix",
+                ("--reads", 50),
+                x=load or None,
+                load=load,
+                length=3 if load == 0.5 else 1,
+            )
+            for instance in pair("main")
+        ]
+
     return [cases(0), [case for load in LOADS for case in cases(load)]]
 
 
@@ -221,11 +306,22 @@ def zones(_):
 def keys(given):
     """The cost against the number of keys. The systems of earlier sections grow to the largest size."""
     counts = sorted({max(1, given.keys // 10), given.keys, given.max_keys})
-    return [strings(pair("few keys" if count < given.keys else "main"), Dataset(count), (16,), x=count, length=5,
-                    has_whole_cycles=given.write_buffer > 0) for count in counts]
+    return [
+        strings(
+            pair("few keys" if count < given.keys else "main"),
+            Dataset(count),
+            (16,),
+            x=count,
+            length=5,
+            has_whole_cycles=given.write_buffer > 0,
+        )
+        for count in counts
+    ]
 
 
 # The sections run in this order. `keys` is last because it grows the data that the others use.
-SECTIONS = {section.__name__: section for section in
-            (default, sequential, commands, scans, apps, cache, latency, interference, nodes, zones, types, keys)}
+SECTIONS = {
+    section.__name__: section
+    for section in (default, sequential, commands, scans, apps, cache, latency, interference, nodes, zones, types, keys)
+}
 TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

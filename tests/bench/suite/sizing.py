@@ -17,12 +17,23 @@ def cost_rows(runs):
     run, commands = runs["cache"], ("GET", "SET")
     # A larger cluster adds messages but no disk reads, so its multiple applies to the cost with cached data.
     count = min(scaling.sizes(runs["nodes"], RINGFORT), key=lambda size: abs(size - NODES_ASSUMED))
-    forwarding = [round(run.mean(RINGFORT, f"{command} -P 1") * max(scaling.multiple(runs["nodes"], f"{command}, ordinary", count) - 1, 0))
-                  for command in commands]
-    return [("[Cold data](../benchmarks.md#data-larger-than-the-cache) on three nodes, with compaction",
-             *[round(run.mean(RINGFORT, command + COLD, VALUE_BYTES)) for command in commands]),
-            (f"Added by [{count} nodes](../benchmarks.md#cost-against-the-number-of-nodes) instead of 3, without cluster mode",
-             *forwarding)]
+    forwarding = [
+        round(
+            run.mean(RINGFORT, f"{command} -P 1")
+            * max(scaling.multiple(runs["nodes"], f"{command}, ordinary", count) - 1, 0)
+        )
+        for command in commands
+    ]
+    return [
+        (
+            "[Cold data](../benchmarks.md#data-larger-than-the-cache) on three nodes, with compaction",
+            *[round(run.mean(RINGFORT, command + COLD, VALUE_BYTES)) for command in commands],
+        ),
+        (
+            f"Added by [{count} nodes](../benchmarks.md#cost-against-the-number-of-nodes) instead of 3, without cluster mode",
+            *forwarding,
+        ),
+    ]
 
 
 def example(runs):
@@ -31,12 +42,16 @@ def example(runs):
     cores = (GETS * get_us + SETS * set_us) / 1e6
     nodes = math.ceil(cores / LOAD_MAX)
     machines = max(math.ceil(nodes / NODES_PER_MACHINE), REPLICAS)
-    space, written = (round(figure(runs["cache"], RINGFORT, VALUE_BYTES), 1) for figure in (stored.space, stored.overwritten))
+    space, written = (
+        round(figure(runs["cache"], RINGFORT, VALUE_BYTES), 1) for figure in (stored.space, stored.overwritten)
+    )
     set_reads = round(runs["cache"].mean(RINGFORT, "SET" + COLD, VALUE_BYTES, "lookups"), 1)
     stored_gb = DATA_GB * space * REPLICAS
     each_gb = stored_gb / machines
     disk_gb, memory_gb = math.ceil(each_gb / DISK_USE_MAX), math.ceil(each_gb * CACHE_PER_BYTE * MEMORY_PER_CACHE)
-    table = "\n".join(f"| {text} | {first:,} | {second:,} |" for text, first, second in [*rows, ("Sum", get_us, set_us)])
+    table = "\n".join(
+        f"| {text} | {first:,} | {second:,} |" for text, first, second in [*rows, ("Sum", get_us, set_us)]
+    )
     return f"""\
 **1. CPU time.** The [benchmarks](../benchmarks.md) give these costs, summed over all nodes. Assume that they add up.
 

@@ -15,8 +15,10 @@ def size_name(size):
 
 
 def system_names(run):
-    return {system: run.row(system)["version"] if system == BASELINE else system.capitalize()
-            for system in run.distinct("system")}
+    return {
+        system: run.row(system)["version"] if system == BASELINE else system.capitalize()
+        for system in run.distinct("system")
+    }
 
 
 def loaded(run, system, size):
@@ -42,12 +44,24 @@ def targets(run):
         own = SMALL_TARGETS if size == VALUE_SIZE else {"SET": MEDIUM_SET_MAX if size <= LARGE_SIZE else LARGE_SET_MAX}
         limits += [(BASELINE, workload + cold, size, limit) for workload, limit in own.items() for cold in ("", COLD)]
     limits += [(KVROCKS, "SET" + cold, size, 1) for size in sizes for cold in ("", COLD)]
-    found = [(f"{workload}, {size_name(size) if size else 'cached'}, multiple of {names[other]}",
-              run.mean(RINGFORT, workload, size) / run.mean(other, workload, size), limit)
-             for other, workload, size, limit in limits if other in names]
+    found = [
+        (
+            f"{workload}, {size_name(size) if size else 'cached'}, multiple of {names[other]}",
+            run.mean(RINGFORT, workload, size) / run.mean(other, workload, size),
+            limit,
+        )
+        for other, workload, size, limit in limits
+        if other in names
+    ]
     if VALUE_SIZE in sizes:
-        found += [(f"Bytes written per byte {figure.__name__}, {size_name(VALUE_SIZE)}, multiple of Kvrocks",
-                   figure(run, RINGFORT, VALUE_SIZE) / max(figure(run, KVROCKS, VALUE_SIZE), 1e-3), WRITTEN_RATIO_MAX)
-                  for figure in (loaded, overwritten) if KVROCKS in names]
+        found += [
+            (
+                f"Bytes written per byte {figure.__name__}, {size_name(VALUE_SIZE)}, multiple of Kvrocks",
+                figure(run, RINGFORT, VALUE_SIZE) / max(figure(run, KVROCKS, VALUE_SIZE), 1e-3),
+                WRITTEN_RATIO_MAX,
+            )
+            for figure in (loaded, overwritten)
+            if KVROCKS in names
+        ]
         found.append(("Lookups per GET", run.mean(RINGFORT, "GET", VALUE_SIZE, "lookups"), LOOKUPS_MAX))
     return found

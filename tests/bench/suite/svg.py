@@ -27,7 +27,7 @@ def choose_ticks(axis, values, steps=5):
     if axis.logarithmic:
         low = math.floor(math.log10(min(values)))
         return [10.0**power for power in range(low, max(low + 1, math.ceil(math.log10(max(values)))) + 1)]
-    magnitude = 10.0**math.floor(math.log10(max(values) / steps))
+    magnitude = 10.0 ** math.floor(math.log10(max(values) / steps))
     step = next(factor * magnitude for factor in (1, 2, 5, 10) if steps * factor * magnitude >= max(values))
     return [step * index for index in range(math.ceil(max(values) / step) + 1)]
 
@@ -49,10 +49,15 @@ def draw_grid(axes, values, box):
     x_ticks, y_ticks = (choose_ticks(axis, numbers) for axis, numbers in zip(axes, values))
     to_x, to_y = scale(x_axis, x_ticks, left, right), scale(y_axis, y_ticks, bottom, top)
     for tick in x_ticks:
-        elements += [f'<path d="M{to_x(tick)} {top}V{bottom}" stroke="#e3e3e3"/>', text(to_x(tick), bottom + 18, short(tick))]
+        elements += [
+            f'<path d="M{to_x(tick)} {top}V{bottom}" stroke="#e3e3e3"/>',
+            text(to_x(tick), bottom + 18, short(tick)),
+        ]
     for tick in y_ticks:
-        elements += [f'<path d="M{left:g} {to_y(tick)}H{right:g}" stroke="#e3e3e3"/>',
-                     text(left - 7, to_y(tick) + 4, short(tick), "end")]
+        elements += [
+            f'<path d="M{left:g} {to_y(tick)}H{right:g}" stroke="#e3e3e3"/>',
+            text(left - 7, to_y(tick) + 4, short(tick), "end"),
+        ]
     return elements, to_x, to_y
 
 
@@ -72,16 +77,25 @@ def legend(names, left, step, y):
 
 
 def document(title, height, elements):
-    return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
-                      f'viewBox="0 0 {WIDTH} {height}" font-family="sans-serif" font-size="12" fill="#222">',
-                      f"<title>{escape(title)}</title>", '<rect width="100%" height="100%" fill="#fff"/>',
-                      text(12, 24, title, "start", ' font-size="14" font-weight="bold"'), *elements, "</svg>\n"])
+    return "\n".join(
+        [
+            f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
+            f'viewBox="0 0 {WIDTH} {height}" font-family="sans-serif" font-size="12" fill="#222">',
+            f"<title>{escape(title)}</title>",
+            '<rect width="100%" height="100%" fill="#fff"/>',
+            text(12, 24, title, "start", ' font-size="14" font-weight="bold"'),
+            *elements,
+            "</svg>\n",
+        ]
+    )
 
 
 def draw_panel(title, series, axes, edges):
     """Yield the elements of one chart between the two x coordinates in `edges`."""
     (left, right), bottom = edges, HEIGHT - BOTTOM
-    grid, to_x, to_y = draw_grid(axes, zip(*(point for line in series.values() for point in line)), (left, TOP, right, bottom))
+    grid, to_x, to_y = draw_grid(
+        axes, zip(*(point for line in series.values() for point in line)), (left, TOP, right, bottom)
+    )
     yield text((left + right) / 2, TOP - 12, title, more=' font-weight="bold"')
     yield from grid
     yield text((left + right) / 2, bottom + 38, axes[0].title)
@@ -114,13 +128,20 @@ def draw_timeline(title, panels, x_axis, events):
         bottom = top + TIMELINE_PANEL
         ys = [y for line in series.values() for _, y in line if y] or [1]
         grid, to_x, to_y = draw_grid((x_axis, y_axis), (xs, ys), (LEFT, top, right, bottom))
-        elements += [*grid, text(LEFT, top - 10, name, "start", ' font-weight="bold"'), y_title(y_axis, LEFT, (top + bottom) / 2),
-                     *legend(series, right - 64 * len(series), 64, top - 10)]
+        elements += [
+            *grid,
+            text(LEFT, top - 10, name, "start", ' font-weight="bold"'),
+            y_title(y_axis, LEFT, (top + bottom) / 2),
+            *legend(series, right - 64 * len(series), 64, top - 10),
+        ]
         elements += [f'<path d="M{to_x(x)} {top}V{bottom}" stroke="#888" stroke-dasharray="3 3"/>' for x, _ in events]
         for colour, line in zip(COLOURS, series.values()):
             runs = (run for is_gap, run in itertools.groupby(line, lambda point: point[1] is None) if not is_gap)
             elements += [polyline([(to_x(x), to_y(y)) for x, y in run], colour, 1.2) for run in runs]
     for index, (x, name) in enumerate(events):  # Three rows keep close labels apart.
         y = 46 + 15 * (index % 3)
-        elements += [f'<path d="M{to_x(x)} {y - 10}V{TIMELINE_TOP - 26}" stroke="#888"/>', text(to_x(x) + 4, y, name, "start")]
+        elements += [
+            f'<path d="M{to_x(x)} {y - 10}V{TIMELINE_TOP - 26}" stroke="#888"/>',
+            text(to_x(x) + 4, y, name, "start"),
+        ]
     return document(title, bottom + BOTTOM, [*elements, text((LEFT + right) / 2, bottom + 38, x_axis.title)])

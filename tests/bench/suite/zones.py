@@ -26,11 +26,13 @@ SIZES = (3, 9)
 CLIENTS, MGET_KEYS, ROUND_LENGTH = 18, 10, 0.25  # The length is a multiple of --seconds.
 ONE_CLIENT, SPREAD, ONE_ZONE = LAYOUTS = ("one client", "all zones", "one zone")
 # The prefix of the keys, and a template for `ringfort bench --command`.
-COMMANDS = {"GET": ("key:", "GET __key__"),
-            "SET": ("key:", "SET __key__ __value__"),
-            "INCR": ("number:", "INCR __key__"),
-            "MGET": ("key:", "MGET" + " __key__" * MGET_KEYS),
-            "ZSCORE": ("key:", f"ZSCORE {SORTED_SET} __number__")}
+COMMANDS = {
+    "GET": ("key:", "GET __key__"),
+    "SET": ("key:", "SET __key__ __value__"),
+    "INCR": ("number:", "INCR __key__"),
+    "MGET": ("key:", "MGET" + " __key__" * MGET_KEYS),
+    "ZSCORE": ("key:", f"ZSCORE {SORTED_SET} __number__"),
+}
 PEER_COMMANDS = ("GET", "SET")
 # With `appendfsync always`, a replica syncs before it acknowledges, so WAIT waits for its disk. WAITAOF waits for the
 # same sync, but often learns of it only from the replica's next periodic report, up to a second later.
@@ -51,8 +53,19 @@ def members_count(given):
 
 def bench(given, ports, *arguments):
     """Run `ringfort bench`, and return its output."""
-    command = [given.ringfort, "bench", "--nodes", ",".join(f"{HOST}:{port}" for port in ports), "--timeout", 120,
-               "--value-size", VALUE_SIZE, "--json", "--quiet", *arguments]
+    command = [
+        given.ringfort,
+        "bench",
+        "--nodes",
+        ",".join(f"{HOST}:{port}" for port in ports),
+        "--timeout",
+        120,
+        "--value-size",
+        VALUE_SIZE,
+        "--json",
+        "--quiet",
+        *arguments,
+    ]
     return run(END_WITH_PARENT + [str(word) for word in command], seconds=600)
 
 
@@ -67,7 +80,19 @@ def load(given, system):
                 client.put(key_of(number), ETCD_VALUE)
         return
     for prefix, template in COMMANDS["SET"], COMMANDS["INCR"]:
-        bench(given, system.ports[:1], "--prefix", prefix, "--keys", keys_count(given), "--command", template, "--preload", "--requests", 0)
+        bench(
+            given,
+            system.ports[:1],
+            "--prefix",
+            prefix,
+            "--keys",
+            keys_count(given),
+            "--command",
+            template,
+            "--preload",
+            "--requests",
+            0,
+        )
     check(ask(system.ports[0], "GET", key_of(keys_count(given) - 1)), "the keys are loaded")
     load_sorted_set(system, Dataset(members_count(given)), 0)
 
@@ -82,7 +107,10 @@ def run_etcd(given, system, command):
             call(key, ETCD_VALUE)
             waits.append(1000 * (time.perf_counter() - began))
     waits.sort()
-    return {"requests": len(waits), **{f"p{percent}": round(waits[len(waits) * percent // 100], 4) for percent in (50, 99)}}
+    return {
+        "requests": len(waits),
+        **{f"p{percent}": round(waits[len(waits) * percent // 100], 4) for percent in (50, 99)},
+    }
 
 
 def run_resp(given, system, command, layout):
@@ -91,22 +119,40 @@ def run_resp(given, system, command, layout):
     if isinstance(system, ZonedValkey) and command == "SET":
         template = VALKEY_SET
     ports = {ONE_CLIENT: system.ports[:1], SPREAD: system.ports, ONE_ZONE: system.ports[::ZONES]}[layout]
-    output = bench(given, ports, "--prefix", prefix, "--command", template, "--duration", f"{given.seconds * ROUND_LENGTH:.3f}",
-                   "--keys", members_count(given) if command == "ZSCORE" else keys_count(given),
-                   "--connections", 1 if layout == ONE_CLIENT else CLIENTS)
+    output = bench(
+        given,
+        ports,
+        "--prefix",
+        prefix,
+        "--command",
+        template,
+        "--duration",
+        f"{given.seconds * ROUND_LENGTH:.3f}",
+        "--keys",
+        members_count(given) if command == "ZSCORE" else keys_count(given),
+        "--connections",
+        1 if layout == ONE_CLIENT else CLIENTS,
+    )
     result = json.loads(output)
     return {"requests": result["requests"], **{name: result["latency_ms"]["all"][name] for name in ("p50", "p99")}}
 
 
 def measure(given, system, command, layout):
     """Return the figures of one round. `zone_share` is the part of the CPU time that the first zone has used."""
+
     def first_zone_seconds():
         return sum(time.clock_gettime(~pid << 3 | 2) for pid in system.pids()[::ZONES])
 
     total_before, zone_before = cpu_seconds(system), first_zone_seconds()
-    figures = run_etcd(given, system, command) if isinstance(system, ZonedEtcd) else run_resp(given, system, command, layout)
+    figures = (
+        run_etcd(given, system, command) if isinstance(system, ZonedEtcd) else run_resp(given, system, command, layout)
+    )
     zone, total = first_zone_seconds() - zone_before, cpu_seconds(system) - total_before
-    return {**figures, "cpu_us": round(total * 1e6 / max(figures["requests"], 1), 2), "zone_share": round(zone / total, 3)}
+    return {
+        **figures,
+        "cpu_us": round(total * 1e6 / max(figures["requests"], 1), 2),
+        "zone_share": round(zone / total, 3),
+    }
 
 
 def start_systems(stack, given, tools, count):
@@ -133,10 +179,22 @@ def rows_of_size(given, tools, count):
             for command, layout in cases:
                 for name in reversed(systems) if number % 2 else systems:
                     if name in (RINGFORT, BASELINE) or (layout == ONE_CLIENT and command in PEER_COMMANDS):
-                        rounds.setdefault((name, workload(command, layout)), []).append(measure(given, systems[name], command, layout))
-    return [{"system": name, "version": systems[name].version, "workload": case, "x": count, "keys": keys_count(given),
-             "members": members_count(given), "has_real_syncs": bool(given.volumes), "rounds": figures}
-            for (name, case), figures in rounds.items()]
+                        rounds.setdefault((name, workload(command, layout)), []).append(
+                            measure(given, systems[name], command, layout)
+                        )
+    return [
+        {
+            "system": name,
+            "version": systems[name].version,
+            "workload": case,
+            "x": count,
+            "keys": keys_count(given),
+            "members": members_count(given),
+            "has_real_syncs": bool(given.volumes),
+            "rounds": figures,
+        }
+        for (name, case), figures in rounds.items()
+    ]
 
 
 def rows(given):
@@ -152,8 +210,10 @@ def workload(command, layout):
 
 def multiple(section, other, case, count, figure="p50"):
     """Return the median over the rounds of Ringfort's figure, divided by that of the system `other`."""
-    return statistics.median(ours / max(theirs, 1e-3) for ours, theirs in
-                             zip(*(section.values(system, case, count, figure) for system in (RINGFORT, other))))
+    return statistics.median(
+        ours / max(theirs, 1e-3)
+        for ours, theirs in zip(*(section.values(system, case, count, figure) for system in (RINGFORT, other)))
+    )
 
 
 def targets(section):
@@ -161,5 +221,11 @@ def targets(section):
     if BASELINE not in section.distinct("system"):
         return []
     limits = VOLUME_TARGETS if section.rows[0]["has_real_syncs"] else TARGETS
-    return [(f"`{command}` on {count} nodes, multiple of {section.row(BASELINE)['version']}",
-             multiple(section, BASELINE, workload(command, ONE_CLIENT), count), limit) for (count, command), limit in limits.items()]
+    return [
+        (
+            f"`{command}` on {count} nodes, multiple of {section.row(BASELINE)['version']}",
+            multiple(section, BASELINE, workload(command, ONE_CLIENT), count),
+            limit,
+        )
+        for (count, command), limit in limits.items()
+    ]

@@ -62,7 +62,8 @@ def without_zero_sign(data):
 
 def same_numbers(theirs, ours, is_padded):
     """Return whether two parsed replies are equal, apart from the notation of doubles. Redis 7.0 pads a double
-    to 17 digits. The later servers use Grisu2, which for some long doubles misses the shortest or the closest digits."""
+    to 17 digits. The later servers use Grisu2, which for some long doubles misses the shortest or the closest digits.
+    """
     (kind, their), (our_kind, our) = theirs, ours
     if isinstance(their, list) and isinstance(our, list) and kind == our_kind and len(their) == len(our):
         return all(same_numbers(*items, is_padded) for items in zip(their, our))
@@ -70,7 +71,8 @@ def same_numbers(theirs, ours, is_padded):
         return theirs == ours
     try:
         return float(their) == float(our) and (
-            their == b"-0" or (their == b"%.17g" % float(our) if is_padded else bool(LONG_DOUBLE.fullmatch(their))))
+            their == b"-0" or (their == b"%.17g" % float(our) if is_padded else bool(LONG_DOUBLE.fullmatch(their)))
+        )
     except (TypeError, ValueError):
         return False
 
@@ -99,7 +101,7 @@ def has_word(arguments, wanted):
 
 
 def pairs_in_order(items):
-    return sorted((items[at:at + 2] for at in range(0, len(items), 2)), key=repr)
+    return sorted((items[at : at + 2] for at in range(0, len(items), 2)), key=repr)
 
 
 def all_in_order(data):
@@ -124,8 +126,12 @@ class Line:
         self.texts = self.how.removeprefix("says ").split(" instead of ") if self.says or self.instead else []
         self.patterns = list(map(pattern_of, self.texts))
         self.within = int(self.how[7:]) if self.how.startswith("within ") else None
-        if not (self.texts or self.within or self.how.startswith("by ") or self.how in (
-                *VIEWED, "not sent", "alone", "other prose", "unsigned zero", "other digits")):
+        if not (
+            self.texts
+            or self.within
+            or self.how.startswith("by ")
+            or self.how in (*VIEWED, "not sent", "alone", "other prose", "unsigned zero", "other digits")
+        ):
             raise ValueError(f"accepted.txt: what is '{self.how}'?")
         self.used = 0
 
@@ -178,8 +184,11 @@ class Accepted:
 
     def __init__(self, lines, server, is_cluster_mode=False):
         self.server = server
-        self.lines = [line for line in lines if (not line.servers or server in line.servers)
-                      and (is_cluster_mode or not line.needs_cluster_mode)]
+        self.lines = [
+            line
+            for line in lines
+            if (not line.servers or server in line.servers) and (is_cluster_mode or not line.needs_cluster_mode)
+        ]
         self.by_name = {}
 
     def about(self, name):
@@ -199,8 +208,7 @@ class Accepted:
     def may_be_refused(self, name, words):
         """Return whether Ringfort may reject a command that Redis executes, so that their data
         diverges."""
-        return any(line.says and "*" not in line.names and line.is_about(name, words)
-                   for line in self.about(name))
+        return any(line.says and "*" not in line.names and line.is_about(name, words) for line in self.about(name))
 
     def use(self, name, words, applies):
         """Return the first line about a request for which `applies` is true, or None, and count its use."""
@@ -217,21 +225,25 @@ class Accepted:
     def find_parsed(self, words, theirs, ours, view):
         """The line that accepts a difference in a scenario, or None: one that `view` removes, or one in the wording of an
         error or in the digits of doubles."""
+
         def applies(line):
             if theirs[0] == ours[0] == b"-":
                 return line.instead and line.accepts(b"-" + theirs[1], b"-" + ours[1])
             if line.how == "other digits":
                 return same_numbers(theirs, ours, "Redis 7.0" in line.servers)
             return line.how in VIEWED and view(theirs) == view(ours)
+
         return self.use(as_text(words[0]).lower(), words, applies)
 
     def adjust(self, words, theirs, ours, function, *arguments):
         """Pass two results that differ through `function`, if a line names it for this request. Return both."""
+
         def adjusted():
             return function(theirs, *arguments), function(ours, *arguments)
 
         def applies(line):
             return line.how == f"by {function.__name__}" and adjusted() != (theirs, ours)
+
         return adjusted() if theirs != ours and self.use(as_text(words[0]).lower(), words, applies) else (theirs, ours)
 
 

@@ -37,10 +37,18 @@ REPLIES = {
 ADJUSTED = {
     grammar_stream.without_times: ([], *map(fields, ["idle 1 pending 1", "idle 2 pending 1", "idle 2 pending 2"])),
     grammar_stream.without_idle: ([], *((b"*", [fields(row)]) for row in ["1-1 al 5 1", "1-1 al 6 1", "1-1 al 6 2"])),
-    grammar_stream.without_radix_tree: ([], *(fields(f"radix-tree-keys {keys} length {length}") for keys, length in ["11", "21", "22"])),
-    grammar_stream.without_fields: ([grammar_stream.OMITTED[REDIS_7]], *map(fields, ["pending 1", "pending 1 inactive 1", "pending 2"])),
-    grammar_stream.with_true_lag: ([{b"length": b"1", b"recorded-first-entry-id": b"5-0", b"max-deleted-entry-id": b"0-0"}],
-                                   *(fields(f"last-delivered-id {rest}") for rest in ["1-0 lag 4", "1-0 lag 1", "2-0 lag 1"])),
+    grammar_stream.without_radix_tree: (
+        [],
+        *(fields(f"radix-tree-keys {keys} length {length}") for keys, length in ["11", "21", "22"]),
+    ),
+    grammar_stream.without_fields: (
+        [grammar_stream.OMITTED[REDIS_7]],
+        *map(fields, ["pending 1", "pending 1 inactive 1", "pending 2"]),
+    ),
+    grammar_stream.with_true_lag: (
+        [{b"length": b"1", b"recorded-first-entry-id": b"5-0", b"max-deleted-entry-id": b"0-0"}],
+        *(fields(f"last-delivered-id {rest}") for rest in ["1-0 lag 4", "1-0 lag 1", "2-0 lag 1"]),
+    ),
     told.without_key_misses: ([], ([], [(b"", b"keymiss")]), ([], []), ([], [(b"", b"del")])),
     told.without_events: ([], ([b"a"], [(b"", b"expired")]), ([b"a"], [(b"", b"del")]), ([b"b"], [(b"", b"del")])),
 }
@@ -76,9 +84,17 @@ def argument_for(word):
 
 def passes(line, theirs, ours, **changes):
     """Return whether the line alone accepts two replies, to a request that suits it except for `changes`."""
-    case = {"name": min(line.names), "argument": argument_for(min(line.words, default=b"key")),
-            "server": [*line.servers, REDIS_7][0], "is_cluster_mode": True, **changes}
-    accepted, words = Accepted([line], case["server"], case["is_cluster_mode"]), [case["name"].encode(), case["argument"]]
+    case = {
+        "name": min(line.names),
+        "argument": argument_for(min(line.words, default=b"key")),
+        "server": [*line.servers, REDIS_7][0],
+        "is_cluster_mode": True,
+        **changes,
+    }
+    accepted, words = Accepted([line], case["server"], case["is_cluster_mode"]), [
+        case["name"].encode(),
+        case["argument"],
+    ]
     if line.how in FUNCTIONS:
         theirs, ours = accepted.adjust(words, theirs, ours, FUNCTIONS[line.how], *ADJUSTED[FUNCTIONS[line.how]][0])
         return theirs == ours

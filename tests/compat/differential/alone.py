@@ -17,7 +17,7 @@ from tests.support.resp import encode, quoted
 
 COMMANDS_MAX = 12
 DAMAGED = 0.2  # Fraction of requests that are corrupted.
-TOLD = 0.02    # Fraction of sessions that compare MONITOR and keyspace events.
+TOLD = 0.02  # Fraction of sessions that compare MONITOR and keyspace events.
 TRANSACTIONS = 0.04  # The share of sessions that consist of transactions.
 WAIT_S = 120
 REPLAYS_MAX = 60
@@ -43,6 +43,7 @@ def ask(port, protocol, talk):
 
     def what():
         return "\n".join(" ".join(map(quoted, words))[:400] for _, words, _ in talk) + f"\nafter {out[-1000:]!r}"
+
     with silence.told(port, what), socket.create_connection(("127.0.0.1", port), WAIT_S) as one:
         one.sendall(data)
         while not out.endswith(mark(len(talk)) + b"\r\n"):
@@ -63,8 +64,7 @@ def ask(port, protocol, talk):
 
 
 def called(world, name, words):
-    """Return the name of the command as sent, since a mutation may have changed or removed a word.
-    """
+    """Return the name of the command as sent, since a mutation may have changed or removed a word."""
     names = [b"|".join(words[:size]).decode(errors="replace").lower() for size in (2, 1)]
     if len(words) <= 2 and names[1] == "command":
         return names[1]  # All of them.
@@ -92,12 +92,12 @@ def first_difference(world, protocol, talk):
 def shrunk(world, protocol, talk, difference):
     """Minimize the commands that reproduce the difference."""
     number, theirs, ours = difference
-    talk = talk[:number + 1]
+    talk = talk[: number + 1]
     at = 0
     for _ in range(REPLAYS_MAX):
         if at >= len(talk) - 1:
             break
-        fewer = talk[:at] + talk[at + 1:]
+        fewer = talk[:at] + talk[at + 1 :]
         found = first_difference(world, protocol, fewer)
         if found is not None and found[0] == len(fewer) - 1 and found[2][:12] == ours[:12]:
             talk, theirs, ours = fewer, found[1], found[2]
@@ -111,8 +111,11 @@ def draw_of_data(world):
     while True:
         name, words = world.grammar.draw()
         # Redis reports key misses for LCS even if its options are invalid.
-        if world.is_of_data(name) and not world.accepted.may_be_refused(name, words) and \
-                (name != "lcs" or len(words) == 3):
+        if (
+            world.is_of_data(name)
+            and not world.accepted.may_be_refused(name, words)
+            and (name != "lcs" or len(words) == 3)
+        ):
             return words
 
 

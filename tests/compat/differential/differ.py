@@ -35,37 +35,63 @@ from tests.support.processes import run, start_redis, stop
 from tests.support.resp import Connection, encode, quoted, split
 from tests.support.waiting import wait_until
 
-LANES = 16            # Databases tested concurrently, each with its own connections.
-BATCH_MAX = 500       # Maximum commands per pipeline.
+LANES = 16  # Databases tested concurrently, each with its own connections.
+BATCH_MAX = 500  # Maximum commands per pipeline.
 # Fraction kept of the commands that only Redis executes; each ends a pipeline.
 REFUSED = 0.1
-LANE_COMMANDS = 4000           # Commands after which a lane restarts with an empty database.
-PROGRESS_EVERY = 100000         # Commands between progress reports.
+LANE_COMMANDS = 4000  # Commands after which a lane restarts with an empty database.
+PROGRESS_EVERY = 100000  # Commands between progress reports.
 DIFFERENCES_MAX = 15  # The run stops after this many differences.
-ENOUGH = 500000       # After this many commands, every command should have worked.
-NOT_DONE = 0.1        # Random arguments rarely suit some commands, so those that have not yet worked get this share of the draws.
-ANSWER_S = 300        # Reply timeout, long enough for a stalled machine.
-STILL_S = 5           # A pause of the tester this long means that the whole machine stalled.
-SHOWN_MAX = 40        # Maximum commands printed per difference.
-REPLAYS_MAX = 400     # Maximum replays to minimize one difference.
+ENOUGH = 500000  # After this many commands, every command should have worked.
+NOT_DONE = (
+    0.1  # Random arguments rarely suit some commands, so those that have not yet worked get this share of the draws.
+)
+ANSWER_S = 300  # Reply timeout, long enough for a stalled machine.
+STILL_S = 5  # A pause of the tester this long means that the whole machine stalled.
+SHOWN_MAX = 40  # Maximum commands printed per difference.
+REPLAYS_MAX = 400  # Maximum replays to minimize one difference.
 # Commands of these groups are sent most often.
 OF_DATA = {"string", "generic", "bitmap", "hash", "set", "sorted-set", "list", "hyperloglog", "geo", "stream"}
 # These commands query every partition and block the pipeline, so they are sent rarely.
 WALKS = {"keys", "scan", "randomkey"}
 # A long timeout tolerates a busy machine, and few partitions keep KEYS fast.
 # SLOWLOG records every command, so that its replies have entries on a machine of any speed.
-OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32, "enable-debug-command": "yes",
-           "slowlog-log-slower-than": 0}
+OPTIONS = {
+    "sync": "os",
+    "request-timeout-ms": 20000,
+    "partitions": 32,
+    "enable-debug-command": "yes",
+    "slowlog-log-slower-than": 0,
+}
 # In a skip list with different scores, the result of a lexicographical range depends on the list's random levels.
 NO_SKIP_LISTS = ["--zset-max-listpack-value", "1000000"]
 IN_MEMORY = "/dev/shm"
-ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
+ALONE_MOST = 100000  # Command limit for the slow TALKS modes when all modes run.
 MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "quorum": 3, "merged": 3, "alone": 1, "cluster": 1}
 # By default, Redis 8 is the reference only for what Ringfort has from it: --only for each mode.
-OF_REDIS_8 = {"one": ["set", "get", "sadd", "delex", "digest", "bitop", "xdelex", "xackdel", "msetex", "hset", "hexpire",
-                      "hpexpireat", "httl", "hpersist", "hgetex", "hsetex", "hgetdel"],
-              "types": ["stream", "stream_claim", "string", "hash_ttl", "replaced"]}
-TYPES_PART = 10       # When all modes run, the unpipelined modes get this fraction of the commands.
+OF_REDIS_8 = {
+    "one": [
+        "set",
+        "get",
+        "sadd",
+        "delex",
+        "digest",
+        "bitop",
+        "xdelex",
+        "xackdel",
+        "msetex",
+        "hset",
+        "hexpire",
+        "hpexpireat",
+        "httl",
+        "hpersist",
+        "hgetex",
+        "hsetex",
+        "hgetdel",
+    ],
+    "types": ["stream", "stream_claim", "string", "hash_ttl", "replaced"],
+}
+TYPES_PART = 10  # When all modes run, the unpipelined modes get this fraction of the commands.
 SCENARIOS = {"types", "merged"}  # See scenarios.py.
 TALKS = {"alone", "cluster"}  # See alone.py.
 
@@ -116,7 +142,7 @@ class Side:
             if self.sockets[self.turn] in self.fresh:
                 self.fresh.remove(self.sockets[self.turn])
                 self.part = self.part.partition(BEGUN)[2]
-            self.reply += self.part[:-len(self.mark)]
+            self.reply += self.part[: -len(self.mark)]
             self.mark = b""
             if self.rest and data:
                 self.send_next()
@@ -165,8 +191,10 @@ class Lane:
         protocol = protocol or random.choice([2, 3])
         for side in self.sides:
             side.close()
-        self.sides = [Side(ports, self.database, protocol, lies)
-                      for ports, lies in ((self.world.theirs, False), (self.world.ours, self.world.lies))]
+        self.sides = [
+            Side(ports, self.database, protocol, lies)
+            for ports, lies in ((self.world.theirs, False), (self.world.ours, self.world.lies))
+        ]
         for side in self.sides:
             for one in side.sockets:
                 self.world.poll.register(one, select.EPOLLIN)  # Closing the socket unregisters it.
@@ -199,7 +227,7 @@ class Lane:
                 continue
             line = self.world.accepted.find(name, words, *pairs[i])
             if line is None:
-                self.history += self.batch[:i + 1]
+                self.history += self.batch[: i + 1]
                 return Difference(self.batch[i], *pairs[i])
             if line.says:
                 self.history += self.batch[:i]
@@ -230,7 +258,7 @@ class World:
 
     def __init__(self, given, accepted, redis, cluster):
         self.theirs = [redis]
-        self.ours = [node.port for node in cluster][:None if given.mode in ("spread", *SCENARIOS) else 1]
+        self.ours = [node.port for node in cluster][: None if given.mode in ("spread", *SCENARIOS) else 1]
         if given.mode == "cluster":
             self.ours = [cluster[0].cluster_port]
         self.accepted = accepted
@@ -250,8 +278,11 @@ class World:
     def read_grammar(self, redis):
         def ask(port, *words):
             # Each Redis process lists its commands in another order, and a seed must always draw the same ones.
-            return json.loads(run(["redis-cli", "-p", str(port), "--json", *words]),
-                              object_hook=lambda members: dict(sorted(members.items())))
+            return json.loads(
+                run(["redis-cli", "-p", str(port), "--json", *words]),
+                object_hook=lambda members: dict(sorted(members.items())),
+            )
+
         docs = ask(redis, "command", "docs")
         known = set(ask(self.ours[0], "command", "list"))
         weights, inner = {}, {}
@@ -285,8 +316,7 @@ class World:
                 self.not_done.discard(name)
 
     def draw(self):
-        """Return a batch of commands. A command that may make the servers diverge ends the batch.
-        """
+        """Return a batch of commands. A command that may make the servers diverge ends the batch."""
         batch = []
         size = random.randint(1, BATCH_MAX)
         while len(batch) < size:
@@ -322,6 +352,7 @@ def shrunk(lane, commands, difference):
             if found is not None:
                 return found if found.kind() == difference.kind() else None
         return None
+
     if still(commands) is None:
         print("--- The difference appears only when these commands are pipelined after others:")
         return commands[-BATCH_MAX:], difference
@@ -333,7 +364,7 @@ def shrunk(lane, commands, difference):
     while size > 0 and replays < REPLAYS_MAX:
         at = 0
         while at < len(commands) - 1:
-            fewer = commands[:at] + commands[at + size:]
+            fewer = commands[:at] + commands[at + size :]
             if fewer and fewer[-1] is last and still(fewer) is not None:
                 commands = fewer
             else:
@@ -355,8 +386,7 @@ def show(lane, difference):
 
 
 def compare(world, commands, seconds):
-    """Send commands up to the count or time limit. Return (number compared, minimized differences).
-    """
+    """Send commands up to the count or time limit. Return (number compared, minimized differences)."""
     lanes = [Lane(world, database) for database in range(LANES)]
     done, seen, found = 0, set(), []
     end = time.monotonic() + seconds
@@ -418,45 +448,70 @@ def compare_with(server, program, given):
         commands = min(given.commands // len(TALKS), ALONE_MOST) if everything and mode in TALKS else given.commands
         commands = max(commands // TYPES_PART, 1) if everything and mode in SCENARIOS else commands
         random.seed(given.seed)
-        with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
-                Cluster(given.ringfort, MODES[mode], {**OPTIONS, **quorum.OPTIONS.get(mode, {})}) as cluster:
+        with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, Cluster(
+            given.ringfort, MODES[mode], {**OPTIONS, **quorum.OPTIONS.get(mode, {})}
+        ) as cluster:
             cluster_mode = ["--cluster-enabled", "yes"] if mode == "cluster" else []
-            process, port = start_redis(directory, "--rdbcompression", "no", "--enable-debug-command", "yes",
-                                        *cluster_mode, *([] if mode in SCENARIOS else NO_SKIP_LISTS), program=program)
+            process, port = start_redis(
+                directory,
+                "--rdbcompression",
+                "no",
+                "--enable-debug-command",
+                "yes",
+                *cluster_mode,
+                *([] if mode in SCENARIOS else NO_SKIP_LISTS),
+                program=program,
+            )
             try:
                 if cluster_mode:
                     run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
-                    wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
-                               "the Redis Cluster serves")
+                    wait_until(
+                        lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
+                        "the Redis Cluster serves",
+                    )
                 begin = time.monotonic()
                 world = World(given, accepted, port, cluster)
-                how = {"types": scenarios.compare, "merged": quorum.compare,
-                       **dict.fromkeys(TALKS, alone.compare)}.get(mode, compare)
+                how = {"types": scenarios.compare, "merged": quorum.compare, **dict.fromkeys(TALKS, alone.compare)}.get(
+                    mode, compare
+                )
                 done, found = how(world, commands, given.seconds)
             finally:
                 stop(process)
         failed += len(found)
         total += done
-        print(f"{server}, {mode}: {done} commands in {time.monotonic() - begin:.0f} s, {len(found)} differences; "
-              f"--seed {given.seed} --commands {commands} --mode {mode} --server {program}", flush=True)
+        print(
+            f"{server}, {mode}: {done} commands in {time.monotonic() - begin:.0f} s, {len(found)} differences; "
+            f"--seed {given.seed} --commands {commands} --mode {mode} --server {program}",
+            flush=True,
+        )
         count("commands_compared_with_redis", done)
         check(done > 0 or found, f"the mode {mode} has compared at least one command")
-        check(done < ENOUGH or how is not compare or not world.not_done,
-              f"each command has worked at least once in Redis, but not {sorted(world.not_done)}")
+        check(
+            done < ENOUGH or how is not compare or not world.not_done,
+            f"each command has worked at least once in Redis, but not {sorted(world.not_done)}",
+        )
     for line in lines:
         if line.used:
             print(f"  excused {line.used} times: {line.command} | {line.how}")
     if everything:
-        print(f"{total:,} random commands, {failed} differences from {server}; --seed {given.seed} "
-              f"--commands {given.commands}", flush=True)
+        print(
+            f"{total:,} random commands, {failed} differences from {server}; --seed {given.seed} "
+            f"--commands {given.commands}",
+            flush=True,
+        )
     if given.negative:
-        check(any(len(commands) == (1 if mode in TALKS else 2) for commands in found),
-              "the injected difference was found and minimized")
+        check(
+            any(len(commands) == (1 if mode in TALKS else 2) for commands in found),
+            "the injected difference was found and minimized",
+        )
     elif failed:
         raise Failed(f"{failed} differences from {server}")
     elif everything and given.commands >= 10 * ENOUGH:
-        unused = [line.command for line in accepted.lines if not line.used and line.is_sent()
-                  and any(accepted.sends(name) for name in line.names)]
+        unused = [
+            line.command
+            for line in accepted.lines
+            if not line.used and line.is_sent() and any(accepted.sends(name) for name in line.names)
+        ]
         if unused:  # Rare commands must not fail the run by chance.
             print(f"entries of accepted.txt that this run did not need: {unused}")
 

@@ -13,10 +13,50 @@ import time
 from tests.compat.differential import silence
 from tests.support.resp import encode, encode_inline, quoted
 
-COMMANDS = [[b"PING"], [b"PING", b"x"], [b"ECHO", b"hello world"], [b"SET", b"d1", b"1"], [b"GET", b"d1"], [b"MGET", b"d1", b"d2"],
-            [b"ECHO", b"'"], [b"ECHO", b'"\\x'], [b"nosuch", b"\r\n"], [b"ECHO", b""], [b"OBJECT", b"ENCODING", b"nosuch"], []]
-PIECES = [b"*", b"$", b"\r\n", b"\n", b"\r", b"-1", b"0", b"*1\r\n", b"*0\r\n", b"*-1\r\n", b"$-1\r\n", b"$0\r\n\r\n", b"$04\r\nPING\r\n",
-          b"*+1\r\n", b"*01\r\n", b"$ 4\r\n", b"*-10\r\n", b"*99999999999\r\n", b'"', b"'", b"\\", b" ", b"\t", b"\v", b"\f", b"\\x4", b"\\n", b"+"]
+COMMANDS = [
+    [b"PING"],
+    [b"PING", b"x"],
+    [b"ECHO", b"hello world"],
+    [b"SET", b"d1", b"1"],
+    [b"GET", b"d1"],
+    [b"MGET", b"d1", b"d2"],
+    [b"ECHO", b"'"],
+    [b"ECHO", b'"\\x'],
+    [b"nosuch", b"\r\n"],
+    [b"ECHO", b""],
+    [b"OBJECT", b"ENCODING", b"nosuch"],
+    [],
+]
+PIECES = [
+    b"*",
+    b"$",
+    b"\r\n",
+    b"\n",
+    b"\r",
+    b"-1",
+    b"0",
+    b"*1\r\n",
+    b"*0\r\n",
+    b"*-1\r\n",
+    b"$-1\r\n",
+    b"$0\r\n\r\n",
+    b"$04\r\nPING\r\n",
+    b"*+1\r\n",
+    b"*01\r\n",
+    b"$ 4\r\n",
+    b"*-10\r\n",
+    b"*99999999999\r\n",
+    b'"',
+    b"'",
+    b"\\",
+    b" ",
+    b"\t",
+    b"\v",
+    b"\f",
+    b"\\x4",
+    b"\\n",
+    b"+",
+]
 DAMAGES_MAX = 3
 WAIT_S = 120
 RESETS_MAX = 20
@@ -25,19 +65,20 @@ PAUSED_S = 0.05
 
 def draw():
     """Return a few concatenated requests with some bytes changed, inserted or removed."""
-    data = b"".join(random.choice([encode, encode, encode_inline])(*random.choice(COMMANDS))
-                    for _ in range(random.randint(1, 4)))
+    data = b"".join(
+        random.choice([encode, encode, encode_inline])(*random.choice(COMMANDS)) for _ in range(random.randint(1, 4))
+    )
     for _ in range(random.randint(0, DAMAGES_MAX)):
         at = random.randrange(len(data) + 1)
         what = random.randrange(4)
         if what == 0:
             data = data[:at] + random.choice(PIECES) + data[at:]
         elif what == 1:
-            data = data[:at] + random.choice(PIECES) + data[at + 1:]
+            data = data[:at] + random.choice(PIECES) + data[at + 1 :]
         elif what == 2:
-            data = data[:at] + data[at + random.randint(1, 4):]
+            data = data[:at] + data[at + random.randint(1, 4) :]
         else:
-            data = data[:at] + bytes([random.randrange(1, 256)]) + data[at + 1:]
+            data = data[:at] + bytes([random.randrange(1, 256)]) + data[at + 1 :]
     data = re.sub(rb"\$\d{8,9}(?!\d)", b"$7", data)
     return re.sub(rb"\*\d{7,10}(?!\d)", b"*7", data)
 
@@ -80,6 +121,7 @@ def compare(theirs, ours):
         with silence.told(port, lambda: quoted(data)):
             replies.append(ask(port, data))
     if replies[0] != replies[1]:
-        print(f"--- these bytes: {quoted(data)}\n  redis: {replies[0][:300]!r}\n  ours:  {replies[1][:300]!r}",
-              flush=True)
+        print(
+            f"--- these bytes: {quoted(data)}\n  redis: {replies[0][:300]!r}\n  ours:  {replies[1][:300]!r}", flush=True
+        )
     return replies[0] == replies[1]

@@ -22,8 +22,11 @@ def contents(server, key):
         return kind, sorted(plain(server("SMEMBERS", key)))
     if kind == b"stream":
         # Ringfort writes the format of Redis 7.0, which has no active time.
-        info = plain(without_fields(server("XINFO", "STREAM", key, "FULL", "COUNT", 0),
-                                    {b"active-time", b"lag", *OMITTED[REDIS_8]}))
+        info = plain(
+            without_fields(
+                server("XINFO", "STREAM", key, "FULL", "COUNT", 0), {b"active-time", b"lag", *OMITTED[REDIS_8]}
+            )
+        )
         return kind, [pair for pair in zip(info[::2], info[1::2]) if not pair[0].startswith(b"radix")]
     if kind == b"zset":
         members = plain(server("ZRANGE", key, 0, -1))
@@ -39,7 +42,7 @@ def fill_stream(server, key, items):
         server("XADD", key, f"{1 + number**3}-{random.choice([0, 5, 2**64 - 1])}", *fields)
     server("EXEC")
     ids = [entry[0] for entry in plain(server("XRANGE", key, "-", "+"))]
-    for group in ["g", "12", ""][:random.randrange(4)]:
+    for group in ["g", "12", ""][: random.randrange(4)]:
         server("XGROUP", "CREATE", key, group, random.choice(["0", "0", "$"]))
         server("XGROUP", "CREATECONSUMER", key, group, "idle")
         for consumer in random.choices(["x", "y", "7"], k=4):
@@ -96,8 +99,20 @@ def keys_of_type(server, kind):
 
 def generic_commands(pair, kind):
     pair.same("SET", "string", "abc")
-    for words in (["GET"], ["GETEX"], ["GETEX", "PERSIST"], ["GETRANGE", 0, 1], ["STRLEN"], ["GETBIT", 1], ["BITCOUNT"],
-                  ["BITPOS", 1], ["LCS", "string"], ["MGET", "string"], ["EXISTS"], ["TTL"]):
+    for words in (
+        ["GET"],
+        ["GETEX"],
+        ["GETEX", "PERSIST"],
+        ["GETRANGE", 0, 1],
+        ["STRLEN"],
+        ["GETBIT", 1],
+        ["BITCOUNT"],
+        ["BITPOS", 1],
+        ["LCS", "string"],
+        ["MGET", "string"],
+        ["EXISTS"],
+        ["TTL"],
+    ):
         pair.same(words[0], "first", *words[1:])
     # Redis 7.2 added listpacks for lists and sets, and Valkey 9 embeds longer strings.
     if kind not in (("list", "set") if pair.server == REDIS_7 else ("string",)):

@@ -37,7 +37,9 @@ class Region:
     def lengths(self, count):
         """Return `count` lengths and their unit."""
         unit = random.choice(list(UNITS))
-        return [self.degrees * METRES_PER_DEGREE / UNITS[unit] * 2 ** random.uniform(-6, 2) for _ in range(count)] + [unit]
+        return [self.degrees * METRES_PER_DEGREE / UNITS[unit] * 2 ** random.uniform(-6, 2) for _ in range(count)] + [
+            unit
+        ]
 
     def has_ties(self):
         """Return whether members are likely to be at the same distance. Redis then picks any of the nearest ones."""
@@ -51,27 +53,39 @@ class Region:
         shape = random.choice([["BYRADIUS", *self.lengths(1)], ["BYBOX", *self.lengths(2)]])
         name = "GEORADIUSBYMEMBER" if center[0] == "FROMMEMBER" else "GEORADIUS"
         circle = ["places", *center[1:], *self.lengths(1), *order]
-        return random.choice([
-            ["GEOSEARCH", "places", *center, *shape, *order, *details],
-            ["GEOSEARCHSTORE", "found", "places", *center, *shape, *order, *maybe("STOREDIST")],
-            [name + random.choice(["", "_RO"]), *circle, *details],
-            [name, *circle, random.choice(["STORE", "STOREDIST"]), "found"]])
+        return random.choice(
+            [
+                ["GEOSEARCH", "places", *center, *shape, *order, *details],
+                ["GEOSEARCHSTORE", "found", "places", *center, *shape, *order, *maybe("STOREDIST")],
+                [name + random.choice(["", "_RO"]), *circle, *details],
+                [name, *circle, random.choice(["STORE", "STOREDIST"]), "found"],
+            ]
+        )
 
     def polygon_search(self):
         count = random.randint(3, 8)
         polygon = ["BYPOLYGON", count, *[angle for _ in range(count) for angle in self.point()]]
         if max(polygon[2::2]) - min(polygon[2::2]) >= 180:  # Valkey misses members of so wide a polygon.
             return self.search()
-        order = maybe(random.choice(["ASC", "DESC"])) + ([] if self.has_ties() else maybe("COUNT", random.choice([1, 5, 100])))
-        return random.choice([["GEOSEARCH", "places", *polygon, *order, *maybe("WITHDIST"), *maybe("WITHCOORD")],
-                              ["GEOSEARCHSTORE", "found", "places", *polygon, *order, *maybe("STOREDIST")]])
+        order = maybe(random.choice(["ASC", "DESC"])) + (
+            [] if self.has_ties() else maybe("COUNT", random.choice([1, 5, 100]))
+        )
+        return random.choice(
+            [
+                ["GEOSEARCH", "places", *polygon, *order, *maybe("WITHDIST"), *maybe("WITHCOORD")],
+                ["GEOSEARCHSTORE", "found", "places", *polygon, *order, *maybe("STOREDIST")],
+            ]
+        )
 
     def other(self):
-        return random.choice([
-            ["GEOADD", "places", *maybe(random.choice(["NX", "XX"])), *maybe("CH"), *self.point(), self.member()],
-            ["GEODIST", "places", self.member(), self.member(), *maybe(random.choice(list(UNITS)))],
-            [random.choice(["GEOPOS", "GEOHASH"]), "places", self.member(), self.member()],
-            ["ZRANGE", "found", 0, -1, "WITHSCORES"]])
+        return random.choice(
+            [
+                ["GEOADD", "places", *maybe(random.choice(["NX", "XX"])), *maybe("CH"), *self.point(), self.member()],
+                ["GEODIST", "places", self.member(), self.member(), *maybe(random.choice(list(UNITS)))],
+                [random.choice(["GEOPOS", "GEOHASH"]), "places", self.member(), self.member()],
+                ["ZRANGE", "found", 0, -1, "WITHSCORES"],
+            ]
+        )
 
 
 def scenario(pair):

@@ -12,14 +12,31 @@ STEPS = 30
 def change(pair, field):
     def value():
         return random.choice([*NUMBERS, b"v" * 60])
-    pair.same(*random.choice([
-        ["HSET", "h", field(), value(), field(), value()], ["HMSET", "h", field(), value()],
-        ["HSETNX", "h", field(), value()], ["HDEL", "h", *[field() for _ in range(random.choice([1, 3, 300]))]],
-        ["HINCRBY", "h", field(), random.choice(NUMBERS)],
-        # Huge sums are left out, because a long value would change Redis's encoding.
-        ["HINCRBYFLOAT", "h", field(), random.choice([text for text in FRACTIONS if b"e308" not in text and text != b"1e400"])],
-        ["HGET", "h", field()], ["HMGET", "h", field(), field()], ["HEXISTS", "h", field()],
-        ["HSTRLEN", "h", field()], ["HLEN", "h"], ["EXISTS", "h"]]))
+
+    pair.same(
+        *random.choice(
+            [
+                ["HSET", "h", field(), value(), field(), value()],
+                ["HMSET", "h", field(), value()],
+                ["HSETNX", "h", field(), value()],
+                ["HDEL", "h", *[field() for _ in range(random.choice([1, 3, 300]))]],
+                ["HINCRBY", "h", field(), random.choice(NUMBERS)],
+                # Huge sums are left out, because a long value would change Redis's encoding.
+                [
+                    "HINCRBYFLOAT",
+                    "h",
+                    field(),
+                    random.choice([text for text in FRACTIONS if b"e308" not in text and text != b"1e400"]),
+                ],
+                ["HGET", "h", field()],
+                ["HMGET", "h", field(), field()],
+                ["HEXISTS", "h", field()],
+                ["HSTRLEN", "h", field()],
+                ["HLEN", "h"],
+                ["EXISTS", "h"],
+            ]
+        )
+    )
 
 
 def check_contents(pair):

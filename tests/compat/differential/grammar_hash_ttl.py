@@ -23,13 +23,33 @@ def change(pair, field):
     def arranged(*parts):
         """Only Redis accepts options after the fields, which are the last part."""
         return sum(random.sample(parts, len(parts)) if pair.server == REDIS_8 else parts, [])
-    pair.same(*random.choice([
-        ["HEXPIREAT", "h", at_s, *arranged(condition, some(field))],
-        ["HPEXPIREAT", "h", 1000 * at_s + 400, *arranged(condition, some(field))],
-        ["HPERSIST", "h", *some(field)], ["HGETDEL", "h", *some(field)], ["HGETEX", "h", *arranged(time or ["PERSIST"], some(field))],
-        ["HSETEX", "h", *arranged(of_key, random.choice([[], ["FNX"], ["FXX"]]), time or ["KEEPTTL"], ["FIELDS", 2, field(), 1, field(), 2])],
-        ["HSET", "h", field(), 3], ["HINCRBY", "h", field(), 1], ["HDEL", "h", field()], ["HLEN", "h"],
-        ["HPEXPIRETIME", "h", *some(field)]]))
+
+    pair.same(
+        *random.choice(
+            [
+                ["HEXPIREAT", "h", at_s, *arranged(condition, some(field))],
+                ["HPEXPIREAT", "h", 1000 * at_s + 400, *arranged(condition, some(field))],
+                ["HPERSIST", "h", *some(field)],
+                ["HGETDEL", "h", *some(field)],
+                ["HGETEX", "h", *arranged(time or ["PERSIST"], some(field))],
+                [
+                    "HSETEX",
+                    "h",
+                    *arranged(
+                        of_key,
+                        random.choice([[], ["FNX"], ["FXX"]]),
+                        time or ["KEEPTTL"],
+                        ["FIELDS", 2, field(), 1, field(), 2],
+                    ),
+                ],
+                ["HSET", "h", field(), 3],
+                ["HINCRBY", "h", field(), 1],
+                ["HDEL", "h", field()],
+                ["HLEN", "h"],
+                ["HPEXPIRETIME", "h", *some(field)],
+            ]
+        )
+    )
 
 
 def check_contents(pair, key, names):

@@ -8,6 +8,7 @@ STEPS = 40
 
 def draw(length, element):
     """Return a command on the lists l and m."""
+
     def index():
         return random.choice([0, -1, 1, length, -length, -length - 1, random.randint(-length - 2, length + 2)])
 
@@ -18,18 +19,32 @@ def draw(length, element):
         return random.choice(["LEFT", "RIGHT"])
 
     count = random.choice([0, 1, 2, 7, length // 5])
-    options = [word for option in (["RANK", random.choice([1, -1, 2, -3, 50])], ["COUNT", count], ["MAXLEN", abs(index())])
-               if random.random() < 0.5 for word in option]
-    return random.choice([
-        [random.choice(["LPUSH", "RPUSH", "LPUSHX", "RPUSHX"]), key(), *[element() for _ in range(count + 1)]],
-        [random.choice(["LPOP", "RPOP"]), key(), *random.choice([[], [count]])],
-        [random.choice(["BLPOP", "BRPOP"]), "m", "l", 0.001],
-        [*random.choice([["LMPOP"], ["BLMPOP", 0.001]]), 2, key(), "l", side(), "COUNT", count],
-        ["LMOVE", key(), key(), side(), side()], ["BLMOVE", "l", key(), side(), side(), 0.001],
-        ["RPOPLPUSH", key(), key()], ["BRPOPLPUSH", "l", key(), 0.001],
-        ["LLEN", key()], ["LINDEX", "l", index()], ["LRANGE", "l", index(), index()], ["LPOS", "l", element(), *options],
-        ["LSET", "l", index(), element()], ["LINSERT", "l", random.choice(["BEFORE", "AFTER"]), element(), element()],
-        ["LREM", "l", random.choice([count, -count]), element()], ["LTRIM", "l", count, -1 - random.choice([0, count])]])
+    options = [
+        word
+        for option in (["RANK", random.choice([1, -1, 2, -3, 50])], ["COUNT", count], ["MAXLEN", abs(index())])
+        if random.random() < 0.5
+        for word in option
+    ]
+    return random.choice(
+        [
+            [random.choice(["LPUSH", "RPUSH", "LPUSHX", "RPUSHX"]), key(), *[element() for _ in range(count + 1)]],
+            [random.choice(["LPOP", "RPOP"]), key(), *random.choice([[], [count]])],
+            [random.choice(["BLPOP", "BRPOP"]), "m", "l", 0.001],
+            [*random.choice([["LMPOP"], ["BLMPOP", 0.001]]), 2, key(), "l", side(), "COUNT", count],
+            ["LMOVE", key(), key(), side(), side()],
+            ["BLMOVE", "l", key(), side(), side(), 0.001],
+            ["RPOPLPUSH", key(), key()],
+            ["BRPOPLPUSH", "l", key(), 0.001],
+            ["LLEN", key()],
+            ["LINDEX", "l", index()],
+            ["LRANGE", "l", index(), index()],
+            ["LPOS", "l", element(), *options],
+            ["LSET", "l", index(), element()],
+            ["LINSERT", "l", random.choice(["BEFORE", "AFTER"]), element(), element()],
+            ["LREM", "l", random.choice([count, -count]), element()],
+            ["LTRIM", "l", count, -1 - random.choice([0, count])],
+        ]
+    )
 
 
 def scenario(pair):

@@ -13,14 +13,39 @@ def draw(pair):
     key, other = random.choice(KEYS), random.choice(KEYS)
     value = random.choice(["1", "v" * 100000])
     payload = pair.theirs("DUMP", other)[1] or b""
-    return random.choice([
-        ["SET", key, value, *random.choice([[], ["XX"], ["NX"], ["GET"], ["KEEPTTL"], ["EX", 100000], ["IFNE", "1"]])],
-        ["MSET", key, value, other, value], ["MSETEX", 1, key, value], ["GETSET", key, value], ["SETEX", key, 100000, value],
-        ["APPEND", key, value], ["INCR", key], ["SETBIT", key, 4000000, 1], ["BITOP", "OR", key, other],
-        ["SADD", key, 1, 2], ["RPUSH", key, 1], ["ZADD", key, 1, 1], ["HSET", key, "f", 1], ["DEL", key], ["DEL", key],
-        ["SUNIONSTORE", key, other], ["SINTERSTORE", key, other], ["ZUNIONSTORE", key, 1, other], ["ZRANGESTORE", key, other, 0, -1],
-        ["SORT", other, "STORE", key], ["RENAME", other, key], ["RENAMENX", other, key], ["COPY", other, key, "REPLACE"],
-        ["RESTORE", key, 0, payload, "REPLACE"]])
+    return random.choice(
+        [
+            [
+                "SET",
+                key,
+                value,
+                *random.choice([[], ["XX"], ["NX"], ["GET"], ["KEEPTTL"], ["EX", 100000], ["IFNE", "1"]]),
+            ],
+            ["MSET", key, value, other, value],
+            ["MSETEX", 1, key, value],
+            ["GETSET", key, value],
+            ["SETEX", key, 100000, value],
+            ["APPEND", key, value],
+            ["INCR", key],
+            ["SETBIT", key, 4000000, 1],
+            ["BITOP", "OR", key, other],
+            ["SADD", key, 1, 2],
+            ["RPUSH", key, 1],
+            ["ZADD", key, 1, 1],
+            ["HSET", key, "f", 1],
+            ["DEL", key],
+            ["DEL", key],
+            ["SUNIONSTORE", key, other],
+            ["SINTERSTORE", key, other],
+            ["ZUNIONSTORE", key, 1, other],
+            ["ZRANGESTORE", key, other, 0, -1],
+            ["SORT", other, "STORE", key],
+            ["RENAME", other, key],
+            ["RENAMENX", other, key],
+            ["COPY", other, key, "REPLACE"],
+            ["RESTORE", key, 0, payload, "REPLACE"],
+        ]
+    )
 
 
 def events(commands, listener):

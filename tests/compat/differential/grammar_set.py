@@ -25,13 +25,26 @@ def pop(pair):
 def step(pair, names):
     def member():
         return random.choice(names)
+
     keys = [key() for _ in range(random.randint(1, 3))]
     operation = random.choice(["SINTER", "SUNION", "SDIFF"])
-    pair.same(*random.choice([
-        ["SADD", key(), member(), member()], ["SREM", key(), *[member() for _ in range(random.choice([1, 3, 300]))]],
-        ["SMOVE", key(), key(), member()], ["SISMEMBER", key(), member()], ["SMISMEMBER", key(), member(), member()],
-        ["SCARD", key()], ["EXISTS", key()], [operation, *keys], [operation + "STORE", key(), *keys],
-        ["SINTERCARD", len(keys), *keys, "LIMIT", random.choice([0, 2, 100])]]), view=unordered())
+    pair.same(
+        *random.choice(
+            [
+                ["SADD", key(), member(), member()],
+                ["SREM", key(), *[member() for _ in range(random.choice([1, 3, 300]))]],
+                ["SMOVE", key(), key(), member()],
+                ["SISMEMBER", key(), member()],
+                ["SMISMEMBER", key(), member(), member()],
+                ["SCARD", key()],
+                ["EXISTS", key()],
+                [operation, *keys],
+                [operation + "STORE", key(), *keys],
+                ["SINTERCARD", len(keys), *keys, "LIMIT", random.choice([0, 2, 100])],
+            ]
+        ),
+        view=unordered(),
+    )
 
 
 def check_contents(pair, name):
@@ -47,7 +60,7 @@ def check_contents(pair, name):
 def scenario(pair):
     for size in SIZES:
         prefix = random.choice(["", "member:"])
-        names = [f"{prefix}{number}" for number in random.sample(range(-10**6, 10**6), size + 5)]
+        names = [f"{prefix}{number}" for number in random.sample(range(-(10**6), 10**6), size + 5)]
         pair.same("DEL", *KEYS)
         for name in KEYS:
             pair.same("SADD", name, *random.sample(names, random.randint(size // 2, size)))

@@ -15,13 +15,46 @@ OLD_MS = 10**7  # An idle time that no entry reaches by waiting.
 MAX = 2**64 - 1
 GROUPS = ["g", "g", "g", "h", "", b"g\0"]
 CONSUMERS = ["alice", "bob", "al", "", b"al\0", b"al\0\0", b"al\xff", "c" * 200]
-ODD_IDS = ["-", "+", "$", ">", "", "0", "0-0", "0-1", "(0-0", "(-", "(", "5-", "-5", "1-2-3", "05-+1", " 7", "x", "5-*",
-           f"{MAX}", f"({MAX}-{MAX}", f"{MAX + 1}", f"3-{MAX}", b"4\0x"]
+ODD_IDS = [
+    "-",
+    "+",
+    "$",
+    ">",
+    "",
+    "0",
+    "0-0",
+    "0-1",
+    "(0-0",
+    "(-",
+    "(",
+    "5-",
+    "-5",
+    "1-2-3",
+    "05-+1",
+    " 7",
+    "x",
+    "5-*",
+    f"{MAX}",
+    f"({MAX}-{MAX}",
+    f"{MAX + 1}",
+    f"3-{MAX}",
+    b"4\0x",
+]
 HIDDEN = {b"idle", b"inactive", b"seen-time"}
 # Fields of XINFO that only one side has, or that Redis 7.0 counts wrongly after entries have been removed.
-OMITTED = {REDIS_7: {b"inactive", b"active-time", b"entries-read", b"lag"}, VALKEY_9: set(),
-           REDIS_8: {b"idmp-duration", b"idmp-maxsize", b"pids-tracked", b"iids-tracked", b"iids-added", b"iids-duplicates",
-                     b"nacked-count"}}
+OMITTED = {
+    REDIS_7: {b"inactive", b"active-time", b"entries-read", b"lag"},
+    VALKEY_9: set(),
+    REDIS_8: {
+        b"idmp-duration",
+        b"idmp-maxsize",
+        b"pids-tracked",
+        b"iids-tracked",
+        b"iids-added",
+        b"iids-duplicates",
+        b"nacked-count",
+    },
+}
 
 
 def without_times(reply):
@@ -29,8 +62,12 @@ def without_times(reply):
     kind, value = reply
     if not isinstance(value, list):
         return (kind, "now") if kind == b":" and 10**12 < int(value) < 10**13 else reply
-    return kind, [None if i > 0 and item[0] == b":" and item[1] != b"-1" and value[i - 1][0] == b"$" and value[i - 1][1] in HIDDEN
-                  else without_times(item) for i, item in enumerate(value)]
+    return kind, [
+        None
+        if i > 0 and item[0] == b":" and item[1] != b"-1" and value[i - 1][0] == b"$" and value[i - 1][1] in HIDDEN
+        else without_times(item)
+        for i, item in enumerate(value)
+    ]
 
 
 def without_fields(reply, names):
@@ -91,11 +128,15 @@ def maybe(*words, chance=0.3):
 def depends_on_time(words):
     """Return whether a mutated command may wait, read a clock, or use a short idle time."""
     name, upper = words[0].upper(), [word.upper() for word in words]
-    after = {option: [word for before, word in zip(upper, words[1:]) if before == option]
-             for option in (b"BLOCK", b"IDLE")}
+    after = {
+        option: [word for before, word in zip(upper, words[1:]) if before == option] for option in (b"BLOCK", b"IDLE")
+    }
     idle = words[4:5] if name.endswith(b"CLAIM") else after[b"IDLE"] if name == b"XPENDING" else []
-    return (name == b"XADD" and b"*" in words) or any(word.isdigit() and word != b"1" for word in after[b"BLOCK"]) \
+    return (
+        (name == b"XADD" and b"*" in words)
+        or any(word.isdigit() and word != b"1" for word in after[b"BLOCK"])
         or any(word.isdigit() and 0 < int(word) < OLD_MS for word in idle)
+    )
 
 
 class Streams:
@@ -108,7 +149,9 @@ class Streams:
 
     @staticmethod
     def key(*usual):
-        return random.choice(usual or ["s", "s", "capped"]) if random.random() < 0.95 else random.choice(["none", "text"])
+        return (
+            random.choice(usual or ["s", "s", "capped"]) if random.random() < 0.95 else random.choice(["none", "text"])
+        )
 
     def id(self):
         if random.random() < 0.06:
@@ -128,12 +171,16 @@ class Streams:
 
     def entry(self):
         self.top += random.randint(0, 1)
-        fields = [[random.choice(["f", "g", ""]), "v" * random.choice([0, 1, 30, 300])] for _ in range(random.randint(1, 3))]
+        fields = [
+            [random.choice(["f", "g", ""]), "v" * random.choice([0, 1, 30, 300])] for _ in range(random.randint(1, 3))
+        ]
         return [f"{self.top}-*", *sum(fields, [])]
 
     def trimming(self, key):
         operator = maybe("~", chance=0.7) if key == "capped" else maybe("=")
-        strategy = random.choice([["MAXLEN", *operator, random.randint(0, 6 * self.top)], ["MINID", *operator, self.id()]])
+        strategy = random.choice(
+            [["MAXLEN", *operator, random.randint(0, 6 * self.top)], ["MINID", *operator, self.id()]]
+        )
         limit = maybe("LIMIT", random.choice([0, 1, 99, 100, 250]), chance=0.3 if "~" in operator else 0.05)
         return strategy + limit + (self.references() if key != "capped" else [])
 
@@ -146,12 +193,23 @@ class Streams:
 
     def read(self, ids):
         keys = [self.key() for _ in range(random.choice([1, 1, 2, 3]))]
-        return [*maybe("COUNT", self.count(), chance=0.85), *maybe("BLOCK", 1, chance=0.1), "STREAMS", *keys,
-                *(random.choice([*ids, self.id()]) for _ in keys)]
+        return [
+            *maybe("COUNT", self.count(), chance=0.85),
+            *maybe("BLOCK", 1, chance=0.1),
+            "STREAMS",
+            *keys,
+            *(random.choice([*ids, self.id()]) for _ in keys),
+        ]
 
     def claim_options(self):
-        return [*maybe("IDLE", random.choice([2 * OLD_MS, 0, -5])), *maybe("TIME", random.choice([1, -1, 2**62]), chance=0.1),
-                *maybe("RETRYCOUNT", self.count()), *maybe("FORCE"), *maybe("JUSTID"), *maybe("LASTID", self.id(), chance=0.1)]
+        return [
+            *maybe("IDLE", random.choice([2 * OLD_MS, 0, -5])),
+            *maybe("TIME", random.choice([1, -1, 2**62]), chance=0.1),
+            *maybe("RETRYCOUNT", self.count()),
+            *maybe("FORCE"),
+            *maybe("JUSTID"),
+            *maybe("LASTID", self.id(), chance=0.1),
+        ]
 
     def draw(self):
         key, group, consumer = self.key(), random.choice(GROUPS), random.choice(CONSUMERS)
@@ -164,24 +222,57 @@ class Streams:
             (3, ["XDEL", self.key("s"), *self.ids()]),
             (4 * (self.server == REDIS_8), ["XDELEX", self.key("s"), *self.counted_ids()]),
             (6 * (self.server == REDIS_8), ["XACKDEL", self.key("s"), group, *self.counted_ids()]),
-            (1, ["XSETID", key, random.choice([self.top, f"{self.top}-9", random.randint(0, self.top)]),
-                 *maybe("ENTRIESADDED", random.choice([-1, 0, 5000])), *maybe("MAXDELETEDID", self.id())]),
+            (
+                1,
+                [
+                    "XSETID",
+                    key,
+                    random.choice([self.top, f"{self.top}-9", random.randint(0, self.top)]),
+                    *maybe("ENTRIESADDED", random.choice([-1, 0, 5000])),
+                    *maybe("MAXDELETEDID", self.id()),
+                ],
+            ),
             (1, ["XLEN", key]),
             (2, ["XRANGE", key, self.bound("-"), self.bound("+"), *maybe("COUNT", self.count(), chance=0.8)]),
             (2, ["XREVRANGE", key, self.bound("+"), self.bound("-"), *maybe("COUNT", self.count(), chance=0.8)]),
             (3, ["XREAD", *self.read(["$", "+"])]),
-            (10, ["XREADGROUP", "GROUP", group, consumer, *maybe("NOACK", chance=0.1), *self.read([">", ">", ">", "0"])]),
+            (
+                10,
+                ["XREADGROUP", "GROUP", group, consumer, *maybe("NOACK", chance=0.1), *self.read([">", ">", ">", "0"])],
+            ),
             (4, ["XGROUP", "CREATE", key, group, *position, *maybe("MKSTREAM")]),
             (1, ["XGROUP", "SETID", key, group, *position]),
             (0.3, ["XGROUP", "DESTROY", key, group]),
             (2, ["XGROUP", random.choice(["CREATECONSUMER", "DELCONSUMER"]), key, group, consumer]),
             (3, ["XACK", key, group, *self.ids()]),
             (2, ["XPENDING", key, group]),
-            (4, ["XPENDING", key, group, *maybe("IDLE", idle), self.bound("-"), self.bound("+"), self.count(),
-                 *maybe(consumer)]),
+            (
+                4,
+                [
+                    "XPENDING",
+                    key,
+                    group,
+                    *maybe("IDLE", idle),
+                    self.bound("-"),
+                    self.bound("+"),
+                    self.count(),
+                    *maybe(consumer),
+                ],
+            ),
             (5, ["XCLAIM", key, group, consumer, idle, *self.ids(), *self.claim_options()]),
-            (4, ["XAUTOCLAIM", key, group, consumer, idle, self.bound("-"), *maybe("COUNT", self.count(), chance=0.7),
-                 *maybe("JUSTID")]),
+            (
+                4,
+                [
+                    "XAUTOCLAIM",
+                    key,
+                    group,
+                    consumer,
+                    idle,
+                    self.bound("-"),
+                    *maybe("COUNT", self.count(), chance=0.7),
+                    *maybe("JUSTID"),
+                ],
+            ),
             (3, ["XINFO", "STREAM", key, *maybe("FULL", *maybe("COUNT", self.count()), chance=0.6)]),
             (3, ["XINFO", "GROUPS", key]),
             (1, ["XINFO", "CONSUMERS", key, group]),
@@ -194,8 +285,8 @@ class Streams:
 def keys_read(words):
     """Return the keys of XREAD or XREADGROUP."""
     upper = [word.upper() for word in words]
-    rest = words[upper.index(b"STREAMS") + 1:] if b"STREAMS" in upper else []
-    return rest[:len(rest) // 2]
+    rest = words[upper.index(b"STREAMS") + 1 :] if b"STREAMS" in upper else []
+    return rest[: len(rest) // 2]
 
 
 def is_comparable(pair, words):
@@ -203,12 +294,18 @@ def is_comparable(pair, words):
     if words[0].startswith(b"XREAD") and b"+" in words:
         streams = [summary(pair.theirs, key) for key in keys_read(words)]
         # Valkey finds no last entry if the last ID is not that of an entry.
-        return pair.server == REDIS_8 or pair.server == VALKEY_9 and all(
-            one[b"last-entry"][0] == one[b"last-generated-id"] for one in streams if one.get(b"last-entry"))
+        return (
+            pair.server == REDIS_8
+            or pair.server == VALKEY_9
+            and all(one[b"last-entry"][0] == one[b"last-generated-id"] for one in streams if one.get(b"last-entry"))
+        )
     # An ID below a deleted one: Redis 7.0 accepts it, later servers do not, and Ringfort does with ENTRIESADDED.
     if words[0] == b"XSETID" and len(words) > 2 and (pair.server == REDIS_7) != (b"ENTRIESADDED" in words):
         time = words[2].partition(b"-")[0]
-        return not time.isdigit() or int(time) > id_of(summary(pair.theirs, words[1]).get(b"max-deleted-entry-id", b"0"))[0]
+        return (
+            not time.isdigit()
+            or int(time) > id_of(summary(pair.theirs, words[1]).get(b"max-deleted-entry-id", b"0"))[0]
+        )
     return True
 
 
@@ -217,7 +314,7 @@ def create_consumers(pair, words):
     if words[0] == b"XREADGROUP":
         at = [word.upper() for word in words].index(b"GROUP")
         for key in keys_read(words):
-            pair.theirs("XGROUP", "CREATECONSUMER", key, *words[at + 1:at + 3])
+            pair.theirs("XGROUP", "CREATECONSUMER", key, *words[at + 1 : at + 3])
     elif words[0].endswith(b"CLAIM"):
         pair.theirs("XGROUP", "CREATECONSUMER", *words[1:4])
 
@@ -247,7 +344,9 @@ def scenario(pair):
             pair.same("XADD", key, *streams.entry())
         pair.same("XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
         pair.same("EXEC")
-    streams.top = max(streams.top, *(id_of(summary(pair.ours, key)[b"last-generated-id"])[0] for key in ("s", "capped")))
+    streams.top = max(
+        streams.top, *(id_of(summary(pair.ours, key)[b"last-generated-id"])[0] for key in ("s", "capped"))
+    )
     for _ in range(COMMANDS):
         words = streams.draw()
         if random.random() < 0.15 and words[0].startswith(b"X"):

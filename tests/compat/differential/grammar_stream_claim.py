@@ -28,11 +28,24 @@ def without_old_idle(reply):
 def read(pair, consumer):
     keys = random.sample(KEYS, random.choice([1, 1, 2]))
     form = random.choice(["alone", "alone", "blocking", "multi", "script"])
-    options = [["CLAIM", random.choice([OLD_MS] * 9 + [2**62, -1, "x"])], maybe("COUNT", random.choice([0, 1, 2, 7]), chance=0.8),
-               maybe("NOACK", chance=0.2), ["BLOCK", 1] if form == "blocking" else []]
+    options = [
+        ["CLAIM", random.choice([OLD_MS] * 9 + [2**62, -1, "x"])],
+        maybe("COUNT", random.choice([0, 1, 2, 7]), chance=0.8),
+        maybe("NOACK", chance=0.2),
+        ["BLOCK", 1] if form == "blocking" else [],
+    ]
     last_id = random.choice([">"] * 9 + ["0"])  # Redis ignores CLAIM for the streams after one whose history it reads.
-    words = ["XREADGROUP", "GROUP", "g", consumer, *sum(random.sample(options, len(options)), []),
-             "STREAMS", *keys, *[">"] * (len(keys) - 1), last_id]
+    words = [
+        "XREADGROUP",
+        "GROUP",
+        "g",
+        consumer,
+        *sum(random.sample(options, len(options)), []),
+        "STREAMS",
+        *keys,
+        *[">"] * (len(keys) - 1),
+        last_id,
+    ]
     if form == "multi":
         pair.same("MULTI")
         pair.same(*words)
@@ -63,5 +76,14 @@ def scenario(pair):
         elif dice < 0.9:
             pair.same("XPENDING", key, "g", "-", "+", 1000, view=without_idle)
         else:
-            pair.same(*random.choice([["XACK", key, "g", *ids], ["XACKDEL", key, "g", "IDS", 1, ids[0]], ["XDEL", key, ids[0]],
-                                      ["XGROUP", "DELCONSUMER", key, "g", consumer], ["XGROUP", "SETID", key, "g", ids[0]]]))
+            pair.same(
+                *random.choice(
+                    [
+                        ["XACK", key, "g", *ids],
+                        ["XACKDEL", key, "g", "IDS", 1, ids[0]],
+                        ["XDEL", key, ids[0]],
+                        ["XGROUP", "DELCONSUMER", key, "g", consumer],
+                        ["XGROUP", "SETID", key, "g", ids[0]],
+                    ]
+                )
+            )

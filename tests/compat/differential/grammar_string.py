@@ -24,17 +24,38 @@ def draw():
     key, other, bit = random.choice(KEYS), random.choice(KEYS), 8 * offset() + random.randrange(8)
     ends = sorted(offset() for _ in range(2)) if random.random() < 0.7 else [-offset(), -1]
     span = random.choice([[], ends, [8 * end + 3 for end in ends] + ["BIT"]])
-    return random.choice([
-        ["SET", key, text(), *random.choice([[], ["GET"], ["NX"], ["KEEPTTL"], ["EX", 100000]])],
-        ["MSET", key, text(), other, text()], ["APPEND", key, text()], ["APPEND", key, text()],
-        ["SETRANGE", key, offset(), text()], ["SETRANGE", key, offset(), text()],
-        ["SETBIT", key, bit, random.randrange(2)], ["SETBIT", key, bit, 1], ["GETBIT", key, bit],
-        ["BITFIELD", key, "INCRBY", "i64", bit, 12345, "GET", "u13", bit + 50, "SET", "u8", 8 * offset(), 0],
-        ["BITFIELD_RO", key, "GET", "i64", bit], ["BITCOUNT", key, *span], ["BITPOS", key, random.randrange(2), *span],
-        ["BITOP", random.choice(["AND", "OR", "XOR"]), key, other, random.choice(KEYS)], ["BITOP", "NOT", key, other],
-        ["GETRANGE", key, *ends], ["STRLEN", key], ["MGET", key, other], ["MGET", key], ["GETEX", key, "PERSIST"],
-        ["GETDEL", key], ["RENAME", key, other], ["COPY", key, other, "REPLACE"], ["TYPE", key], ["INCR", key],
-        ["PFCOUNT", key], ["LLEN", key], ["EVAL", SCRIPT, 1, key, bit]])
+    return random.choice(
+        [
+            ["SET", key, text(), *random.choice([[], ["GET"], ["NX"], ["KEEPTTL"], ["EX", 100000]])],
+            ["MSET", key, text(), other, text()],
+            ["APPEND", key, text()],
+            ["APPEND", key, text()],
+            ["SETRANGE", key, offset(), text()],
+            ["SETRANGE", key, offset(), text()],
+            ["SETBIT", key, bit, random.randrange(2)],
+            ["SETBIT", key, bit, 1],
+            ["GETBIT", key, bit],
+            ["BITFIELD", key, "INCRBY", "i64", bit, 12345, "GET", "u13", bit + 50, "SET", "u8", 8 * offset(), 0],
+            ["BITFIELD_RO", key, "GET", "i64", bit],
+            ["BITCOUNT", key, *span],
+            ["BITPOS", key, random.randrange(2), *span],
+            ["BITOP", random.choice(["AND", "OR", "XOR"]), key, other, random.choice(KEYS)],
+            ["BITOP", "NOT", key, other],
+            ["GETRANGE", key, *ends],
+            ["STRLEN", key],
+            ["MGET", key, other],
+            ["MGET", key],
+            ["GETEX", key, "PERSIST"],
+            ["GETDEL", key],
+            ["RENAME", key, other],
+            ["COPY", key, other, "REPLACE"],
+            ["TYPE", key],
+            ["INCR", key],
+            ["PFCOUNT", key],
+            ["LLEN", key],
+            ["EVAL", SCRIPT, 1, key, bit],
+        ]
+    )
 
 
 def draw_newer(pair):
@@ -43,12 +64,23 @@ def draw_newer(pair):
     value = pair.theirs("GET", random.choice([key, compared]))[1] or b""
     if pair.server == VALKEY_9:
         options = random.choice([[], ["NX"], ["XX", "KEEPTTL"], ["EX", 100000]])
-        return random.choice([["SET", key, text(), "IFEQ", value], ["DELIFEQ", key, value], ["BITCOUNT", key, offset()],
-                              ["MSETEX", 2, key, text(), other, text(), *options]])
+        return random.choice(
+            [
+                ["SET", key, text(), "IFEQ", value],
+                ["DELIFEQ", key, value],
+                ["BITCOUNT", key, offset()],
+                ["MSETEX", 2, key, text(), other, text(), *options],
+            ]
+        )
     digest = pair.same("DIGEST", random.choice([key, compared])) or b"0" * 16
     condition = random.choice([["IFEQ", value], ["IFNE", value], ["IFDEQ", digest], ["IFDNE", digest]])
-    return random.choice([["SET", key, text(), *condition], ["DELEX", key, *condition],
-                          ["BITOP", random.choice(["DIFF", "DIFF1", "ANDOR", "ONE"]), key, other, compared, key]])
+    return random.choice(
+        [
+            ["SET", key, text(), *condition],
+            ["DELEX", key, *condition],
+            ["BITOP", random.choice(["DIFF", "DIFF1", "ANDOR", "ONE"]), key, other, compared, key],
+        ]
+    )
 
 
 def scenario(pair):

@@ -59,24 +59,36 @@ def range_command(server):
     scores = [] if kind == "LEX" else maybe("WITHSCORES")
     options = ([] if kind == "RANK" else ["BY" + kind]) + maybe("REV") + limit
     suffix = "" if kind == "RANK" else "BY" + kind
-    return random.choice([
-        ["ZRANGE", key, *bounds(kind), *options, *scores],
-        [random.choice(["ZRANGE", "ZREVRANGE"]) + suffix, key, *bounds(kind), *limit, *scores],
-        ["ZRANGESTORE", "c", key, *bounds(kind), *options],
-        ["ZREMRANGEBY" + kind, key, *bounds(kind, narrow=True)],
-        ["ZCOUNT", key, *bounds("SCORE")],
-        ["ZLEXCOUNT", LEX, *bounds("LEX")]])
+    return random.choice(
+        [
+            ["ZRANGE", key, *bounds(kind), *options, *scores],
+            [random.choice(["ZRANGE", "ZREVRANGE"]) + suffix, key, *bounds(kind), *limit, *scores],
+            ["ZRANGESTORE", "c", key, *bounds(kind), *options],
+            ["ZREMRANGEBY" + kind, key, *bounds(kind, narrow=True)],
+            ["ZCOUNT", key, *bounds("SCORE")],
+            ["ZLEXCOUNT", LEX, *bounds("LEX")],
+        ]
+    )
 
 
 def combine_command():
     inputs = random.choices([*KEYS, SET, "missing"], k=random.randint(1, 3))
     name = random.choice(["ZUNION", "ZINTER", "ZDIFF"])
-    options = [] if name == "ZDIFF" else (maybe("WEIGHTS", *random.choices(WEIGHTS, k=len(inputs)))
-                                          + maybe("AGGREGATE", random.choice(["SUM", "MIN", "MAX"])))
-    return random.choice([
-        [name, len(inputs), *inputs, *options, *maybe("WITHSCORES")],
-        [name + "STORE", "c", len(inputs), *inputs, *options],
-        ["ZINTERCARD", len(inputs), *inputs, *maybe("LIMIT", random.choice([0, 1, 100]))]])
+    options = (
+        []
+        if name == "ZDIFF"
+        else (
+            maybe("WEIGHTS", *random.choices(WEIGHTS, k=len(inputs)))
+            + maybe("AGGREGATE", random.choice(["SUM", "MIN", "MAX"]))
+        )
+    )
+    return random.choice(
+        [
+            [name, len(inputs), *inputs, *options, *maybe("WITHSCORES")],
+            [name + "STORE", "c", len(inputs), *inputs, *options],
+            ["ZINTERCARD", len(inputs), *inputs, *maybe("LIMIT", random.choice([0, 1, 100]))],
+        ]
+    )
 
 
 def member_command():
@@ -84,18 +96,21 @@ def member_command():
     condition = maybe(*random.choice([["NX"], ["XX"], ["GT"], ["LT"], ["XX", "GT"]]))
     end = random.choice(["MIN", "MAX"])
     count = random.choice([1, 2, 100])
-    return random.choice([
-        ["ZADD", key, *condition, *maybe("CH"), *pairs(count)],
-        ["ZADD", key, *condition, "INCR", *pairs(1)],
-        ["ZINCRBY", key, *pairs(1)],
-        ["ZREM", key, *some(member)],
-        ["ZMSCORE", key, *some(member)],
-        [random.choice(["ZSCORE", "ZRANK", "ZREVRANK"]), key, member()],
-        ["ZCARD", key],
-        ["ZPOP" + end, key, *maybe(count)],
-        ["ZMPOP", 2, "missing", key, end, *maybe("COUNT", count)],
-        ["BZMPOP", 0.01, 2, "missing", key, end, *maybe("COUNT", count)],
-        ["BZPOP" + end, "missing", key, 0.01]])
+    return random.choice(
+        [
+            ["ZADD", key, *condition, *maybe("CH"), *pairs(count)],
+            ["ZADD", key, *condition, "INCR", *pairs(1)],
+            ["ZINCRBY", key, *pairs(1)],
+            ["ZREM", key, *some(member)],
+            ["ZMSCORE", key, *some(member)],
+            [random.choice(["ZSCORE", "ZRANK", "ZREVRANK"]), key, member()],
+            ["ZCARD", key],
+            ["ZPOP" + end, key, *maybe(count)],
+            ["ZMPOP", 2, "missing", key, end, *maybe("COUNT", count)],
+            ["BZMPOP", 0.01, 2, "missing", key, end, *maybe("COUNT", count)],
+            ["BZPOP" + end, "missing", key, 0.01],
+        ]
+    )
 
 
 def check_unordered(pair, key):

@@ -31,7 +31,9 @@ def scan_all(server, command, key, width, options):
 
 def check_scan(pair, command, key, width, *option):
     """A scan returns what Redis returns, and nothing twice."""
-    options = [*option, "COUNT", random.choice([50, 400, 10**6])] + random.choice([[], ["MATCH", "*1?"], ["MATCH", "*"]])
+    options = [*option, "COUNT", random.choice([50, 400, 10**6])] + random.choice(
+        [[], ["MATCH", "*1?"], ["MATCH", "*"]]
+    )
     theirs = sorted(set(scan_all(pair.theirs, command, key, width, options)))
     ours = scan_all(pair.ours, command, key, width, options)
     pair.require(theirs == ours, theirs, ours)
@@ -43,5 +45,8 @@ def check_random(pair, command, key, everything, *option):
     theirs, ours = pair.both(command, key, count, *option)
     sample = entries(plain(ours), 1 + len(option))
     shapes = [(reply[0], [item[0] for item in reply[1]]) for reply in (theirs, ours)]
-    pair.require(shapes[0] == shapes[1] and set(sample) <= everything
-                 and (count < 0 or len(set(sample)) == len(sample)), theirs, ours)
+    pair.require(
+        shapes[0] == shapes[1] and set(sample) <= everything and (count < 0 or len(set(sample)) == len(sample)),
+        theirs,
+        ours,
+    )

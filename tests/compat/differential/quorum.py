@@ -24,8 +24,13 @@ OPTIONS = dict.fromkeys(ONLY, {"consistency": "quorum", "w": 3, "quorum-collecti
 def is_refused(words):
     """Return whether a `quorum` database lacks the command, or one of its options."""
     name, options = words[0].decode().lower(), {word.upper() for word in words[2:]}
-    return bool(name not in COMMANDS + GENERIC + IN_SCENARIOS or name in ("zadd", "geoadd") and options & CONDITIONS
-                or name.startswith("georadius") and options & {b"STORE", b"STOREDIST"})
+    return bool(
+        name not in COMMANDS + GENERIC + IN_SCENARIOS
+        or name in ("zadd", "geoadd")
+        and options & CONDITIONS
+        or name.startswith("georadius")
+        and options & {b"STORE", b"STOREDIST"}
+    )
 
 
 class QuorumPair(Pair):

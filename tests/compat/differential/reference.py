@@ -7,7 +7,11 @@ from tests.support.checks import Failed
 from tests.support.processes import run
 
 REDIS_7, VALKEY_9, REDIS_8 = "Redis 7.0", "Valkey 9", "Redis 8"  # The sections of accepted.txt.
-BANNERS = {r"Redis server v=7\.0\.": REDIS_7, r"Valkey server v=9\.": VALKEY_9, r"Redis server v=8\.([4-9]|\d\d)\.": REDIS_8}
+BANNERS = {
+    r"Redis server v=7\.0\.": REDIS_7,
+    r"Valkey server v=9\.": VALKEY_9,
+    r"Redis server v=8\.([4-9]|\d\d)\.": REDIS_8,
+}
 
 
 def name_of(program):

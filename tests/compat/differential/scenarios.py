@@ -86,7 +86,7 @@ class Pair:
 def compare(world, commands, seconds, pair_class=Pair):
     """Run all scenarios in turn, at least once each. Return (commands compared, differences)."""
     names = sorted(os.path.basename(path)[:-3] for path in glob.glob(os.path.join(HERE, "grammar_*.py")))
-    names = [name for name in names if not world.only or name[len("grammar_"):] in world.only]
+    names = [name for name in names if not world.only or name[len("grammar_") :] in world.only]
     done, found = 0, []
     end = time.monotonic() + seconds
     while names and done < commands and time.monotonic() < end and not found:

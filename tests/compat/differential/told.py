@@ -7,7 +7,7 @@ from tests.compat.differential import silence
 from tests.compat.differential.accepted import as_text
 from tests.support.resp import RawConnection, encode, quoted, split
 
-COMMANDS = 60   # Commands per session.
+COMMANDS = 60  # Commands per session.
 SELECTS = 0.05
 WAIT_S = 120
 TIME_AND_PORT = re.compile(rb"\+[\d.]+ \[(\d+) [^\]]+\]")
@@ -67,14 +67,19 @@ def compare(world, draw):
         words = [b"SELECT", b"%d" % random.randrange(17)] if random.random() < SELECTS else draw()
         with silence.told(world.ours[0], lambda: " ".join(map(quoted, words))[:400]):
             (their_reply, theirs), (our_reply, ours) = (side.told_of(words, number) for side in sides)
-        line = their_reply != our_reply and world.accepted.find(as_text(words[0]).lower(), words, their_reply, our_reply)
+        line = their_reply != our_reply and world.accepted.find(
+            as_text(words[0]).lower(), words, their_reply, our_reply
+        )
         if line and line.instead:  # Only one of the servers has looked at the key.
             continue
         theirs, _ = world.accepted.adjust(words, theirs, ours, without_key_misses)
         theirs, ours = world.accepted.adjust(words, theirs, ours, without_events)
         if theirs != ours:
-            print(f"--- MONITOR output and events for {' '.join(map(quoted, words))[:400]}\n  redis: {str(theirs)[:400]}\n"
-                  f"  ours:  {str(ours)[:400]}", flush=True)
+            print(
+                f"--- MONITOR output and events for {' '.join(map(quoted, words))[:400]}\n  redis: {str(theirs)[:400]}\n"
+                f"  ours:  {str(ours)[:400]}",
+                flush=True,
+            )
             same = False
             break
     for side in sides:

@@ -6,15 +6,28 @@ import socket
 from tests.compat.differential.reference import VALKEY_9
 from tests.support.resp import encode, parse, quoted
 
-ROUNDS = 8       # Transactions in one session.
+ROUNDS = 8  # Transactions in one session.
 QUEUED_MAX = 6
 WAIT_S = 120
 KEYS = [b"{t}1", b"{t}2", b"{t}3"]  # One slot, so that most transactions also run in cluster mode.
 NESTED = [[b"MULTI"], [b"WATCH", KEYS[0]]]  # In Valkey, unlike in Redis, they abort the transaction.
-SPECIAL = [[b"UNWATCH"], [b"PING"], [b"ECHO", b"x"], [b"SELECT", b"1"], [b"SELECT", b"0"],
-           [b"PUBLISH", b"news", b"x"], [b"MOVE", KEYS[0], b"1"], [b"COPY", KEYS[0], KEYS[1], b"DB", b"1"],
-           [b"CLIENT", b"SETNAME", b"x"], [b"GET"], [b"EXEC", b"now"],
-           [b"FLUSHDB"], [b"FLUSHALL"], [b"KEYS", b"{t}[1]"], [b"EVAL", b"return #redis.call('keys', '{t}*')", b"0"]]
+SPECIAL = [
+    [b"UNWATCH"],
+    [b"PING"],
+    [b"ECHO", b"x"],
+    [b"SELECT", b"1"],
+    [b"SELECT", b"0"],
+    [b"PUBLISH", b"news", b"x"],
+    [b"MOVE", KEYS[0], b"1"],
+    [b"COPY", KEYS[0], KEYS[1], b"DB", b"1"],
+    [b"CLIENT", b"SETNAME", b"x"],
+    [b"GET"],
+    [b"EXEC", b"now"],
+    [b"FLUSHDB"],
+    [b"FLUSHALL"],
+    [b"KEYS", b"{t}[1]"],
+    [b"EVAL", b"return #redis.call('keys', '{t}*')", b"0"],
+]
 
 
 def draw_command(world, draw):
@@ -22,8 +35,12 @@ def draw_command(world, draw):
     while True:
         words = draw()
         name = words[0].decode().lower()
-        if not any(name in line.names or name == "object" for line in world.accepted.lines if line.how != "by without_events"):
-            return [words[0]] + [random.choice(KEYS) if i == 0 and name != "bitop" else word for i, word in enumerate(words[1:])]
+        if not any(
+            name in line.names or name == "object" for line in world.accepted.lines if line.how != "by without_events"
+        ):
+            return [words[0]] + [
+                random.choice(KEYS) if i == 0 and name != "bitop" else word for i, word in enumerate(words[1:])
+            ]
 
 
 def draw_session(world, draw):
@@ -65,14 +82,17 @@ def compare(world, draw):
     protocol = random.choice([b"2", b"3"])
     replies = []
     for port in (world.theirs[0], world.ours[0]):
-        with socket.create_connection(("127.0.0.1", port), WAIT_S) as first, \
-                socket.create_connection(("127.0.0.1", port), WAIT_S) as second:
+        with socket.create_connection(("127.0.0.1", port), WAIT_S) as first, socket.create_connection(
+            ("127.0.0.1", port), WAIT_S
+        ) as second:
             ask(first, [b"HELLO", protocol])
             replies.append([ask((first, second)[client], words) for client, words in steps])
     for number, (theirs, ours) in enumerate(zip(*replies)):
-        if theirs != ours and not (steps[number][1] == [b"EXEC"] and world.accepted.find("exec", [b"EXEC"], theirs, ours)):
+        if theirs != ours and not (
+            steps[number][1] == [b"EXEC"] and world.accepted.find("exec", [b"EXEC"], theirs, ours)
+        ):
             print(f"--- RESP{protocol.decode()}, transactions:")
-            for client, words in steps[max(0, number - 2 * QUEUED_MAX):number + 1]:
+            for client, words in steps[max(0, number - 2 * QUEUED_MAX) : number + 1]:
                 print(f"  client {client}: " + " ".join(map(quoted, words))[:200])
             print(f"  redis: {theirs[:300]!r}\n  ours:  {ours[:300]!r}", flush=True)
             return number, False

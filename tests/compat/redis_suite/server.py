@@ -10,9 +10,20 @@ unsupported settings. The environment variable RINGFORT names the binary.
 import os
 import sys
 
-SAME = ("requirepass", "timeout", "notify-keyspace-events", "latency-monitor-threshold", "slowlog-log-slower-than",
-        "slowlog-max-len", "latency-tracking", "latency-tracking-info-percentiles", "enable-debug-command",
-        "maxmemory-clients", "maxmemory", "maxmemory-policy")
+SAME = (
+    "requirepass",
+    "timeout",
+    "notify-keyspace-events",
+    "latency-monitor-threshold",
+    "slowlog-log-slower-than",
+    "slowlog-max-len",
+    "latency-tracking",
+    "latency-tracking-info-percentiles",
+    "enable-debug-command",
+    "maxmemory-clients",
+    "maxmemory",
+    "maxmemory-policy",
+)
 
 
 def read(path):
@@ -31,8 +42,15 @@ def read(path):
 def main():
     keys, users = read(sys.argv[1])
     directory = keys.get("dir", ".")
-    options = {"data-dir": os.path.join(directory, "ringfort"), "node-name": "n1", "peer-listen": "off", "sync": "os",
-               "client-listen": f"127.0.0.1:{keys['port']}", "disk-reserve": "0", "request-timeout-ms": "20000"}
+    options = {
+        "data-dir": os.path.join(directory, "ringfort"),
+        "node-name": "n1",
+        "peer-listen": "off",
+        "sync": "os",
+        "client-listen": f"127.0.0.1:{keys['port']}",
+        "disk-reserve": "0",
+        "request-timeout-ms": "20000",
+    }
     options.update((key, keys[key]) for key in SAME if key in keys)
     if "maxclients" in keys:
         options["max-clients"] = keys["maxclients"]

@@ -36,17 +36,26 @@ UNIT_S = 3600
 TEST_S = 900  # One test runs 20,000 transactions in sequence.
 KINDS = ("unit/", "integration/redis-")  # Units that work with an external server.
 # A long timeout tolerates a busy machine. The suite begins each test with DEBUG LOG.
-OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os",
-           "script-max-time-ms": 30000, "txn-max-time-ms": 60000}
+OPTIONS = {
+    "enable-debug-command": "yes",
+    "request-timeout-ms": 20000,
+    "sync": "os",
+    "script-max-time-ms": 30000,
+    "txn-max-time-ms": 60000,
+}
 # These units start their own servers, which server.py provides.
 OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits", "unit/maxmemory")
 # Ringfort does not have Redis's encodings of collections, and CONFIG SET of their thresholds has no
 # effect. Only these units, which are about strings, check OBJECT ENCODING.
 CHECK_ENCODING = ("unit/type/string", "unit/type/incr", "unit/bitops")
 # Errors that Redis 7.2 has reworded. The script changes the tests to expect the new texts.
-REWORDED = {"*NOPERM*keys*": "*NOPERM*key*", "*NOPERM*channels*": "*NOPERM*channel*",
-            'assert_equal "This user has no': 'assert_match "User * has no', "{This user has no": "{User * has no",
-            '"*no longer exists*"': '"*NOGROUP*"'}
+REWORDED = {
+    "*NOPERM*keys*": "*NOPERM*key*",
+    "*NOPERM*channels*": "*NOPERM*channel*",
+    'assert_equal "This user has no': 'assert_match "User * has no',
+    "{This user has no": "{User * has no",
+    '"*no longer exists*"': '"*NOGROUP*"',
+}
 # A cluster client sends FUNCTION DELETE to every node, and the first one deletes the library for all of them.
 SKIPPED_IN_CLUSTER_MODE = {"FUNCTION - test delete on not exiting library"}
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
@@ -57,20 +66,31 @@ RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
 def apt(directory, *words):
     """Run apt-get with private package lists, leaving the system's lists alone."""
-    own = [f"Dir::Etc::SourceList={directory}/sources.list", "Dir::Etc::SourceParts=/dev/null",
-           f"Dir::State::Lists={directory}/lists", f"Dir::Cache={directory}/cache"]
-    return run(["apt-get", "-q", *[word for option in own for word in ("-o", option)], *words], 600,
-               cwd=directory)
+    own = [
+        f"Dir::Etc::SourceList={directory}/sources.list",
+        "Dir::Etc::SourceParts=/dev/null",
+        f"Dir::State::Lists={directory}/lists",
+        f"Dir::Cache={directory}/cache",
+    ]
+    return run(["apt-get", "-q", *[word for option in own for word in ("-o", option)], *words], 600, cwd=directory)
 
 
 def fetch(directory):
-    """Download and unpack Redis's source from this machine's Debian mirror. Return its directory.
-    """
+    """Download and unpack Redis's source from this machine's Debian mirror. Return its directory."""
     source = os.path.join(directory, f"redis-{VERSION}")
     if os.path.isdir(source):
         return source
-    mirrors = run(["apt-get", "indextargets", "--format", "$(REPO_URI) $(RELEASE) $(COMPONENT)",
-                   "Created-By: Packages", "Component: main", "Release: bookworm"]).split("\n")
+    mirrors = run(
+        [
+            "apt-get",
+            "indextargets",
+            "--format",
+            "$(REPO_URI) $(RELEASE) $(COMPONENT)",
+            "Created-By: Packages",
+            "Component: main",
+            "Release: bookworm",
+        ]
+    ).split("\n")
     mirror = next(iter(filter(None, mirrors)), "http://deb.debian.org/debian bookworm main")
     for name in ("lists/partial", "cache/archives/partial"):
         os.makedirs(os.path.join(directory, name), exist_ok=True)
@@ -137,8 +157,11 @@ def run_unit(source, port, unit, *more):
 def report(unit, results, skipped):
     """Print a unit's results. Return the names of the unexpected failures."""
     found = collections.Counter(result for result, _, _ in results)
-    failed = [name for result, name, _ in results
-              if result in ("err", "exception") and name not in skipped and unit not in skipped]
+    failed = [
+        name
+        for result, name, _ in results
+        if result in ("err", "exception") and name not in skipped and unit not in skipped
+    ]
     if found["ok"] + found["skip"] + len(failed) > 0:
         print(f"{unit}: {found['ok']} passed, {found['skip']} skipped, {len(failed)} failed", flush=True)
     for result, name, words in results:
@@ -163,8 +186,7 @@ def run_suite():
     skipped = read_skipped() | (SKIPPED_IN_CLUSTER_MODE if given.cluster_mode else set())
     if os.access(IN_MEMORY, os.W_OK):
         tempfile.tempdir = IN_MEMORY
-    known = [name for name in run(["./runtest", "--list-tests"], cwd=source).split()
-             if name.startswith(KINDS)]
+    known = [name for name in run(["./runtest", "--list-tests"], cwd=source).split() if name.startswith(KINDS)]
     units = [name if name.startswith(KINDS) else f"unit/{name}" for name in given.units]
     for unit in set(units) - set(known):
         raise Failed(f"Redis's suite has no {unit}; it has {' '.join(known)}")

@@ -33,7 +33,7 @@ class Raw(RawConnection):
 
     def ask(self, line):
         """Return the raw reply to one inline command."""
-        self.socket.sendall(line + b"\r\nECHO \"the end of a line\"\r\n")
+        self.socket.sendall(line + b'\r\nECHO "the end of a line"\r\n')
         return self.until(MARK)
 
 
@@ -70,8 +70,7 @@ def replies_match_redis(cluster, redis):
                 replies.append(raw.ask(line))
                 raw.close()
             if replies[0] != replies[1]:
-                different.append(f"{line.decode()} (RESP{resp})\n  redis: {replies[0]!r}\n"
-                                 f"  ours:  {replies[1]!r}")
+                different.append(f"{line.decode()} (RESP{resp})\n  redis: {replies[0]!r}\n" f"  ours:  {replies[1]!r}")
     check(not different, "\n".join(different[:20]))
     count("replies_compared_with_redis", 2 * len(lines))
 
@@ -102,12 +101,23 @@ def value_details_match_redis(cluster, redis):
 
 
 def dump_and_restore_interoperate_with_redis(cluster, redis):
-    """Each server restores the other's DUMP of integers and of long, compressed and random strings.
-    """
-    values = [b"", b"x", b"012", b"%d" % 2**63, b"\x00\xff" * 31, os.urandom(63), os.urandom(64),
-              os.urandom(16383), os.urandom(16384), b"a" * 100000, b"the quick brown fox " * 9000]
-    values += [b"%d" % (sign * 2**bits + more) for bits in (0, 7, 15, 31, 40)
-               for sign in (1, -1) for more in (-1, 0, 1)]
+    """Each server restores the other's DUMP of integers and of long, compressed and random strings."""
+    values = [
+        b"",
+        b"x",
+        b"012",
+        b"%d" % 2**63,
+        b"\x00\xff" * 31,
+        os.urandom(63),
+        os.urandom(64),
+        os.urandom(16383),
+        os.urandom(16384),
+        b"a" * 100000,
+        b"the quick brown fox " * 9000,
+    ]
+    values += [
+        b"%d" % (sign * 2**bits + more) for bits in (0, 7, 15, 31, 40) for sign in (1, -1) for more in (-1, 0, 1)
+    ]
     with cluster[0].connect() as ours, Connection(redis) as theirs:
         for one, other in ((ours, theirs), (theirs, ours)):
             for value in values:
@@ -158,13 +168,21 @@ def client_list_shows_the_last_command(cluster, redis):
     for port in (redis, cluster[0].port):
         with Connection(port) as one, Connection(port) as watcher:
             number, seen = one.call("CLIENT", "ID"), []
-            for args in (["GET"], ["nosuch"], ["CONFIG", "GET", "x"], ["CONFIG", "nosuch"], ["CONFIG"], ["SET", "a", "b"]):
+            for args in (
+                ["GET"],
+                ["nosuch"],
+                ["CONFIG", "GET", "x"],
+                ["CONFIG", "nosuch"],
+                ["CONFIG"],
+                ["SET", "a", "b"],
+            ):
                 if args[0] == "SET":
                     watcher.call("CLIENT", "PAUSE", "60000", "WRITE")
                 one.send(encode(*args))
                 if args[0] == "SET":
-                    wait_until(lambda: b"flags=b" in watcher.call("CLIENT", "LIST", "ID", number),
-                               "a client that waits")
+                    wait_until(
+                        lambda: b"flags=b" in watcher.call("CLIENT", "LIST", "ID", number), "a client that waits"
+                    )
                 else:
                     one.read()
                 seen.append((args, re.search(rb"cmd=\S+", watcher.call("CLIENT", "LIST", "ID", number))[0]))
@@ -195,8 +213,12 @@ def lcs_matches_redis(cluster, redis):
             replies = []
             for one in (ours, theirs):
                 one.call("MSET", "{s}1", pair[0], "{s}2", pair[1])
-                replies.append([one.call("LCS", "{s}1", "{s}2", *args) for args in (
-                    [], ["LEN"], ["IDX"], ["IDX", "WITHMATCHLEN", "MINMATCHLEN", "2"])])
+                replies.append(
+                    [
+                        one.call("LCS", "{s}1", "{s}2", *args)
+                        for args in ([], ["LEN"], ["IDX"], ["IDX", "WITHMATCHLEN", "MINMATCHLEN", "2"])
+                    ]
+                )
             check_equal(replies[0], replies[1], f"LCS of {pair}")
 
 
@@ -221,9 +243,22 @@ def without_prose(value):
 
 
 # The commands whose arity, flags or older arguments have changed since Redis 7.0.
-CHANGED = {"INFO": {"blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "command|getkeys",
-                    "command|getkeysandflags", "wait", "zrank", "zrevrank"},
-           "DOCS": {"bitcount", "client|kill", "client|list", "geosearch", "geosearchstore", "replicaof", "slaveof"}}
+CHANGED = {
+    "INFO": {
+        "blmove",
+        "blpop",
+        "brpop",
+        "brpoplpush",
+        "bzpopmax",
+        "bzpopmin",
+        "command|getkeys",
+        "command|getkeysandflags",
+        "wait",
+        "zrank",
+        "zrevrank",
+    },
+    "DOCS": {"bitcount", "client|kill", "client|list", "geosearch", "geosearchstore", "replicaof", "slaveof"},
+}
 
 
 def without_newer(value):
@@ -265,22 +300,40 @@ def info_and_config_have_what_tools_read(cluster, redis):
             elif line:
                 section.append(line.split(":")[0])
         return out
-    own = {"# Ringfort", "# Repair", "# Hints", "# Gossip", "# Transactions", "# Users",
-           "# Databases"}
+
+    own = {"# Ringfort", "# Repair", "# Hints", "# Gossip", "# Transactions", "# Users", "# Databases"}
     ours, theirs = sections(cluster[0].port, "everything"), sections(redis, "everything")
     check_equal(set(ours) - own, set(theirs), "sections")
     for name in set(theirs) - {"# Commandstats", "# Errorstats", "# Latencystats", "# Keyspace"}:
-        check_equal([field for field in theirs[name] if field not in ours[name]], [],
-                    f"fields that INFO lacks in {name}")
+        check_equal(
+            [field for field in theirs[name] if field not in ours[name]], [], f"fields that INFO lacks in {name}"
+        )
     for args in ([], ["all"], ["default"], ["server", "Clients", "server"], ["commandstats"]):
-        check_equal([name for name in sections(cluster[0].port, *args) if name not in own],
-                    list(sections(redis, *args)), f"sections of INFO {args}")
-    for word in ("databases", "timeout", "replica-read-only", "save", "appendonly", "maxmemory",
-                 "maxmemory-policy", "cluster-require-full-coverage", "slowlog-max-len",
-                 "latency-monitor-threshold", "maxclients", "client-output-buffer-limit"):
+        check_equal(
+            [name for name in sections(cluster[0].port, *args) if name not in own],
+            list(sections(redis, *args)),
+            f"sections of INFO {args}",
+        )
+    for word in (
+        "databases",
+        "timeout",
+        "replica-read-only",
+        "save",
+        "appendonly",
+        "maxmemory",
+        "maxmemory-policy",
+        "cluster-require-full-coverage",
+        "slowlog-max-len",
+        "latency-monitor-threshold",
+        "maxclients",
+        "client-output-buffer-limit",
+    ):
         check_equal(list(ask3(cluster[0].port, "CONFIG", "GET", word)), [word], "keys of CONFIG GET")
-    check_equal(list(ask3(cluster[0].port, "CONFIG", "GET", "slowlog-*")),
-                ["slowlog-log-slower-than", "slowlog-max-len"], "CONFIG GET with a pattern")
+    check_equal(
+        list(ask3(cluster[0].port, "CONFIG", "GET", "slowlog-*")),
+        ["slowlog-log-slower-than", "slowlog-max-len"],
+        "CONFIG GET with a pattern",
+    )
     ours, theirs = (set(ask3(port, "CONFIG", "GET", "*")) for port in (cluster[0].port, redis))
     check_equal(sorted(theirs - ours), [], "keys that CONFIG GET * lacks")
 
@@ -290,13 +343,30 @@ def commands_are_counted_as_redis_counts_them(cluster, redis):
     for port in (redis, cluster[0].port):
         raw = Raw(port)
         raw.ask(b"CONFIG RESETSTAT")
-        for line in ("GET", "GET a b", "FOO", "SET counts x", "INCR counts", "SELECT 99", "EXPIRE counts x", "CLIENT FOO", "CLIENT",
-                     "CLIENT KILL 1.1.1.1:1", "SET counts b EX 0", "AUTH q", "SUBSCRIBE", "GETRANGE counts x y", "MGET a b"):
+        for line in (
+            "GET",
+            "GET a b",
+            "FOO",
+            "SET counts x",
+            "INCR counts",
+            "SELECT 99",
+            "EXPIRE counts x",
+            "CLIENT FOO",
+            "CLIENT",
+            "CLIENT KILL 1.1.1.1:1",
+            "SET counts b EX 0",
+            "AUTH q",
+            "SUBSCRIBE",
+            "GETRANGE counts x y",
+            "MGET a b",
+        ):
             raw.ask(line.encode())
         text = raw.ask(b"INFO stats commandstats errorstats").decode()
         raw.close()
-        counted.append(sorted(re.findall(r"total_commands_processed:.*|total_error_replies:.*|errorstat.*", text)) +
-                       sorted(re.findall(r"(cmdstat_.*?:calls=\d+).*?(rejected_calls=\d+,failed_calls=\d+)", text)))
+        counted.append(
+            sorted(re.findall(r"total_commands_processed:.*|total_error_replies:.*|errorstat.*", text))
+            + sorted(re.findall(r"(cmdstat_.*?:calls=\d+).*?(rejected_calls=\d+,failed_calls=\d+)", text))
+        )
     check_equal(counted[1], counted[0], "counts of commands and errors")
 
 
@@ -323,7 +393,7 @@ def keyspace_events_match_redis(cluster, redis):
             events.append([line])
             while (message := listener.read()[2:])[0] != b"end":
                 events[-1].append(message)
-        writer.ask(b"CONFIG SET notify-keyspace-events \"\"")
+        writer.ask(b'CONFIG SET notify-keyspace-events ""')
         writer.close()
         listener.close()
         reported.append(events)
@@ -370,15 +440,17 @@ def monitor_shows_other_clients(cluster, _):
     node = cluster[0]
     with node.connect() as watcher, node.connect() as other:
         check_equal(watcher.call("MONITOR"), "OK", "MONITOR")
-        other.call("SET", "seen", b"\x00\n\"")
+        other.call("SET", "seen", b'\x00\n"')
         other.call("AUTH", "default", "secret")
         other.call("CONFIG", "GET", "maxmemory")  # MONITOR omits administrative commands.
         other.call("SELECT", "2")
         other.call("PING")
-        seen = [re.sub(r"^\d+\.\d{6} \[(\d) 127\.0\.0\.1:\d+\]", r"\1", watcher.read())
-                for _ in range(4)]
-        check_equal(seen, ['0 "SET" "seen" "\\x00\\n\\""', '0 "AUTH" "(redacted)" "(redacted)"',
-                           '2 "SELECT" "2"', '2 "PING"'], "lines of MONITOR")
+        seen = [re.sub(r"^\d+\.\d{6} \[(\d) 127\.0\.0\.1:\d+\]", r"\1", watcher.read()) for _ in range(4)]
+        check_equal(
+            seen,
+            ['0 "SET" "seen" "\\x00\\n\\""', '0 "AUTH" "(redacted)" "(redacted)"', '2 "SELECT" "2"', '2 "PING"'],
+            "lines of MONITOR",
+        )
         check_equal(watcher.call("RESET"), "RESET", "RESET ends MONITOR")
         other.call("PING")
         check_equal(watcher.call("PING"), "PONG", "nothing more is shown")
@@ -388,8 +460,13 @@ def client_reply_suppresses_replies(cluster, _):
     with cluster[0].connect() as one:
         one.send(encode("CLIENT", "REPLY", "SKIP") + encode("PING") + encode("ECHO", "a"))
         check_equal(one.read(), b"a", "the reply after the one that was skipped")
-        one.send(encode("CLIENT", "REPLY", "OFF") + encode("nosuch") + encode("PING") +
-                 encode("CLIENT", "REPLY", "ON") + encode("ECHO", "b"))
+        one.send(
+            encode("CLIENT", "REPLY", "OFF")
+            + encode("nosuch")
+            + encode("PING")
+            + encode("CLIENT", "REPLY", "ON")
+            + encode("ECHO", "b")
+        )
         check_equal([one.read(), one.read()], ["OK", b"b"], "replies after ON")
         one.send(encode("CLIENT", "REPLY", "OFF") + encode("RESET") + encode("ECHO", "c"))
         check_equal([one.read(), one.read()], ["RESET", b"c"], "replies after RESET")
@@ -423,8 +500,7 @@ def slow_commands_are_logged(cluster, _):
         entries = one.call("SLOWLOG", "GET", "-1")
         args = [[word.decode() for word in entry[3]] for entry in reversed(entries)]
         check_equal(args[1], ["SET", "k", "v" * 128 + "... (72 more bytes)"], "a long value")
-        check_equal(args[2], ["MGET", *[f"k{i}" for i in range(30)], "... (10 more arguments)"],
-                    "many arguments")
+        check_equal(args[2], ["MGET", *[f"k{i}" for i in range(30)], "... (10 more arguments)"], "many arguments")
         check_equal(args[3], ["AUTH", "(redacted)", "(redacted)"], "a password")
         check_equal(args[4], ["CONFIG", "SET", "masterauth", "(redacted)"], "another server's password")
         check(entries[-2][2] > 0, "a write takes time")
@@ -450,8 +526,9 @@ def databases_have_their_own_defaults(cluster, _):
 
 def redis_cli_tools_work(cluster, redis):
     for message in ("getex", "client pause", "memory usage", "slowlog get", "mset", "cluster slots"):
-        ours, theirs = (run(["redis-cli", "-p", str(one)], input=f"help {message}\n")
-                        for one in (cluster[0].port, redis))
+        ours, theirs = (
+            run(["redis-cli", "-p", str(one)], input=f"help {message}\n") for one in (cluster[0].port, redis)
+        )
         check("summary:" in ours and "summary:" in theirs, ours + theirs)
         ours, theirs = (re.sub(r"summary:.*", "", text) for text in (ours, theirs))
         check_equal(ours, theirs, f"help {message}, which redis-cli takes from COMMAND DOCS")
@@ -464,9 +541,11 @@ def redis_cli_tools_work(cluster, redis):
     log = os.path.join(cluster.root, "stat.log")
     process = spawn(["stdbuf", "-oL", "redis-cli", "-p", port, "--stat", "-i", "0.05"], log)
     try:
+
         def three():
             with open(log, encoding="utf-8") as file:
                 return [line for line in file if re.match(r"^\d+ ", line)][:3]
+
         lines = wait_until(lambda: three() if len(three()) == 3 else None, "--stat prints lines")
     finally:
         process.kill()
@@ -485,20 +564,86 @@ def metrics_of(cluster, port):
     return {re.split(r"[{ ]", line)[0] for line in text.splitlines() if line[:1] != "#"}
 
 
-RULES = ["+@all", "-@all", "+@read", "-@write", "+@string", "-@dangerous", "+get", "-set", "+config", "-config|set", "+hset",
-         "+select|0", "+@keyspace", "-@slow", "+client|list", "~a*", "%R~b", "%W~c*", "%X~a", "resetkeys", "&x", "&y*",
-         "allkeys", "+@fast", "-@pubsub", "+@connection", "on", "off", ">p", ">q", "<p", "nopass", "(+get ~s)",
-         "(-@all +@write ~c)", "clearselectors", "resetpass", "reset", "+nosuch", "(+get", "allchannels", "resetchannels"]
-REQUESTS = ["get a1", "get b", "get c1", "set a1 v", "set c1 v", "set c1 v get", "mset a 1 c 2", "del s", "config set x y",
-            "config get x", "client list", "client kill x", "select 0", "select 1", "publish x m", "publish z m",
-            "subscribe x z", "psubscribe y*", "psubscribe y", "acl whoami", "expire c 1", "getex b", "incr s", "scan 0", "auth x"]
+RULES = [
+    "+@all",
+    "-@all",
+    "+@read",
+    "-@write",
+    "+@string",
+    "-@dangerous",
+    "+get",
+    "-set",
+    "+config",
+    "-config|set",
+    "+hset",
+    "+select|0",
+    "+@keyspace",
+    "-@slow",
+    "+client|list",
+    "~a*",
+    "%R~b",
+    "%W~c*",
+    "%X~a",
+    "resetkeys",
+    "&x",
+    "&y*",
+    "allkeys",
+    "+@fast",
+    "-@pubsub",
+    "+@connection",
+    "on",
+    "off",
+    ">p",
+    ">q",
+    "<p",
+    "nopass",
+    "(+get ~s)",
+    "(-@all +@write ~c)",
+    "clearselectors",
+    "resetpass",
+    "reset",
+    "+nosuch",
+    "(+get",
+    "allchannels",
+    "resetchannels",
+]
+REQUESTS = [
+    "get a1",
+    "get b",
+    "get c1",
+    "set a1 v",
+    "set c1 v",
+    "set c1 v get",
+    "mset a 1 c 2",
+    "del s",
+    "config set x y",
+    "config get x",
+    "client list",
+    "client kill x",
+    "select 0",
+    "select 1",
+    "publish x m",
+    "publish z m",
+    "subscribe x z",
+    "psubscribe y*",
+    "psubscribe y",
+    "acl whoami",
+    "expire c 1",
+    "getex b",
+    "incr s",
+    "scan 0",
+    "auth x",
+]
 
 
 def as_since_7_2(reply):
     """Return the refusals of Redis 7.0 in their later words. ACL DRYRUN is about the user x, and the others about y."""
     reply = re.sub(rb"^\$(\d+)\r\nThis user ", lambda found: b"$%d\r\nUser x " % (int(found[1]) - 3), reply)
-    reply = re.sub(rb"this user has no permissions to access one of the (key|channel)s used as arguments",
-                   rb"No permissions to access a \1", reply)
+    reply = re.sub(
+        rb"this user has no permissions to access one of the (key|channel)s used as arguments",
+        rb"No permissions to access a \1",
+        reply,
+    )
     return reply.replace(b"-NOPERM this user ", b"-NOPERM User y ")
 
 
@@ -512,6 +657,7 @@ def acl_rules_match_redis(cluster, redis):
         theirs = as_since_7_2(theirs)
         if theirs != ours:
             differing.append(f"{rules}: {line}\n  redis: {theirs}\n  ours:  {ours}")
+
     for _ in range(80):
         rules = " ".join(f'"{random.choice(RULES)}"' for _ in range(random.randint(1, 8)))
         ask(f"ACL SETUSER x {rules}")
@@ -519,9 +665,31 @@ def acl_rules_match_redis(cluster, redis):
             ask(f"ACL DRYRUN x {request}")
         ask("ACL GETUSER x", lambda reply: re.sub(rb"\$\d+\r\n|[-+]@all[^\r]*", b"", reply))
     rules = "+get +ping +echo +acl|whoami ~a &c on >p"
-    for line in (f"ACL SETUSER y {rules}", "AUTH y q", "AUTH y p", "GET a", "GET b", "SET a 1", "MGET a b", "ACL WHOAMI", "PING",
-                 "CONFIG GET x", "SUBSCRIBE c", "nosuch", "GET", "AUTH default x", "ACL SETUSER y +subscribe", "AUTH y p",
-                 "SUBSCRIBE c d", "RESET", "ACL WHOAMI", "CLIENT KILL USER y", "ACL DELUSER x y z", "ACL USERS", "AUTH y p"):
+    for line in (
+        f"ACL SETUSER y {rules}",
+        "AUTH y q",
+        "AUTH y p",
+        "GET a",
+        "GET b",
+        "SET a 1",
+        "MGET a b",
+        "ACL WHOAMI",
+        "PING",
+        "CONFIG GET x",
+        "SUBSCRIBE c",
+        "nosuch",
+        "GET",
+        "AUTH default x",
+        "ACL SETUSER y +subscribe",
+        "AUTH y p",
+        "SUBSCRIBE c d",
+        "RESET",
+        "ACL WHOAMI",
+        "CLIENT KILL USER y",
+        "ACL DELUSER x y z",
+        "ACL USERS",
+        "AUTH y p",
+    ):
         ask(line + "\r\nACL WHOAMI" if line[:4] != "AUTH" else line)
     check(not differing, "\n".join(differing[:10]))
     for one in both:
@@ -560,13 +728,15 @@ def the_exporter_finds_the_same_metrics_as_on_redis(cluster, redis):
 def subscribed_clients_are_notified_of_moved_slots(cluster, _):
     asked, elsewhere = (Raw(node.cluster_port, 3) for node in cluster[:2])
     for connection in (asked, elsewhere):
-        check_equal(connection.ask(b"CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none"), b"+OK\r\n",
-                    "MAINT_NOTIFICATIONS ON")
+        check_equal(
+            connection.ask(b"CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none"),
+            b"+OK\r\n",
+            "MAINT_NOTIFICATIONS ON",
+        )
     other = Raw(cluster[0].cluster_port, 3)
     victim = cluster[2]
     slots = parse(other.ask(b"CLUSTER SLOTS"), build=as_comparable)[0]
-    lost = sorted((int(item[0][1:]), int(item[1][1:])) for item in slots
-                  if item[2][1] == f":{victim.cluster_port}")
+    lost = sorted((int(item[0][1:]), int(item[1][1:])) for item in slots if item[2][1] == f":{victim.cluster_port}")
     check(lost, "the node to be killed is primary of something")
     begin, minute = time.monotonic(), time.time() // 60
     victim.kill()
@@ -576,14 +746,23 @@ def subscribed_clients_are_notified_of_moved_slots(cluster, _):
     took = time.monotonic() - begin
     push, end = parse(asked.data.replace(b">", b"*", 1), build=as_comparable)
     check_equal(end, len(asked.data), "one push and nothing else")
-    if time.time() // 60 == minute: # The numbers change when a new minute starts.
+    if time.time() // 60 == minute:  # The numbers change when a new minute starts.
         check_equal(elsewhere.data, asked.data, "the push of another node")
 
     def last_contact():
-        return next(int(line.split()[5]) for line in other.ask(b"CLUSTER NODES").decode().split("\n")
-                    if f":{victim.cluster_port}@" in line) / 1000
+        return (
+            next(
+                int(line.split()[5])
+                for line in other.ask(b"CLUSTER NODES").decode().split("\n")
+                if f":{victim.cluster_port}@" in line
+            )
+            / 1000
+        )
+
     # The time is derived from two clocks, so it varies by the delay between their readings.
-    wait_until(lambda: time.time() - 600 < last_contact() < time.time() - 1, "the last contact with a dead node stays behind")
+    wait_until(
+        lambda: time.time() - 600 < last_contact() < time.time() - 1, "the last contact with a dead node stays behind"
+    )
     moved = []
     for source, target, ranges in push[2]:
         check_equal(source, f"127.0.0.1:{victim.cluster_port}", "whose slots have moved")
@@ -594,8 +773,11 @@ def subscribed_clients_are_notified_of_moved_slots(cluster, _):
     # The push covers every slot that the node replicates, since clients may have been sent to it
     # for any of them.
     check_equal(len(set(moved)), len(moved), "each slot once")
-    check_equal([slot for low, high in lost for slot in range(low, high + 1) if slot not in set(moved)], [],
-                "moved slots without a notification")
+    check_equal(
+        [slot for low, high in lost for slot in range(low, high + 1) if slot not in set(moved)],
+        [],
+        "moved slots without a notification",
+    )
     check(took < 10, f"the push came after {took:.2f} s")
     check_equal(other.ask(b"PING"), b"+PONG\r\n", "an unsubscribed client gets no notification")
     print(f"SMIGRATED {took * 1000:.0f} ms after the kill")
@@ -625,34 +807,38 @@ def body():
     with Cluster(given.ringfort, options=options) as cluster:
         process, port = start_redis(os.path.join(cluster.root, "redis"), "--enable-debug-command", "yes")
         try:
-            run_cases([
-                replies_match_redis,
-                seconds_idle_are_counted,
-                value_details_match_redis,
-                dump_and_restore_interoperate_with_redis,
-                debug_digest_matches_redis,
-                client_list_shows_the_last_command,
-                idle_clients_are_closed_after_the_timeout,
-                lcs_matches_redis,
-                randomkey_can_return_any_key,
-                command_metadata_matches_redis,
-                info_and_config_have_what_tools_read,
-                commands_are_counted_as_redis_counts_them,
-                keyspace_events_match_redis,
-                keyspace_hits_and_misses_match_redis,
-                of_two_msets_one_wins_every_key,
-                client_pause_blocks_the_right_commands,
-                monitor_shows_other_clients,
-                client_reply_suppresses_replies,
-                clients_are_killed,
-                slow_commands_are_logged,
-                acl_rules_match_redis,
-                subcommands_authenticate_as_the_given_user,
-                databases_have_their_own_defaults,
-                redis_cli_tools_work,
-                the_exporter_finds_the_same_metrics_as_on_redis,
-                subscribed_clients_are_notified_of_moved_slots,
-            ], cluster, port)
+            run_cases(
+                [
+                    replies_match_redis,
+                    seconds_idle_are_counted,
+                    value_details_match_redis,
+                    dump_and_restore_interoperate_with_redis,
+                    debug_digest_matches_redis,
+                    client_list_shows_the_last_command,
+                    idle_clients_are_closed_after_the_timeout,
+                    lcs_matches_redis,
+                    randomkey_can_return_any_key,
+                    command_metadata_matches_redis,
+                    info_and_config_have_what_tools_read,
+                    commands_are_counted_as_redis_counts_them,
+                    keyspace_events_match_redis,
+                    keyspace_hits_and_misses_match_redis,
+                    of_two_msets_one_wins_every_key,
+                    client_pause_blocks_the_right_commands,
+                    monitor_shows_other_clients,
+                    client_reply_suppresses_replies,
+                    clients_are_killed,
+                    slow_commands_are_logged,
+                    acl_rules_match_redis,
+                    subcommands_authenticate_as_the_given_user,
+                    databases_have_their_own_defaults,
+                    redis_cli_tools_work,
+                    the_exporter_finds_the_same_metrics_as_on_redis,
+                    subscribed_clients_are_notified_of_moved_slots,
+                ],
+                cluster,
+                port,
+            )
         finally:
             stop(process)
 

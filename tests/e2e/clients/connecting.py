@@ -26,28 +26,27 @@ BOTH = {
     "redis-benchmark": "CONFIG GET save/CONFIG GET appendonly",
     "memtier": "SELECT 0/HELLO 2",
     "ioredis 6": "hello 3/select 0/client setname app/+client SETINFO LIB-VER 6.0.0/"
-                 "+client SETINFO LIB-NAME ioredis/~info",
-    "ioredis 5": "select 0/client setname app/+client SETINFO LIB-VER 5.11.1/"
-                 "+client SETINFO LIB-NAME ioredis/~info",
+    "+client SETINFO LIB-NAME ioredis/~info",
+    "ioredis 5": "select 0/client setname app/+client SETINFO LIB-VER 5.11.1/" "+client SETINFO LIB-NAME ioredis/~info",
     "node-redis 6": "HELLO 3 SETNAME app/SELECT 0/+CLIENT SETINFO LIB-VER 6.3.1/+CLIENT SETINFO LIB-NAME node-redis/"
-                    "+CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type external-ip",
+    "+CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type external-ip",
     "node-redis 5": "HELLO 2 SETNAME app/+CLIENT SETINFO LIB-VER 5.12.1/SELECT 0",
     "node-redis 4": "CLIENT SETNAME app/+CLIENT SETINFO LIB-VER 4.7.1/SELECT 0/QUIT",
     "redis-py 8": "HELLO 3/+CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none/CLIENT SETNAME app/"
-                  "+CLIENT SETINFO LIB-NAME redis-py/+CLIENT SETINFO LIB-VER 8.1.0/SELECT 0",
+    "+CLIENT SETINFO LIB-NAME redis-py/+CLIENT SETINFO LIB-VER 8.1.0/SELECT 0",
     "redis-py 4": "CLIENT SETNAME app/SELECT 0/PING",
     "go-redis 9": "hello 3 setname app/select 0/client setname app/"
-                  "+client maint_notifications on moving-endpoint-type none/"
-                  "+client setinfo LIB-NAME go-redis/+client setinfo LIB-VER 9.22",
+    "+client maint_notifications on moving-endpoint-type none/"
+    "+client setinfo LIB-NAME go-redis/+client setinfo LIB-VER 9.22",
     "Jedis 7": "+CLIENT SETINFO LIB-NAME jedis/+CLIENT SETINFO LIB-VER 7.5/SELECT 0",
     "Lettuce 7": "HELLO 3 SETNAME app/+CLIENT SETINFO lib-name Lettuce/+CLIENT SETINFO lib-ver 7.7/PING",
     "StackExchange.Redis 3": "HELLO 3/CLIENT SETNAME app/+CLIENT SETINFO lib-name SE.Redis/~CLIENT ID/"
-                             "CONFIG GET timeout/CONFIG GET replica-read-only/CONFIG GET databases/"
-                             "SENTINEL MASTERS/~INFO replication/~INFO server/GET __Booksleeve_TieBreak/"
-                             "ECHO 1b4e28ba/SUBSCRIBE __Booksleeve_MasterChanged",
+    "CONFIG GET timeout/CONFIG GET replica-read-only/CONFIG GET databases/"
+    "SENTINEL MASTERS/~INFO replication/~INFO server/GET __Booksleeve_TieBreak/"
+    "ECHO 1b4e28ba/SUBSCRIBE __Booksleeve_MasterChanged",
     "redis-rs": "SELECT 0/+CLIENT SETINFO LIB-NAME redis-rs/+CLIENT SETINFO LIB-VER 1.6",
     "redis_exporter": "CLIENT SETNAME redis_exporter/~CONFIG GET */~INFO ALL/LATENCY LATEST/~SLOWLOG LEN/"
-                      "~SLOWLOG GET 1/~LATENCY HISTOGRAM/~COMMAND INFO COMMANDLOG",
+    "~SLOWLOG GET 1/~LATENCY HISTOGRAM/~COMMAND INFO COMMANDLOG",
     "RedisInsight": "~INFO/MODULE LIST/CONFIG GET databases/~CLIENT LIST/DBSIZE/~SCAN 0/TTL key",
     "iredis": "~CLIENT ID/~INFO/~COMMAND",
 }
@@ -73,9 +72,9 @@ PASSWORD = {
     "node-redis 6, go-redis": "HELLO 3 AUTH default secret SETNAME app/SELECT 0/~CLUSTER SLOTS",
     "StackExchange.Redis": "AUTH secret/HELLO 3/CLIENT SETNAME app/~CLIENT ID/ECHO 1b4e28ba",
     "another password": "AUTH wrong/AUTH default wrong/AUTH nobody secret/HELLO 3 AUTH default wrong SETNAME app/"
-                        "HELLO 2 AUTH nobody secret/GET key/AUTH secret/GET key",
+    "HELLO 2 AUTH nobody secret/GET key/AUTH secret/GET key",
     "none": "HELLO 3/HELLO/hello 3 setname app/SELECT 0/client setname app/INFO/COMMAND/CLUSTER SLOTS/READONLY/PING/"
-            "ECHO x/CONFIG GET save/SUBSCRIBE news/nonsense/GET/RESET/AUTH/AUTH a b c/QUIT",
+    "ECHO x/CONFIG GET save/SUBSCRIBE news/nonsense/GET/RESET/AUTH/AUTH a b c/QUIT",
 }
 
 
@@ -127,14 +126,18 @@ def the_end_of_a_pipe_is_understood(cluster, redis, clustered):
         with socket.create_connection(("127.0.0.1", port), 20) as one:
             one.sendall(data)
             one.shutdown(socket.SHUT_WR)
-            check_equal(b"".join(iter(lambda: one.recv(1 << 16), b"")),
-                        b"+OK\r\n$20\r\n" + mark + b"\r\n", f"what port {port} answers")
+            check_equal(
+                b"".join(iter(lambda: one.recv(1 << 16), b"")),
+                b"+OK\r\n$20\r\n" + mark + b"\r\n",
+                f"what port {port} answers",
+            )
 
 
 def authentication_matches_redis(cluster, redis, clustered):
     ports = cluster[0].port, cluster[0].cluster_port, redis, clustered
-    unknown = {"a password that is not asked for":
-               "AUTH secret/AUTH default secret/HELLO 3 AUTH default secret/GET key"}
+    unknown = {
+        "a password that is not asked for": "AUTH secret/AUTH default secret/HELLO 3 AUTH default secret/GET key"
+    }
     compare(*ports[::2], unknown)
     for port in (ports[0], *ports[2:]):
         with Connection(port) as connection:
@@ -147,8 +150,7 @@ def authentication_matches_redis(cluster, redis, clustered):
 
 
 def shown_of(port, shown_port):
-    """Return a node's entries in CLUSTER NODES, SLOTS and SHARDS, without its id, ports and slots.
-    """
+    """Return a node's entries in CLUSTER NODES, SLOTS and SHARDS, without its id, ports and slots."""
     with Connection(port) as connection:
         lines = connection.call("CLUSTER", "NODES").decode().splitlines()
         slots, shards = connection.call("CLUSTER", "SLOTS"), connection.call("CLUSTER", "SHARDS")
@@ -156,15 +158,31 @@ def shown_of(port, shown_port):
     line = next(line.split()[1:3] for line in lines if f":{shown_port}@" in line)
     slot = next(slot[2] for slot in slots if slot[2][1] == shown_port)
     shard = next(node for node in nodes if node["port"] == shown_port)
-    return (re.sub(r":\d+@\d+", "", line[0]), line[1].replace("myself,", ""), slot[0], slot[3],
-            [(name, value) for name, value in shard.items() if name not in ("id", "port")])
+    return (
+        re.sub(r":\d+@\d+", "", line[0]),
+        line[1].replace("myself,", ""),
+        slot[0],
+        slot[3],
+        [(name, value) for name, value in shard.items() if name not in ("id", "port")],
+    )
 
 
 def announced_host_names_match_redis(cluster, _, clustered):
     with Connection(clustered) as connection:
-        check_equal(connection.call("CONFIG", "SET", "cluster-announce-hostname", "localhost",
-                                    "cluster-announce-ip", "127.0.0.1", "cluster-preferred-endpoint-type",
-                                    "hostname"), "OK", "redis-server has a name")
+        check_equal(
+            connection.call(
+                "CONFIG",
+                "SET",
+                "cluster-announce-hostname",
+                "localhost",
+                "cluster-announce-ip",
+                "127.0.0.1",
+                "cluster-preferred-endpoint-type",
+                "hostname",
+            ),
+            "OK",
+            "redis-server has a name",
+        )
     named = cluster[0]
     named.terminate()
     named.start("--advertise-cluster", f"localhost:{named.cluster_port}")
@@ -188,7 +206,7 @@ def fragmented_requests_are_not_delayed(cluster, *_):
         for _ in range(60):
             begin = time.monotonic()
             for at in range(0, len(request), 4096):
-                client.sendall(request[at:at + 4096])
+                client.sendall(request[at : at + 4096])
             check(client.recv(100).startswith(b"-ERR wrong number"), "GET with an extra argument")
             times.append(time.monotonic() - begin)
     # Linux acknowledges the first requests immediately anyway, and a busy machine causes outliers.
@@ -197,8 +215,9 @@ def fragmented_requests_are_not_delayed(cluster, *_):
 
 def a_half_closed_connection_is_answered(cluster, redis, _):
     """As with `printf '...' | nc -N`, the client still reads after closing its sending side."""
-    commands = b"".join(encode(word, b"last:%d" % i, *more) for i in range(3000)
-                        for word, more in ((b"SET", [b"%d" % i]), (b"GET", [])))
+    commands = b"".join(
+        encode(word, b"last:%d" % i, *more) for i in range(3000) for word, more in ((b"SET", [b"%d" % i]), (b"GET", []))
+    )
     answers = []
     for port in (redis, cluster[0].port, cluster[1].port):
         with socket.create_connection(("127.0.0.1", port), 60) as client:
@@ -238,8 +257,9 @@ def exceeding_the_input_limit_returns_an_error(binary):
 def start_as_durable(cluster, name, *more):
     """Start redis-server with the settings that Ringfort reports: durable, and without full slot
     coverage required."""
-    return start_redis(os.path.join(cluster.root, name), "--appendonly", "yes",
-                       "--cluster-require-full-coverage", "no", *more)
+    return start_redis(
+        os.path.join(cluster.root, name), "--appendonly", "yes", "--cluster-require-full-coverage", "no", *more
+    )
 
 
 def body():
@@ -250,14 +270,25 @@ def body():
         clustered, port = start_as_durable(cluster, "clustered", "--cluster-enabled", "yes")
         try:
             run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
-            wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
-                       "redis-server serves all slots")
-            run_cases([standalone_mode_matches_redis, cluster_mode_matches_redis_cluster,
-                        the_end_of_a_pipe_is_understood, authentication_matches_redis,
-                        announced_host_names_match_redis,
-                        fragmented_requests_are_not_delayed, a_half_closed_connection_is_answered,
-                        a_client_may_send_everything_before_reading],
-                       cluster, redis, port)
+            wait_until(
+                lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
+                "redis-server serves all slots",
+            )
+            run_cases(
+                [
+                    standalone_mode_matches_redis,
+                    cluster_mode_matches_redis_cluster,
+                    the_end_of_a_pipe_is_understood,
+                    authentication_matches_redis,
+                    announced_host_names_match_redis,
+                    fragmented_requests_are_not_delayed,
+                    a_half_closed_connection_is_answered,
+                    a_client_may_send_everything_before_reading,
+                ],
+                cluster,
+                redis,
+                port,
+            )
         finally:
             stop(plain)
             stop(clustered)

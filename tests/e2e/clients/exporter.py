@@ -13,10 +13,20 @@ class Exporter:
 
     def __init__(self, directory, port):
         self.web = reserve_ports()
-        self.process = spawn(["prometheus-redis-exporter", "-web.listen-address", f"127.0.0.1:{self.web}",
-                              "-redis.addr", f"redis://127.0.0.1:{port}", "-export-client-list",
-                              "-include-config-metrics", "-include-system-metrics", "-redis-only-metrics"],
-                             os.path.join(directory, "exporter.log"))
+        self.process = spawn(
+            [
+                "prometheus-redis-exporter",
+                "-web.listen-address",
+                f"127.0.0.1:{self.web}",
+                "-redis.addr",
+                f"redis://127.0.0.1:{port}",
+                "-export-client-list",
+                "-include-config-metrics",
+                "-include-system-metrics",
+                "-redis-only-metrics",
+            ],
+            os.path.join(directory, "exporter.log"),
+        )
 
     def __enter__(self):
         return self
@@ -26,10 +36,12 @@ class Exporter:
 
     def scrape(self):
         """Return the current metrics page."""
+
         def ask():
             try:
                 with urllib.request.urlopen(f"http://127.0.0.1:{self.web}/metrics", timeout=20) as answer:
                     return answer.read().decode()
             except OSError:
                 return None
+
         return wait_until(ask, "the exporter answers")

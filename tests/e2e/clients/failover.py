@@ -44,16 +44,20 @@ class Load(threading.Thread):
     def end(self):
         self.over = True
         self.join(30)
-        print(f"killed under {self.words}: {len(self.errors)} errors in {self.count} calls, the longest "
-              f"took {self.worst * 1000:.0f} ms", flush=True)
+        print(
+            f"killed under {self.words}: {len(self.errors)} errors in {self.count} calls, the longest "
+            f"took {self.worst * 1000:.0f} ms",
+            flush=True,
+        )
         check(self.count > 0 and not self.errors, f"{self.words}: {self.errors[:3]}")
 
 
 def run_well(command):
     """Run a tool that must report no error. The tool terminates with this thread, even if the test
     fails."""
-    result = subprocess.run(END_WITH_PARENT + command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                            timeout=60, text=True, check=False)
+    result = subprocess.run(
+        END_WITH_PARENT + command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60, text=True, check=False
+    )
     assert result.returncode == 0 and "ERR" not in result.stdout, result.stdout[-300:]
 
 
@@ -63,11 +67,29 @@ def tools_of(cluster):
     plain = redis.Redis("127.0.0.1", port=one.port, socket_timeout=10)
     return [
         Load("redis-py on another node", lambda i: plain.set(f"f:{i % 30}", i)),
-        Load("redis-cli -c", lambda i: run_well(
-            ["redis-cli", "-c", "-p", str(one.cluster_port), "set", f"f:{i % 30}", str(i)])),
-        Load("redis-benchmark --threads 2", lambda i: run_well(
-            ["redis-benchmark", "-p", str(one.port), "--threads", "2", "-c", "2", "-n", "200", "-t", "set,get",
-             "-q"])),
+        Load(
+            "redis-cli -c",
+            lambda i: run_well(["redis-cli", "-c", "-p", str(one.cluster_port), "set", f"f:{i % 30}", str(i)]),
+        ),
+        Load(
+            "redis-benchmark --threads 2",
+            lambda i: run_well(
+                [
+                    "redis-benchmark",
+                    "-p",
+                    str(one.port),
+                    "--threads",
+                    "2",
+                    "-c",
+                    "2",
+                    "-n",
+                    "200",
+                    "-t",
+                    "set,get",
+                    "-q",
+                ]
+            ),
+        ),
     ]
 
 
@@ -81,6 +103,7 @@ def body():
             loads.extend(tools_of(cluster))
         else:
             carry_out(cluster, words)
+
     # Slow disks on busy machines are not under test.
     with Cluster(given.ringfort, options={"sync": "os", "request-timeout-ms": 10000}) as cluster:
         with Exporter(cluster.root, cluster[0].port) as exporter:

@@ -47,7 +47,9 @@ def keys_and_values_are_binary_safe(node):
         check_equal(client.pipeline([("SELECT", 3), ("GET", b"a\0\xff/+b")])[1], value, "the stored value")
     check_equal(expect(200, node, "GET", "a%00%ff/+b?db=3&raw").data, value, "the raw value")
     found = json.loads(expect(200, node, "GET", "a%00%ff/+b?db=3").data)
-    check_equal([base64.b64decode(found[name]) for name in ("key_base64", "value_base64")], [b"a\0\xff/+b", value], "JSON")
+    check_equal(
+        [base64.b64decode(found[name]) for name in ("key_base64", "value_base64")], [b"a\0\xff/+b", value], "JSON"
+    )
     check(0 < found["ttl_ms"] <= 500000, "the TTL")
     for text in "", '"\\\n\x01\u00e9\U0001f600':
         expect(204, node, "PUT", "text", iter([text.encode()]))  # An iterator is sent in chunks.
@@ -58,10 +60,21 @@ def invalid_requests_change_nothing(node):
     with connect(node) as client:
         client.call("RPUSH", "list", "x")
     expect(400, node, "PUT", "k", b"abc", Content_Range="bytes 1-3/9")
-    for status, method, path in ((400, "PUT", "k?ttl=0"), (400, "PUT", "k?ttl="), (400, "PUT", "k?tll=1"), (400, "PUT", "k?db=16"),
-                                 (400, "PUT", "k?w=1&w=2"), (400, "PUT", "k?w=99"), (400, "PUT", "k?context=forged"),
-                                 (400, "PUT", "k%2"), (400, "PUT", "/v1/keys/"), (405, "POST", "k"), (409, "GET", "list"),
-                                 (404, "DELETE", "k"), (404, "GET", "/v1/other")):
+    for status, method, path in (
+        (400, "PUT", "k?ttl=0"),
+        (400, "PUT", "k?ttl="),
+        (400, "PUT", "k?tll=1"),
+        (400, "PUT", "k?db=16"),
+        (400, "PUT", "k?w=1&w=2"),
+        (400, "PUT", "k?w=99"),
+        (400, "PUT", "k?context=forged"),
+        (400, "PUT", "k%2"),
+        (400, "PUT", "/v1/keys/"),
+        (405, "POST", "k"),
+        (409, "GET", "list"),
+        (404, "DELETE", "k"),
+        (404, "GET", "/v1/other"),
+    ):
         check("error" in json.loads(expect(status, node, method, path, b"v").data), "the error is JSON")
     expect(400, node, "PUT", "k", b"v", If_Match="unquoted")
     expect(413, node, "PUT", "k", bytes(8 * 1024 * 1024 + 1))
@@ -105,7 +118,9 @@ def permissions_apply(node):
     expect(403, node, "PUT", "app:1", b"changed", Sec_Fetch_Site="cross-site")
     response = expect(200, node, "GET", "app:1?raw", Origin=f"http://127.0.0.1:{node.port + 2000}")
     check_equal(response.data, b"v", "the value")
-    check_equal(response.headers["Cross-Origin-Resource-Policy"], "same-origin", "the policy for other sites that embed it")
+    check_equal(
+        response.headers["Cross-Origin-Resource-Policy"], "same-origin", "the policy for other sites that embed it"
+    )
 
 
 def waiting_requests_do_not_block_the_health_probe(node):
@@ -113,7 +128,9 @@ def waiting_requests_do_not_block_the_health_probe(node):
         client.call("CLIENT", "PAUSE", 100000, "WRITE")
         held = [http.client.HTTPConnection("127.0.0.1", node.port + 2000, timeout=60) for _ in range(3)]
         for connection in held:
-            connection.request("PUT", "/v1/keys/paused", b"v", {"Authorization": "Basic " + base64.b64encode(b":hunter2").decode()})
+            connection.request(
+                "PUT", "/v1/keys/paused", b"v", {"Authorization": "Basic " + base64.b64encode(b":hunter2").decode()}
+            )
         wait_until(lambda: client.call("CLIENT", "LIST").count(b"cmd=set") == len(held), "the requests wait")
         expect(200, node, "GET", "/healthz", user=None)
         client.call("CLIENT", "KILL", "TYPE", "normal")
@@ -124,8 +141,10 @@ def waiting_requests_do_not_block_the_health_probe(node):
 def wrong_passwords_do_not_keep_other_clients_out(node):
     guess = b"GET /v1/keys/k HTTP/1.0\r\nAuthorization: Basic " + base64.b64encode(b":guess") + b"\r\n\r\n"
     with contextlib.ExitStack() as stack:
-        guessers = [stack.enter_context(socket.create_connection(("127.0.0.1", node.port + 2000), 60, ("127.0.0.3", 0)))
-                    for _ in range(450)]  # More than can have a command in flight.
+        guessers = [
+            stack.enter_context(socket.create_connection(("127.0.0.1", node.port + 2000), 60, ("127.0.0.3", 0)))
+            for _ in range(450)
+        ]  # More than can have a command in flight.
         for guesser in guessers:
             with contextlib.suppress(OSError):  # The node may have displaced the connection.
                 guesser.sendall(guess)
@@ -146,10 +165,13 @@ def an_unread_response_counts_with_its_escapes(node):
 
     def is_refused():
         with socket.create_connection(("127.0.0.1", node.port + 2000), 60) as slow:
-            slow.sendall(b"GET /v1/keys/zeros HTTP/1.0\r\nAuthorization: Basic " + base64.b64encode(b":hunter2") + b"\r\n\r\n")
+            slow.sendall(
+                b"GET /v1/keys/zeros HTTP/1.0\r\nAuthorization: Basic " + base64.b64encode(b":hunter2") + b"\r\n\r\n"
+            )
             is_held = b" 200 " in slow.recv(100)
             expect(204, node, "PUT", "small", b"v")
             return is_held and request(node, "GET", "zeros?raw").status == 503
+
     wait_until(is_refused, "another large value is refused meanwhile")
     wait_until(lambda: request(node, "GET", "zeros?raw").status == 200, "the memory is available again")
 
@@ -163,10 +185,21 @@ def a_node_without_a_password_refuses_foreign_host_names(node):
 
 def body():
     with Cluster(arguments().ringfort, 1, {"requirepass": PASSWORD, "request-timeout-ms": 30000}) as cluster:
-        run_cases([keys_and_values_are_binary_safe, invalid_requests_change_nothing, conditions_hold_for_small_and_large_values,
-                    concurrent_compare_and_set_loses_no_update, permissions_apply, waiting_requests_do_not_block_the_health_probe,
-                    wrong_passwords_do_not_keep_other_clients_out, repeated_headers_do_not_multiply_memory,
-                    an_unread_response_counts_with_its_escapes, a_node_without_a_password_refuses_foreign_host_names], cluster[0])
+        run_cases(
+            [
+                keys_and_values_are_binary_safe,
+                invalid_requests_change_nothing,
+                conditions_hold_for_small_and_large_values,
+                concurrent_compare_and_set_loses_no_update,
+                permissions_apply,
+                waiting_requests_do_not_block_the_health_probe,
+                wrong_passwords_do_not_keep_other_clients_out,
+                repeated_headers_do_not_multiply_memory,
+                an_unread_response_counts_with_its_escapes,
+                a_node_without_a_password_refuses_foreign_host_names,
+            ],
+            cluster[0],
+        )
 
 
 if __name__ == "__main__":

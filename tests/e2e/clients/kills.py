@@ -61,17 +61,31 @@ class Redis:
             process, port = start_redis(os.path.join(directory, str(i)), *OPTIONS)
             self.processes[port] = process
         self.ports = sorted(self.processes)
-        run(["redis-cli", "--cluster", "create", *[f"127.0.0.1:{port}" for port in self.ports],
-             "--cluster-replicas", "1", "--cluster-yes"])
+        run(
+            [
+                "redis-cli",
+                "--cluster",
+                "create",
+                *[f"127.0.0.1:{port}" for port in self.ports],
+                "--cluster-replicas",
+                "1",
+                "--cluster-yes",
+            ]
+        )
         self.killed = None
         self.wait_whole()
 
     def wait_whole(self):
         """Wait until all nodes agree on the masters and each master has a connected replica."""
+
         def whole():
             masters = [masters_seen(port) for port in self.ports]
-            return len(masters[0]) == MASTERS and all(each == masters[0] for each in masters) \
+            return (
+                len(masters[0]) == MASTERS
+                and all(each == masters[0] for each in masters)
                 and all(replicas_count(port) == 1 for port in masters[0])
+            )
+
         wait_until(whole, "the Redis Cluster is whole")
 
     def kill(self):
@@ -81,7 +95,7 @@ class Redis:
         process.wait()
 
     def start(self):
-        command = self.processes[self.killed].args[len(END_WITH_PARENT):]
+        command = self.processes[self.killed].args[len(END_WITH_PARENT) :]
         self.processes[self.killed] = spawn(command, os.path.join(self.directory, "again.log"))
         self.wait_whole()
 
@@ -103,8 +117,14 @@ def kill_under_clients(servers, given):
 
     def obey(_, words):
         getattr(servers, words)()
-    converse(None, [*command, ",".join(map(str, servers.ports)), str(given.rounds)], given.directory, obey,
-             60 + 30 * given.rounds)
+
+    converse(
+        None,
+        [*command, ",".join(map(str, servers.ports)), str(given.rounds)],
+        given.directory,
+        obey,
+        60 + 30 * given.rounds,
+    )
 
 
 def body():

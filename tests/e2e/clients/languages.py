@@ -24,8 +24,13 @@ KNOWN_S = 2  # After this time all clients know that the node is down, and no co
 
 
 def begin(program, script, ports):
-    return subprocess.Popen([*END_WITH_PARENT, "timeout", CLIENT_S, program, os.path.join(HERE, script), *ports],
-                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return subprocess.Popen(
+        [*END_WITH_PARENT, "timeout", CLIENT_S, program, os.path.join(HERE, script), *ports],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
 
 
 def until_ready(client):
@@ -40,8 +45,10 @@ def until_ready(client):
 
 def body():
     with Cluster(arguments().ringfort) as cluster:
-        ports = [",".join(str(port) for port in face) for face in (
-            [node.port for node in cluster], [node.cluster_port for node in cluster])]
+        ports = [
+            ",".join(str(port) for port in face)
+            for face in ([node.port for node in cluster], [node.cluster_port for node in cluster])
+        ]
         clients = [begin(*program, ports) for program in PROGRAMS]
         for client in clients:
             until_ready(client)
@@ -55,10 +62,15 @@ def body():
             output = client.communicate(timeout=60)[0]
             check(client.returncode == 0, output[-2000:])
             load = json.loads(output.splitlines()[-1])
-            print(f"killed under {load['client']}: {len(load['errors'])} errors in {load['count']} SETs, the longest "
-                  f"took {load['worst'] * 1000:.0f} ms", flush=True)
-            check(load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,
-                  f"errors until {load['last']:.1f} s: {load['errors'][:3]}")
+            print(
+                f"killed under {load['client']}: {len(load['errors'])} errors in {load['count']} SETs, the longest "
+                f"took {load['worst'] * 1000:.0f} ms",
+                flush=True,
+            )
+            check(
+                load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,
+                f"errors until {load['last']:.1f} s: {load['errors'][:3]}",
+            )
             count("client_sets_while_a_node_died", load["count"])
 
 

@@ -20,8 +20,19 @@ def body():
     node = node_program()
     check(shutil.which("npm"), "npm is missing: ./dev deps installs it")
     os.makedirs(given.directory, exist_ok=True)
-    run(["npm", "install", "--prefix", given.directory, "--ignore-scripts", "--no-audit", "--no-fund",
-         *[f"{name}@latest" for name in PACKAGES]], INSTALL_S)
+    run(
+        [
+            "npm",
+            "install",
+            "--prefix",
+            given.directory,
+            "--ignore-scripts",
+            "--no-audit",
+            "--no-fund",
+            *[f"{name}@latest" for name in PACKAGES],
+        ],
+        INSTALL_S,
+    )
     # Imports resolve only next to node_modules.
     for name in ("newest_client.mjs", "npm_claims.mjs"):
         shutil.copy(os.path.join(HERE, name), given.directory)

@@ -37,8 +37,10 @@ def install(directory):
         try:
             run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], INSTALL_S, cwd=directory)
         except (Failed, subprocess.TimeoutExpired) as problem:
-            raise Failed("the clients could not be fetched from the npm registry; this test needs it "
-                         f"once for each package-lock.json: {problem}") from None
+            raise Failed(
+                "the clients could not be fetched from the npm registry; this test needs it "
+                f"once for each package-lock.json: {problem}"
+            ) from None
         with open(installed, "w", encoding="utf-8") as file:
             file.write(lock_text)
 
@@ -49,8 +51,10 @@ def node_program():
     check(program, "Node.js is missing: ./dev deps installs it")
     version = run([program, "--version"]).strip()
     number = re.match(r"v(\d+)", version)
-    check(number and int(number[1]) >= NODE_VERSION_MIN,
-          f"{program} is {version}; the clients need {NODE_VERSION_MIN} or later")
+    check(
+        number and int(number[1]) >= NODE_VERSION_MIN,
+        f"{program} is {version}; the clients need {NODE_VERSION_MIN} or later",
+    )
     return program
 
 
@@ -66,9 +70,14 @@ def carry_out(cluster, words):
 
 def converse(cluster, command, directory, obey=carry_out, seconds=CLIENT_S):
     """Run the client and execute its requests, such as killing a node."""
-    with subprocess.Popen(END_WITH_PARENT + ["timeout", str(seconds)] + command, cwd=directory,
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True) as client:
+    with subprocess.Popen(
+        END_WITH_PARENT + ["timeout", str(seconds)] + command,
+        cwd=directory,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    ) as client:
         claims = 0
         for line in client.stdout:
             if line.startswith("ASK "):
@@ -99,8 +108,10 @@ def prepare(directory, client):
 
 def with_ports(command, cluster):
     """Append the standalone-mode and cluster-mode ports of all nodes to the command."""
-    return command + [",".join(str(port) for port in ports) for ports in (
-        [node.port for node in cluster], [node.cluster_port for node in cluster])]
+    return command + [
+        ",".join(str(port) for port in ports)
+        for ports in ([node.port for node in cluster], [node.cluster_port for node in cluster])
+    ]
 
 
 def body():

@@ -56,10 +56,12 @@ def a_key_expires_everywhere(cluster):
     def is_there():
         plain(cluster[0]).set("soon gone", "v", px=300)
         check_equal(plain(cluster[1]).get("soon gone"), b"v", "before its time")
+
     in_time(300, is_there)
     for node in cluster:
-        wait_until(lambda node=node: plain(node).get("soon gone") is None,
-                   f"{node.name} answers nothing after the time")
+        wait_until(
+            lambda node=node: plain(node).get("soon gone") is None, f"{node.name} answers nothing after the time"
+        )
 
 
 def pipelines_keep_their_order(cluster):
@@ -74,8 +76,11 @@ def pipelines_keep_their_order(cluster):
 def a_pipeline_is_a_transaction(cluster):
     """pipeline() uses MULTI by default, and WATCH notices a write through another node."""
     client = plain(cluster[0])
-    check_equal(client.pipeline().setex("t:0", 100, "x" * 300000).publish("t", "done").execute(), [True, 0],
-                "a result and its subscriber")
+    check_equal(
+        client.pipeline().setex("t:0", 100, "x" * 300000).publish("t", "done").execute(),
+        [True, 0],
+        "a result and its subscriber",
+    )
     client.set("t:1", "before")
     with client.pipeline() as pipeline:
         pipeline.watch("t:1")
@@ -86,8 +91,11 @@ def a_pipeline_is_a_transaction(cluster):
             raise Failed("EXEC ran although a watched key had changed")
         except redis.WatchError:
             pass
-    check_equal(client.pipeline().get("t:1").set("t:2", "x" * 300000).incr("t:3").execute(), [b"between", True, 1],
-                "the replies of a transaction")
+    check_equal(
+        client.pipeline().get("t:1").set("t:2", "x" * 300000).incr("t:3").execute(),
+        [b"between", True, 1],
+        "the replies of a transaction",
+    )
     check_equal(plain(cluster[2]).mget("t:2", "t:3"), [b"x" * 300000, b"1"], "its writes through another node")
 
 
@@ -95,8 +103,9 @@ def binary_keys_and_databases_are_kept_apart(cluster):
     for database in (0, 7, 15):
         plain(cluster[0], db=database).set(b"\x00\xff{\r\n}", bytes([database]) * 3)
     for database in (0, 7, 15):
-        check_equal(plain(cluster[2], db=database).get(b"\x00\xff{\r\n}"), bytes([database]) * 3,
-                    f"database {database}")
+        check_equal(
+            plain(cluster[2], db=database).get(b"\x00\xff{\r\n}"), bytes([database]) * 3, f"database {database}"
+        )
     check_equal(plain(cluster[2], db=7).dbsize(), 1, "DBSIZE of database 7")
     plain(cluster[0], db=7).flushdb()
     check_equal(plain(cluster[1], db=7).get(b"\x00\xff{\r\n}"), None, "after FLUSHDB")
@@ -109,8 +118,11 @@ def scans_see_every_key(cluster):
     for name in names:
         client.set(name, "v")
     check_equal(set(plain(cluster[0], db=9).scan_iter(count=50)), names, "SCAN")
-    check_equal(set(plain(cluster[0], db=9).scan_iter(match="scan:4?")),
-                {f"scan:4{i}".encode() for i in range(10)}, "SCAN MATCH")
+    check_equal(
+        set(plain(cluster[0], db=9).scan_iter(match="scan:4?")),
+        {f"scan:4{i}".encode() for i in range(10)},
+        "SCAN MATCH",
+    )
     check_equal(set(plain(cluster[2], db=9).keys("*")), names, "KEYS")
 
 
@@ -126,6 +138,7 @@ def a_connection_pool_survives_a_restart(cluster):
             return client.get("pooled") == b"before"
         except redis.ConnectionError:  # The pooled connection belonged to the old process.
             return False
+
     wait_until(reads, "the same client reads again")
 
 
@@ -134,8 +147,7 @@ def the_cluster_client_finds_every_key(cluster):
     check_equal(len(client.get_primaries()), 3, "primaries that the client sees")
     for i in range(KEYS):
         check(client.set(f"c:{i}", i), f"SET c:{i}")
-    check_equal([client.get(f"c:{i}") for i in range(KEYS)], [str(i).encode() for i in range(KEYS)],
-                "GET of all")
+    check_equal([client.get(f"c:{i}") for i in range(KEYS)], [str(i).encode() for i in range(KEYS)], "GET of all")
     check_equal(client.mset({"{t}1": 1, "{t}2": 2}), True, "MSET in one slot")
     check_equal(client.mget("{t}1", "{t}2", "{t}3"), [b"1", b"2", None], "MGET in one slot")
     check_equal(client.delete("{t}1", "{t}2"), 2, "DEL in one slot")
@@ -157,8 +169,10 @@ def the_cluster_client_pipelines(cluster):
 def the_cluster_client_counts_keys_once(cluster):
     client = clustered(cluster)
     whole = plain(cluster[0]).dbsize()
-    wait_until(lambda: client.dbsize(target_nodes=RedisCluster.PRIMARIES) == whole,
-               "DBSIZE over all primaries is DBSIZE in standalone mode")
+    wait_until(
+        lambda: client.dbsize(target_nodes=RedisCluster.PRIMARIES) == whole,
+        "DBSIZE over all primaries is DBSIZE in standalone mode",
+    )
     check_equal(len(list(client.scan_iter(count=100))), whole, "keys of SCAN over all primaries")
 
 
@@ -175,6 +189,7 @@ def the_cluster_client_survives_a_node_failure(cluster):
                 return False
             left.pop()
         return True
+
     wait_until(reads_on, f"{KEYS} reads after a node was killed")
     cluster[1].start()
     cluster.wait_all_live()
@@ -183,21 +198,27 @@ def the_cluster_client_survives_a_node_failure(cluster):
 def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
-        run_cases([
-            replies_match_redis,
-            a_key_expires_everywhere,
-            pipelines_keep_their_order,
-            a_pipeline_is_a_transaction,
-            binary_keys_and_databases_are_kept_apart,
-            scans_see_every_key,
-            a_connection_pool_survives_a_restart,
-        ], cluster)
-        run_steps([
-            the_cluster_client_finds_every_key,
-            the_cluster_client_pipelines,
-            the_cluster_client_counts_keys_once,
-            the_cluster_client_survives_a_node_failure,
-        ], cluster)
+        run_cases(
+            [
+                replies_match_redis,
+                a_key_expires_everywhere,
+                pipelines_keep_their_order,
+                a_pipeline_is_a_transaction,
+                binary_keys_and_databases_are_kept_apart,
+                scans_see_every_key,
+                a_connection_pool_survives_a_restart,
+            ],
+            cluster,
+        )
+        run_steps(
+            [
+                the_cluster_client_finds_every_key,
+                the_cluster_client_pipelines,
+                the_cluster_client_counts_keys_once,
+                the_cluster_client_survives_a_node_failure,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -9,15 +9,33 @@ from tests.support.cluster import Cluster
 from tests.support.processes import run
 
 REQUESTS = 1000
-TESTS = {"ping": ["PING_INLINE", "PING_MBULK"], "set": ["SET"], "get": ["GET"],
-         "mset": ["MSET (10 keys)"]}
+TESTS = {"ping": ["PING_INLINE", "PING_MBULK"], "set": ["SET"], "get": ["GET"], "mset": ["MSET (10 keys)"]}
 
 
 def benchmark(port, pipeline, *more):
     """Run all tests. redis-benchmark ends with status 1 at the first error reply."""
-    output = run(["redis-benchmark", "-p", str(port), "-c", "50", "-P", str(pipeline), "-n",
-                str(REQUESTS), "-r", "10000", "-d", "100", "-t", ",".join(TESTS), "--csv", *more],
-               seconds=120)
+    output = run(
+        [
+            "redis-benchmark",
+            "-p",
+            str(port),
+            "-c",
+            "50",
+            "-P",
+            str(pipeline),
+            "-n",
+            str(REQUESTS),
+            "-r",
+            "10000",
+            "-d",
+            "100",
+            "-t",
+            ",".join(TESTS),
+            "--csv",
+            *more,
+        ],
+        seconds=120,
+    )
     check("error" not in output.lower() and "WARNING" not in output, output)
     rows = [row for row in csv.reader(output.splitlines()) if len(row) > 1 and row[0] != "test"]
     names = [row[0] for row in rows]
@@ -55,8 +73,7 @@ def body():
     # 50 clients with 16 MSETs of 10 keys each make 8,000 concurrent writes, which is slow on a busy
     # machine.
     with Cluster(given.ringfort, options={"request-timeout-ms": 20000}) as cluster:
-        run_steps([standalone_mode_works, cluster_mode_works, resp3_and_threads_work,
-                    the_written_keys_exist], cluster)
+        run_steps([standalone_mode_works, cluster_mode_works, resp3_and_threads_work, the_written_keys_exist], cluster)
 
 
 if __name__ == "__main__":

@@ -33,8 +33,7 @@ def the_first_session_works_as_printed(cluster):
     """Run every command under `In another terminal:` exactly as printed."""
     with open(cluster.output, encoding="utf-8") as file:
         text = file.read()
-    commands = re.findall(r"^  ((?:redis-cli|kill|/).*)$", text.split("In another terminal:")[1],
-                          re.MULTILINE)
+    commands = re.findall(r"^  ((?:redis-cli|kill|/).*)$", text.split("In another terminal:")[1], re.MULTILINE)
     check_equal(len(commands), 5, "commands that the demo suggests")
     output = []
     for command in commands:
@@ -97,6 +96,7 @@ def cluster_check_finds_all_slots_covered(cluster):
         check(total, f"three masters:\n{output}")
         # Each node counts its keys in a background scan.
         return int(total.group(1)) == keys_now(cluster)
+
     wait_until(counts_are_whole, "the nodes' counts add up to all keys")
     for node in cluster:
         output = run(["redis-cli", "--cluster", "info", f"127.0.0.1:{node.cluster_port}"])
@@ -109,10 +109,10 @@ def a_key_is_counted_only_by_the_primary_of_its_slot(cluster):
     node = cluster[0]
     slot = cli(node.cluster_port, "cluster", "keyslot", "greeting").strip()
     for words, found in ((["countkeysinslot", slot], "1"), (["getkeysinslot", slot, 10], "greeting")):
-        output = run(["redis-cli", "--cluster", "call", f"127.0.0.1:{node.cluster_port}", "cluster",
-                    *map(str, words)])
-        check_equal(len(re.findall(rf"^127\S+: *{found}$", output, re.MULTILINE)), 1,
-                    f"nodes that say {found}:\n{output}")
+        output = run(["redis-cli", "--cluster", "call", f"127.0.0.1:{node.cluster_port}", "cluster", *map(str, words)])
+        check_equal(
+            len(re.findall(rf"^127\S+: *{found}$", output, re.MULTILINE)), 1, f"nodes that say {found}:\n{output}"
+        )
 
 
 def keys_now(cluster):
@@ -174,14 +174,14 @@ def multi_key_commands_cross_slots_only_in_standalone_mode(cluster):
 def mistakes_get_clear_errors(cluster):
     port = cluster[0].port
     for args, expected in (
-            (["frobnicate", "a"], "ERR unknown command 'frobnicate'"),
-            (["get"], "ERR wrong number of arguments for 'get' command"),
-            (["set", "a", "b", "px", "0"], "ERR invalid expire time in 'set' command"),
-            (["select", "16"], "ERR DB index is out of range")):
+        (["frobnicate", "a"], "ERR unknown command 'frobnicate'"),
+        (["get"], "ERR wrong number of arguments for 'get' command"),
+        (["set", "a", "b", "px", "0"], "ERR invalid expire time in 'set' command"),
+        (["select", "16"], "ERR DB index is out of range"),
+    ):
         output = cli(port, *args, check_status=False)
         check(output.startswith(expected), f"{args}: expected {expected}, got {output}")
-    output = run(["redis-cli", "-p", str(cluster[0].cluster_port), "cluster", "reset"],
-               check_status=False)
+    output = run(["redis-cli", "-p", str(cluster[0].cluster_port), "cluster", "reset"], check_status=False)
     check(output.startswith("ERR"), f"CLUSTER RESET is refused: {output}")
 
 
@@ -208,6 +208,7 @@ def interactive_hints_appear(cluster):
         if select.select([terminal], [], [], 0)[0]:
             output += os.read(terminal, 65536)
         return message in output
+
     try:
         wait_until(lambda: shows(b"> "), lambda: f"a prompt: {output}")
         os.write(terminal, b"set typed ")
@@ -228,31 +229,36 @@ def an_operator_can_connect_at_the_client_limit(cluster):
         check_equal(first.call("CONFIG", "SET", "max-clients", "1"), "OK", "CONFIG SET")
         with node.connect() as second:
             check_equal(second.read(), "ERR max number of clients reached", "what one client too many reads")
-        check("state:serving" in run([cluster.binary, "status", "--host", "127.0.0.1", "--port", str(node.port)]),
-              "ringfort status answers")
+        check(
+            "state:serving" in run([cluster.binary, "status", "--host", "127.0.0.1", "--port", str(node.port)]),
+            "ringfort status answers",
+        )
         check_equal(first.call("CONFIG", "SET", "max-clients", before), "OK", "CONFIG SET")
 
 
 def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
-        run_steps([
-            the_first_session_works_as_printed,
-            binary_values_round_trip,
-            resp3_prints_what_resp2_prints,
-            load,
-            scan_lists_every_key_once,
-            cluster_mode_reaches_every_key_from_every_node,
-            cluster_check_finds_all_slots_covered,
-            a_key_is_counted_only_by_the_primary_of_its_slot,
-            bigkeys_finds_the_biggest,
-            monitoring_modes_work,
-            multi_key_commands_cross_slots_only_in_standalone_mode,
-            mistakes_get_clear_errors,
-            a_pipe_loads_many_commands,
-            interactive_hints_appear,
-            an_operator_can_connect_at_the_client_limit,
-        ], cluster)
+        run_steps(
+            [
+                the_first_session_works_as_printed,
+                binary_values_round_trip,
+                resp3_prints_what_resp2_prints,
+                load,
+                scan_lists_every_key_once,
+                cluster_mode_reaches_every_key_from_every_node,
+                cluster_check_finds_all_slots_covered,
+                a_key_is_counted_only_by_the_primary_of_its_slot,
+                bigkeys_finds_the_biggest,
+                monitoring_modes_work,
+                multi_key_commands_cross_slots_only_in_standalone_mode,
+                mistakes_get_clear_errors,
+                a_pipe_loads_many_commands,
+                interactive_hints_appear,
+                an_operator_can_connect_at_the_client_limit,
+            ],
+            cluster,
+        )
         count("redis_cli_keys", keys_now(cluster))
 
 

@@ -30,11 +30,13 @@ def start(node):
 
 def eventually(call, what):
     """Return the first true result of `call`, which may fail while the nodes disagree."""
+
     def attempt():
         try:
             return call()
         except redis.RedisError:
             return None
+
     return wait_until(attempt, what)
 
 
@@ -46,6 +48,7 @@ def agreed_master(cluster):
         ports = {sentinel.discover_master("mymaster")[1] for sentinel in sentinels}
         are_ready = all(len(sentinel.discover_slaves("mymaster")) == 2 for sentinel in sentinels)
         return are_ready and len(ports) == 1 and next(node for node in cluster if node.port in ports)
+
     return eventually(agreed, "all nodes name the same master")
 
 
@@ -62,15 +65,21 @@ def the_role_belongs_to_the_port(cluster, _):
 
 
 def redis_py_fails_over_when_the_master_is_killed(cluster, _):
-    on_client_ports = Sentinel([("127.0.0.1", node.port) for node in cluster], min_other_sentinels=2,
-                               sentinel_kwargs={"password": PASSWORD})
+    on_client_ports = Sentinel(
+        [("127.0.0.1", node.port) for node in cluster], min_other_sentinels=2, sentinel_kwargs={"password": PASSWORD}
+    )
     on_sentinel_ports = Sentinel([("127.0.0.1", sentinel_port(node)) for node in cluster])
     master = agreed_master(cluster)
     others = [node for node in cluster if node is not master]
-    clients = [on_client_ports.master_for("mymaster", password=PASSWORD),
-               on_sentinel_ports.master_for("mymaster", password=PASSWORD)]
+    clients = [
+        on_client_ports.master_for("mymaster", password=PASSWORD),
+        on_sentinel_ports.master_for("mymaster", password=PASSWORD),
+    ]
     replica_ports = {replica_port(node) for node in others}
-    eventually(lambda: {port for _, port in on_sentinel_ports.discover_slaves("mymaster")} == replica_ports, "both replicas are named")
+    eventually(
+        lambda: {port for _, port in on_sentinel_ports.discover_slaves("mymaster")} == replica_ports,
+        "both replicas are named",
+    )
     reader = on_sentinel_ports.slave_for("mymaster", password=PASSWORD)
     check_equal(reader.info("replication")["role"], "slave", "slave_for uses a replica")
     for client in clients:
@@ -108,7 +117,11 @@ def body():
             node.terminate()
         for node in cluster:
             start(node)
-        run_steps([the_role_belongs_to_the_port, redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over], cluster, given.directory)
+        run_steps(
+            [the_role_belongs_to_the_port, redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over],
+            cluster,
+            given.directory,
+        )
 
 
 if __name__ == "__main__":

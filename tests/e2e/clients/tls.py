@@ -39,14 +39,22 @@ class TlsCluster(Cluster):
         secret = os.path.join(self.root, "secret")
         with open(os.open(secret, os.O_CREAT | os.O_WRONLY, 0o600), "w", encoding="ascii") as file:
             file.write(os.urandom(24).hex())
-        self.security = {"tls-cert-file": self.server.cert, "tls-key-file": self.server.key,
-                         "tls-ca-cert-file": self.authority.cert, "secret-file": secret}
+        self.security = {
+            "tls-cert-file": self.server.cert,
+            "tls-key-file": self.server.key,
+            "tls-ca-cert-file": self.authority.cert,
+            "secret-file": secret,
+        }
         self.options = {**self.security, "tls-http": "yes", "partitions": 8, "request-timeout-ms": 30000}
 
     def flags(self, identity):
         """Return the flags that redis-cli and the subcommands share."""
-        return ["--tls", "--cacert", self.authority.cert,
-                *(["--cert", identity.cert, "--key", identity.key] if identity else [])]
+        return [
+            "--tls",
+            "--cacert",
+            self.authority.cert,
+            *(["--cert", identity.cert, "--key", identity.key] if identity else []),
+        ]
 
     def connect(self, identity, port=None):
         return Connection(port or self[0].port, START_S, self.authority.context(identity))
@@ -66,8 +74,19 @@ class TlsCluster(Cluster):
     def lone_node(self, *options):
         """Return the port block and the command line of a node outside the demo."""
         base = reserve_ports()
-        return base, [self.binary, "server", "--data-dir", os.path.join(self.root, str(base)), "--node-name", "lone",
-                      "--client-listen", f"{HOST}:{base}", "--peer-listen", f"{HOST}:{base + 1000}", *options]
+        return base, [
+            self.binary,
+            "server",
+            "--data-dir",
+            os.path.join(self.root, str(base)),
+            "--node-name",
+            "lone",
+            "--client-listen",
+            f"{HOST}:{base}",
+            "--peer-listen",
+            f"{HOST}:{base + 1000}",
+            *options,
+        ]
 
 
 def as_flags(options):
@@ -80,8 +99,13 @@ def wait_logged(log, text):
 
 def unmodified_clients_work_on_both_listeners(cluster):
     node = cluster[0]
-    files = {"ssl": True, "ssl_ca_certs": cluster.authority.cert, "ssl_certfile": cluster.client.cert,
-             "ssl_keyfile": cluster.client.key, "ssl_check_hostname": True}
+    files = {
+        "ssl": True,
+        "ssl_ca_certs": cluster.authority.cert,
+        "ssl_certfile": cluster.client.cert,
+        "ssl_keyfile": cluster.client.key,
+        "ssl_check_hostname": True,
+    }
     for port, mode in ((node.port, []), (node.cluster_port, ["-c"])):
         command = ["redis-cli", *mode, "-p", str(port), *cluster.flags(cluster.client), "set", "cli", "1"]
         wait_until(lambda command=command: run(command).strip() == "OK", "redis-cli writes")
@@ -90,13 +114,23 @@ def unmodified_clients_work_on_both_listeners(cluster):
     with redis.RedisCluster(HOST, node.cluster_port, **files) as client:
         check_equal(client.get("cli"), b"1", "redis-py reads in cluster mode")
     script = npm_client.prepare(cluster.npm, "ioredis_tls.mjs")
-    check("ok" in run([*script, str(node.port), str(node.cluster_port), cluster.authority.cert, *cluster.client],
-                      cwd=cluster.npm), "ioredis works")
+    check(
+        "ok"
+        in run(
+            [*script, str(node.port), str(node.cluster_port), cluster.authority.cert, *cluster.client], cwd=cluster.npm
+        ),
+        "ioredis works",
+    )
 
 
 def sentinel_clients_use_tls_on_both_ports(cluster):
-    files = {"ssl": True, "ssl_ca_certs": cluster.authority.cert, "ssl_certfile": cluster.client.cert,
-             "ssl_keyfile": cluster.client.key, "ssl_check_hostname": True}
+    files = {
+        "ssl": True,
+        "ssl_ca_certs": cluster.authority.cert,
+        "ssl_certfile": cluster.client.cert,
+        "ssl_keyfile": cluster.client.key,
+        "ssl_check_hostname": True,
+    }
     own_port = reserve_ports()
     base, command = cluster.lone_node(*as_flags({**cluster.security, "sentinel-listen": f"{HOST}:{own_port}"}))
     log = os.path.join(cluster.root, "sentinel.log")
@@ -131,8 +165,11 @@ def a_subscriber_that_reads_nothing_is_closed(cluster):
 
 
 def bad_client_certificates_are_refused(cluster):
-    for identity, reason in ((None, "sent no certificate"), (cluster.expired, "certificate has expired"),
-                             (cluster.foreign, "unable to get local issuer")):
+    for identity, reason in (
+        (None, "sent no certificate"),
+        (cluster.expired, "certificate has expired"),
+        (cluster.foreign, "unable to get local issuer"),
+    ):
         check(not cluster.admits(identity), f"{identity} is refused")
         wait_logged(cluster[0].log, reason)
     with socket.create_connection((HOST, cluster[0].port), START_S) as plain:
@@ -150,8 +187,9 @@ def tls_auth_clients_takes_effect_at_once(cluster):
 
 def https_verifies_clients_and_serves_large_bodies(cluster):
     def request(identity, method, path, body=None):
-        connection = http.client.HTTPSConnection(HOST, cluster[0].port + 2000, timeout=START_S,
-                                                 context=cluster.authority.context(identity))
+        connection = http.client.HTTPSConnection(
+            HOST, cluster[0].port + 2000, timeout=START_S, context=cluster.authority.context(identity)
+        )
         try:
             connection.request(method, path, body)
             response = connection.getresponse()
@@ -160,6 +198,7 @@ def https_verifies_clients_and_serves_large_bodies(cluster):
             return None, b""
         finally:
             connection.close()
+
     value = os.urandom(1 << 19).hex().encode()
     check_equal(request(None, "GET", "/healthz")[0], None, "the status without a certificate")
     check(request(cluster.client, "PUT", "/v1/keys/page", value)[0] in (200, 201, 204), "PUT succeeds")
@@ -173,14 +212,20 @@ def plain_http_does_not_bypass_client_certificates(cluster):
         status = connection.getresponse().status
         connection.close()
         return status
+
     port = reserve_ports()
-    base, command = cluster.lone_node(*as_flags({**cluster.security, "http-listen": f"{HOST}:{port}", "partitions": "8"}))
+    base, command = cluster.lone_node(
+        *as_flags({**cluster.security, "http-listen": f"{HOST}:{port}", "partitions": "8"})
+    )
     log = os.path.join(cluster.root, "plain.log")
     process = spawn(command, log)
     try:
         wait_logged(log, "serving")
-        check_equal([status_of(path) for path in ("/v1/keys/k", "/status.json", "/healthz", "/metrics")], [403, 403, 200, 200],
-                    "the statuses")
+        check_equal(
+            [status_of(path) for path in ("/v1/keys/k", "/status.json", "/healthz", "/metrics")],
+            [403, 403, 200, 200],
+            "the statuses",
+        )
         with cluster.connect(cluster.client, base) as connection:
             check_equal(connection.call("CONFIG", "SET", "tls-auth-clients", "optional"), "OK", "CONFIG SET")
         check_equal(status_of("/status.json"), 200, "the status once certificates are optional")
@@ -191,19 +236,34 @@ def plain_http_does_not_bypass_client_certificates(cluster):
 def subcommands_connect_or_explain(cluster):
     status = [cluster.binary, "status", "-p", str(cluster[0].port)]
     run([*status, "--wait", *cluster.flags(cluster.client)])
-    for flags, text in (([], "--tls"), (cluster.flags(None), "requires a client certificate"),
-                        (["--cacert", cluster.other_authority.cert], "--cacert"),
-                        ([*cluster.flags(cluster.client), "--sni", "example.org"], "hostname mismatch")):
+    for flags, text in (
+        ([], "--tls"),
+        (cluster.flags(None), "requires a client certificate"),
+        (["--cacert", cluster.other_authority.cert], "--cacert"),
+        ([*cluster.flags(cluster.client), "--sni", "example.org"], "hostname mismatch"),
+    ):
         code, output = exit_of([*status, *flags])
         check(code == 1 and text in output, f"{flags}: exit status {code}: {output}")
-    plan = run([cluster.binary, "join", f"{HOST}:{cluster[0].port}", "--plan", "--node-name", "n3",
-                "--data-dir", os.path.join(cluster.root, "n3"), *as_flags(cluster.security)])
+    plan = run(
+        [
+            cluster.binary,
+            "join",
+            f"{HOST}:{cluster[0].port}",
+            "--plan",
+            "--node-name",
+            "n3",
+            "--data-dir",
+            os.path.join(cluster.root, "n3"),
+            *as_flags(cluster.security),
+        ]
+    )
     check("n3" in plan, f"a joining node connects with its own TLS options: {plan}")
 
 
 def a_flood_of_handshakes_displaces_itself(cluster):
     def connect():
         return socket.create_connection((HOST, cluster[0].port + 2000), START_S, ("127.0.0.2", 0))
+
     crowd = [connect() for _ in range(100)]
     check_equal(cluster.presented(cluster[0].port + 2000), "server", "the certificate that another host receives")
     check(len(select.select(crowd, [], [], 0)[0]) >= 100 - 64, "the connections beyond the limit are closed")
@@ -246,17 +306,25 @@ def a_storm_of_handshakes_serves_the_newest_and_skips_the_closed(cluster):
 def certificates_reload_and_bad_ones_change_nothing(cluster):
     second, third, node = cluster.authority.issue("second"), cluster.authority.issue("third"), cluster[0]
     with cluster.connect(cluster.client) as connection:
+
         def use(cert, key):
             return connection.call("CONFIG", "SET", "tls-cert-file", cert, "tls-key-file", key)
-        for cert, key, text in ((*cluster.expired, "has expired"), (second.cert, third.key, "does not match"),
-                                (second.key, second.key, "holds no certificate"),
-                                ("/nonexistent", second.key, "cannot be read")):
+
+        for cert, key, text in (
+            (*cluster.expired, "has expired"),
+            (second.cert, third.key, "does not match"),
+            (second.key, second.key, "holds no certificate"),
+            ("/nonexistent", second.key, "cannot be read"),
+        ):
             check(text in use(cert, key), f"the error for {cert} has {text!r}")
         check_equal(connection.call("CONFIG", "GET", "tls-cert-file")[1].decode(), cluster.server.cert, "the option")
         check_equal(cluster.presented(), "server", "the certificate after the errors")
         check_equal(use(*second), "OK", "CONFIG SET")
-        check_equal([cluster.presented(port) for port in (node.port, node.cluster_port, node.port + 2000)],
-                    ["second"] * 3, "the certificates of the listeners")
+        check_equal(
+            [cluster.presented(port) for port in (node.port, node.cluster_port, node.port + 2000)],
+            ["second"] * 3,
+            "the certificates of the listeners",
+        )
 
         os.kill(node.pid, signal.SIGHUP)
         wait_until(lambda: read_text(node.log).count("/CN=second") == 2, "SIGHUP reloads")
@@ -270,23 +338,33 @@ def certificates_reload_and_bad_ones_change_nothing(cluster):
 
 def a_certificate_near_its_expiry_raises_an_alert(cluster):
     def scrape():
-        connection = http.client.HTTPSConnection(HOST, cluster[0].port + 2000, timeout=START_S,
-                                                 context=cluster.authority.context(cluster.client))
+        connection = http.client.HTTPSConnection(
+            HOST, cluster[0].port + 2000, timeout=START_S, context=cluster.authority.context(cluster.client)
+        )
         connection.request("GET", "/metrics")
         samples = dict(line.rsplit(" ", 1) for line in connection.getresponse().read().decode().splitlines() if line)
         connection.close()
         days = (float(samples.get("ringfort_certificate_expiry_timestamp_seconds", 0)) - time.time()) / 86400
         return round(days), samples['ringfort_alert{kind="certificate_expiry"}']
+
     with cluster.connect(cluster.client) as connection:
         # The authority expires after 30 days, before the server's certificate.
         for identity, expected in ((cluster.authority.issue("brief", days=3), (3, "1")), (cluster.server, (30, "0"))):
-            check_equal(connection.call("CONFIG", "SET", "tls-cert-file", identity.cert, "tls-key-file", identity.key), "OK", "CONFIG SET")
-            wait_until(lambda: scrape() == expected, lambda: f"the days left and the alert are {expected}, not {scrape()}")
+            check_equal(
+                connection.call("CONFIG", "SET", "tls-cert-file", identity.cert, "tls-key-file", identity.key),
+                "OK",
+                "CONFIG SET",
+            )
+            wait_until(
+                lambda: scrape() == expected, lambda: f"the days left and the alert are {expected}, not {scrape()}"
+            )
 
 
 def an_unusable_certificate_prevents_startup(cluster):
-    for cert, key, text in (("/nonexistent", cluster.client.key, "tls-cert-file /nonexistent cannot be read"),
-                            (cluster.client.cert, cluster.foreign.key, "does not match")):
+    for cert, key, text in (
+        ("/nonexistent", cluster.client.key, "tls-cert-file /nonexistent cannot be read"),
+        (cluster.client.cert, cluster.foreign.key, "does not match"),
+    ):
         code, output = exit_of(cluster.lone_node("--tls-cert-file", cert, "--tls-key-file", key)[1])
         check(code == 1 and text in output, f"exit status {code}: {output}")
 
@@ -296,8 +374,9 @@ def an_expired_node_warns_and_a_certificate_is_no_secret(cluster):
     log = os.path.join(cluster.root, "lone.log")
     impostor = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     impostor.load_cert_chain(*cluster.client)
-    base, command = cluster.lone_node(*as_flags(
-        {**cluster.security, "tls-cert-file": cluster.expired.cert, "tls-key-file": cluster.expired.key}))
+    base, command = cluster.lone_node(
+        *as_flags({**cluster.security, "tls-cert-file": cluster.expired.cert, "tls-key-file": cluster.expired.key})
+    )
     with socket.create_server((HOST, base + 1001)) as listener:
         listener.settimeout(START_S)
         process = spawn([*command, "--initial-members", f"lone@{HOST}:{base + 1000},other@{HOST}:{base + 1001}"], log)
@@ -309,6 +388,7 @@ def an_expired_node_warns_and_a_certificate_is_no_secret(cluster):
             except OSError as error:
                 return "UNKNOWN_CA" in str(error)
             return check(False, "the node completed a handshake without the secret")
+
         try:
             wait_until(is_rejected, "the node rejects the certificate")
             wait_logged(log, "has expired")
@@ -321,23 +401,26 @@ def an_expired_node_warns_and_a_certificate_is_no_secret(cluster):
 
 def body():
     with TlsCluster(arguments("npm")) as cluster:
-        run_steps([
-            unmodified_clients_work_on_both_listeners,
-            sentinel_clients_use_tls_on_both_ports,
-            a_slow_reader_gets_every_reply,
-            a_subscriber_that_reads_nothing_is_closed,
-            bad_client_certificates_are_refused,
-            tls_auth_clients_takes_effect_at_once,
-            https_verifies_clients_and_serves_large_bodies,
-            plain_http_does_not_bypass_client_certificates,
-            subcommands_connect_or_explain,
-            a_flood_of_handshakes_displaces_itself,
-            a_storm_of_handshakes_serves_the_newest_and_skips_the_closed,
-            certificates_reload_and_bad_ones_change_nothing,
-            a_certificate_near_its_expiry_raises_an_alert,
-            an_unusable_certificate_prevents_startup,
-            an_expired_node_warns_and_a_certificate_is_no_secret,
-        ], cluster)
+        run_steps(
+            [
+                unmodified_clients_work_on_both_listeners,
+                sentinel_clients_use_tls_on_both_ports,
+                a_slow_reader_gets_every_reply,
+                a_subscriber_that_reads_nothing_is_closed,
+                bad_client_certificates_are_refused,
+                tls_auth_clients_takes_effect_at_once,
+                https_verifies_clients_and_serves_large_bodies,
+                plain_http_does_not_bypass_client_certificates,
+                subcommands_connect_or_explain,
+                a_flood_of_handshakes_displaces_itself,
+                a_storm_of_handshakes_serves_the_newest_and_skips_the_closed,
+                certificates_reload_and_bad_ones_change_nothing,
+                a_certificate_near_its_expiry_raises_an_alert,
+                an_unusable_certificate_prevents_startup,
+                an_expired_node_warns_and_a_certificate_is_no_secret,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -35,8 +35,12 @@ def copies(cluster):
 
 def a_plan_reports_violated_constraints(cluster):
     output = ringfort(cluster, "set-n", "--plan", "5")
-    check(f"copies:{4 * PARTITIONS} partition copies" in output and "of their fair share now, 1.00 to 1.00" in output
-          and "violates:n: there are 4 members" in output, f"the plan of n = 5 on four nodes: {output}")
+    check(
+        f"copies:{4 * PARTITIONS} partition copies" in output
+        and "of their fair share now, 1.00 to 1.00" in output
+        and "violates:n: there are 4 members" in output,
+        f"the plan of n = 5 on four nodes: {output}",
+    )
     check("violates" not in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
     status, output = exit_of([cluster.binary, "set-n", "-p", str(cluster[0].port), "1"])
     check(status == 1 and "--force" in output, f"set-n 1 is refused: {output}")
@@ -58,9 +62,14 @@ def changing_n_keeps_every_acknowledged_write(cluster):
             check("the replication factor has been changed" in output, f"output of set-n: {output}")
         check_equal(copies(cluster), {n}, f"replicas of partitions with n = {n}")
         for form in ([], ["--json"]):
-            status, output = exit_of([cluster.binary, "status", "-p", str(cluster[0].port), "--check", "restart", "--wait", *form])
-            check_equal((status, "waiting does not help" in output), (3, True) if n == 1 else (0, False),
-                        f"the wait for a safe restart with n = {n}: {output}")
+            status, output = exit_of(
+                [cluster.binary, "status", "-p", str(cluster[0].port), "--check", "restart", "--wait", *form]
+            )
+            check_equal(
+                (status, "waiting does not help" in output),
+                (3, True) if n == 1 else (0, False),
+                f"the wait for a safe restart with n = {n}: {output}",
+            )
 
 
 def n_above_the_member_count_applies_when_nodes_join(cluster):
@@ -77,8 +86,12 @@ def n_above_the_member_count_applies_when_nodes_join(cluster):
 def ask(cluster, index, *args):
     """Start a subcommand against node `index` in the background."""
     verb, *rest = args
-    return subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), *rest], stdout=subprocess.PIPE,
-                            stderr=subprocess.STDOUT, text=True)
+    return subprocess.Popen(
+        [cluster.binary, verb, "-p", str(cluster[index].port), *rest],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
 
 
 def concurrent_change_requests_are_all_applied(cluster):
@@ -86,13 +99,19 @@ def concurrent_change_requests_are_all_applied(cluster):
     correct output."""
     for others in (0, 1):
         with under_load(cluster):
-            asked = [ask(cluster, 0, "set-n", "2"), ask(cluster, others, "set-n", "4"),
-                     ask(cluster, 0, "rebalance", "n1=2"), ask(cluster, others, "rebalance", "n2=2")]
+            asked = [
+                ask(cluster, 0, "set-n", "2"),
+                ask(cluster, others, "set-n", "4"),
+                ask(cluster, 0, "rebalance", "n1=2"),
+                ask(cluster, others, "rebalance", "n2=2"),
+            ]
             output = [process.communicate(timeout=60)[0] for process in asked]
         # A later change may already have superseded this one.
         for process, message in zip(asked, output):
-            check(process.returncode == 0 or "cancelled or replaced it" in message,
-                  f"each command reports the correct result: {output}")
+            check(
+                process.returncode == 0 or "cancelled or replaced it" in message,
+                f"each command reports the correct result: {output}",
+            )
         check_equal([process.returncode for process in asked[2:]], [0, 0], f"nothing contradicts a weight: {output}")
         check(any("is already in progress" in message for message in output[:2]), f"the later one waits: {output}")
         check(copies(cluster) in ({2}, {4}), f"one n came last: {copies(cluster)}")
@@ -113,16 +132,21 @@ def a_waiting_command_reports_cancellation(cluster):
     check("in progress any more" in ringfort(cluster, "cancel"), "output of cancel")
     for process in waiting:
         output = process.communicate(timeout=20)[0]
-        check(process.returncode == 1 and "cancelled or replaced it" in output,
-              f"output of the waiting command: {output}")
+        check(
+            process.returncode == 1 and "cancelled or replaced it" in output, f"output of the waiting command: {output}"
+        )
     check_equal(copies(cluster), {3}, "replicas of partitions: no change was requested")
 
 
 def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
     before = shares(cluster)
     ringfort(cluster, "pause")
-    waits = subprocess.Popen([cluster.binary, "set-n", "-p", str(cluster[3].port), "4"], stdout=subprocess.PIPE,
-                             stderr=subprocess.STDOUT, text=True)
+    waits = subprocess.Popen(
+        [cluster.binary, "set-n", "-p", str(cluster[3].port), "4"],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
     check("paused" in waits.stdout.readline(), "set-n reports that it waits")
     for node in cluster.nodes:
         node.kill()
@@ -152,13 +176,19 @@ def the_banner_of_the_next_start_names_the_new_n(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, "n": 3}, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_steps([a_plan_reports_violated_constraints, a_heavier_node_gets_more_partitions,
-                           changing_n_keeps_every_acknowledged_write,
-                           n_above_the_member_count_applies_when_nodes_join,
-                           concurrent_change_requests_are_all_applied,
-                           a_waiting_command_reports_cancellation,
-                           a_paused_change_survives_kill_9_and_can_be_cancelled,
-                           the_banner_of_the_next_start_names_the_new_n], cluster)
+        return run_steps(
+            [
+                a_plan_reports_violated_constraints,
+                a_heavier_node_gets_more_partitions,
+                changing_n_keeps_every_acknowledged_write,
+                n_above_the_member_count_applies_when_nodes_join,
+                concurrent_change_requests_are_all_applied,
+                a_waiting_command_reports_cancellation,
+                a_paused_change_survives_kill_9_and_can_be_cancelled,
+                the_banner_of_the_next_start_names_the_new_n,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -25,8 +25,7 @@ def start_skewed(cluster, node, skew, path):
     linked = subprocess.run(["ldd", cluster.binary], check=True, stdout=subprocess.PIPE, text=True).stdout
     first = re.findall(r"=> (\S*libasan\.so\S*)", linked)  # libasan must be preloaded first.
     node.command = node.start_command()
-    node.launch(["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join([*first, skew])}",
-                 *node.command])
+    node.launch(["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join([*first, skew])}", *node.command])
 
 
 def named(node):
@@ -57,8 +56,10 @@ def a_skewed_clock_is_reported_until_corrected(cluster, skew):
         set_clock(path, seconds)
         expected = [(victim.name, message)] if message else []
         for node in cluster:
-            wait_until(lambda node=node, expected=expected: named(node) == expected,
-                       f"{node.name} reports clock skew {expected}")
+            wait_until(
+                lambda node=node, expected=expected: named(node) == expected,
+                f"{node.name} reports clock skew {expected}",
+            )
         with cluster[0].connect() as connection:
             members = json.loads(connection.call("RF.STATUS", "JSON"))["members"]
             connection.call("SET", "key", message or "right")
@@ -73,8 +74,7 @@ def a_skewed_clock_is_reported_until_corrected(cluster, skew):
 
 
 def an_expired_value_is_gone_on_every_node(cluster, _skew):
-    """One clock is 0.4 s ahead, which is tolerated. The nodes are read in turn while values expire.
-    """
+    """One clock is 0.4 s ahead, which is tolerated. The nodes are read in turn while values expire."""
     set_clock(os.path.join(cluster.directory, "skew"), 0.4)
     wait_until(lambda: 300 < clock_ahead_ms(cluster) < 500, "n1 knows that n3 is 0.4 s ahead")
     connections = [node.connect() for node in cluster]
@@ -87,8 +87,9 @@ def an_expired_value_is_gone_on_every_node(cluster, _skew):
         for key in seen:
             turns += 1
             found = connections[turns % 3].call("GET", key)
-            check(found is None or seen[key] is not None,
-                  f"{key} had expired, and is there at {cluster[turns % 3].name}")
+            check(
+                found is None or seen[key] is not None, f"{key} had expired, and is there at {cluster[turns % 3].name}"
+            )
             seen[key] = found
     for connection in connections:
         connection.close()
@@ -97,9 +98,15 @@ def an_expired_value_is_gone_on_every_node(cluster, _skew):
 def body():
     given = arguments("skew")
     with Cluster(given.ringfort) as cluster:
-        run_steps([no_skew_is_reported_when_clocks_agree, a_skewed_clock_is_reported_until_corrected,
-                    an_expired_value_is_gone_on_every_node],
-                   cluster, given.skew)
+        run_steps(
+            [
+                no_skew_is_reported_when_clocks_agree,
+                a_skewed_clock_is_reported_until_corrected,
+                an_expired_value_is_gone_on_every_node,
+            ],
+            cluster,
+            given.skew,
+        )
 
 
 if __name__ == "__main__":

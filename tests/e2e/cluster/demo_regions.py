@@ -45,7 +45,10 @@ def a_value_above_the_window_arrives_intact(cluster):
 
 def a_cut_stops_connections_and_gossip_until_it_is_healed(cluster):
     def other():
-        return next((member["connected"], member["gossip"]) for member in status(cluster[0])["members"] if not member["self"])
+        return next(
+            (member["connected"], member["gossip"]) for member in status(cluster[0])["members"] if not member["self"]
+        )
+
     check_equal(demo(cluster, "cut"), (0, "Region us is cut off.\n"), "cut")
     wait_until(lambda: other() in ((False, "suspect"), (False, "dead")), lambda: f"n2 is unreachable, not {other()}")
     check_equal(demo(cluster, "heal"), (0, "The regions are connected.\n"), "heal")
@@ -63,6 +66,7 @@ def mistakes_are_explained(cluster):
     def refused(words, expected_status, message):
         exit_status, output = demo(cluster, *words)
         check(exit_status == expected_status and message in output, f"{words}: status {exit_status}, {output}")
+
     refused(["cut", "tie"], 1, "the region must be eu or us")
     refused(["heal", "us"], 2, "us")
     refused(["--regions", "3", "--nodes", "4"], 2, "--nodes must be 3, or 5 to 9")
@@ -74,9 +78,16 @@ def mistakes_are_explained(cluster):
 
 def body():
     with Cluster(arguments().ringfort, 2, {"regions": 2, "round-trip-ms": ROUND_TRIP_MS, "partitions": 16}) as cluster:
-        run_steps([a_global_read_takes_a_round_trip, a_value_above_the_window_arrives_intact,
-                    a_cut_stops_connections_and_gossip_until_it_is_healed, a_restarted_node_is_behind_the_link_again,
-                    mistakes_are_explained], cluster)
+        run_steps(
+            [
+                a_global_read_takes_a_round_trip,
+                a_value_above_the_window_arrives_intact,
+                a_cut_stops_connections_and_gossip_until_it_is_healed,
+                a_restarted_node_is_behind_the_link_again,
+                mistakes_are_explained,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -27,9 +27,23 @@ def node(binary, *options):
     """One node with a limit of FILES open files; yields its process, its port and the path of its log."""
     with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root:
         port, log, data = reserve_ports(), os.path.join(root, "log"), os.path.join(root, "data")
-        process = spawn([binary, "server", "--data-dir", data, "--client-listen", f"127.0.0.1:{port}",
-                         "--peer-listen", "off", "--http-listen", f"127.0.0.1:{port + 2000}", *options], log,
-                        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (FILES, FILES)))
+        process = spawn(
+            [
+                binary,
+                "server",
+                "--data-dir",
+                data,
+                "--client-listen",
+                f"127.0.0.1:{port}",
+                "--peer-listen",
+                "off",
+                "--http-listen",
+                f"127.0.0.1:{port + 2000}",
+                *options,
+            ],
+            log,
+            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (FILES, FILES)),
+        )
         try:
             wait_until(lambda: "serving" in read_text(log), lambda: f"the node serves:\n{read_text(log)}")
             yield process, port, log
@@ -89,7 +103,9 @@ def a_password_on_the_command_line_is_not_echoed(binary):
 def status_fails_against_another_kind_of_server(binary):
     with socket.create_server(("127.0.0.1", 0)) as server:
         server.settimeout(60)
-        process = subprocess.Popen([binary, "status", "-p", str(server.getsockname()[1])], stderr=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            [binary, "status", "-p", str(server.getsockname()[1])], stderr=subprocess.PIPE, text=True
+        )
         with server.accept()[0] as connection:
             connection.sendall(b"+OK\r\n" * 10)
             errors = process.communicate(timeout=60)[1]
@@ -98,10 +114,16 @@ def status_fails_against_another_kind_of_server(binary):
 
 def body():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    run_cases([the_effective_client_limit_is_shown_and_enforced, idle_connections_block_neither_clients_nor_the_health_probe,
-                a_demo_shares_the_cache_and_reads_a_password_file, a_password_on_the_command_line_is_not_echoed,
-                status_fails_against_another_kind_of_server],
-               arguments().ringfort)
+    run_cases(
+        [
+            the_effective_client_limit_is_shown_and_enforced,
+            idle_connections_block_neither_clients_nor_the_health_probe,
+            a_demo_shares_the_cache_and_reads_a_password_file,
+            a_password_on_the_command_line_is_not_echoed,
+            status_fails_against_another_kind_of_server,
+        ],
+        arguments().ringfort,
+    )
 
 
 if __name__ == "__main__":

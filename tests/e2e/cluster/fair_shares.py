@@ -34,7 +34,9 @@ def log_in(node, name):
 def http_get(node, path, user="default"):
     headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:p".encode()).decode()} if user else {}
     try:
-        with urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{node.port + 2000}{path}", headers=headers)) as answer:
+        with urllib.request.urlopen(
+            urllib.request.Request(f"http://127.0.0.1:{node.port + 2000}{path}", headers=headers)
+        ) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -47,13 +49,17 @@ def every_node_shows_the_requests_of_all(cluster):
             connection.pipeline([("GET", "k")] * 99)
     for node in cluster:
         with node.connect() as connection:
-            wait_until(lambda: re.search(rb"name=shop,requests=300,usec=[1-9]", connection.call("INFO", "users")),
-                       f"{node.name} shows the requests of all nodes")
+            wait_until(
+                lambda: re.search(rb"name=shop,requests=300,usec=[1-9]", connection.call("INFO", "users")),
+                f"{node.name} shows the requests of all nodes",
+            )
         check('ringfort_cluster_user_requests_total{user="shop"} 300\n' in http_get(node, "/metrics")[1], "the metric")
     add_user(cluster, "no-info", "-info")
     for user in None, "unknown", "no-info":
         status, text = http_get(cluster[0], "/metrics", user)
-        check(status == 200 and "\nringfort_ready " in text and "shop" not in text, f"the metrics for {user} name no user")
+        check(
+            status == 200 and "\nringfort_ready " in text and "shop" not in text, f"the metrics for {user} name no user"
+        )
     check_equal(http_get(cluster[0], "/metrics%20with%20users", None)[0], 404, "the internal page")
 
 
@@ -84,14 +90,22 @@ def endless_scripts_leave_interpreters_for_other_users(cluster):
         wait_until(lambda: int(admin.info()["clients_queued"]) == 0, "all scripts are admitted")
         with log_in(node, "shop") as other:
             check_equal(other.call("EVAL", "return 1", 0), 1, "the script of another user")
-        check_equal(select.select([connection.socket for connection in loops], [], [], 0)[0], [], "the scripts that have ended")
+        check_equal(
+            select.select([connection.socket for connection in loops], [], [], 0)[0], [], "the scripts that have ended"
+        )
         node.kill()
 
 
 def body():
     with Cluster(arguments().ringfort) as cluster:
-        run_steps([every_node_shows_the_requests_of_all, limits_are_replicated_and_survive_a_restart,
-                    endless_scripts_leave_interpreters_for_other_users], cluster)
+        run_steps(
+            [
+                every_node_shows_the_requests_of_all,
+                limits_are_replicated_and_survive_a_restart,
+                endless_scripts_leave_interpreters_for_other_users,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -51,11 +51,15 @@ def two_of_five_continue_after_forced_reconfiguration(cluster):
     for node in cluster.nodes[2:]:
         node.kill()
     wait_until(lambda: cluster[0].live_count() == 2, "three are lost")
-    check("\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
-          "that they can agree on nothing")
+    check(
+        "\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
+        "that they can agree on nothing",
+    )
     status, message = recover(cluster, "--plan", "--i-accept-data-loss")
-    check(status == 0 and "lost: n3 n4 n5\nremaining: n1 n2" in message and "Nothing was changed" in message,
-          f"recover that is only planned: {message}")
+    check(
+        status == 0 and "lost: n3 n4 n5\nremaining: n1 n2" in message and "Nothing was changed" in message,
+        f"recover that is only planned: {message}",
+    )
     check_equal(len(ring(cluster)["members"]), 5, "members after it")
     status, message = recover(cluster, "--i-accept-data-loss")
     check_equal(status, 0, f"exit status of recover: {message}")
@@ -65,8 +69,10 @@ def two_of_five_continue_after_forced_reconfiguration(cluster):
             for key in range(KEYS):
                 found = connection.call("GET", f"k{key}")
                 had = any(first <= slots[key] <= last for first, last in kept)
-                check(found == str(key).encode() or (found is None and not had),
-                      f"k{key} at {node.name} is {found}; a copy of it was left: {had}")
+                check(
+                    found == str(key).encode() or (found is None and not had),
+                    f"k{key} at {node.name} is {found}; a copy of it was left: {had}",
+                )
             check_equal(connection.call("SET", "after", "it"), "OK", "a write of the two")
 
 
@@ -79,7 +85,9 @@ def unlike(node):
 
 def copies(cluster):
     output = ring(cluster)
-    return {len(partition["replicas"]) for partition in output["partitions"]} if output["partitions_moving"] == 0 else None
+    return (
+        {len(partition["replicas"]) for partition in output["partitions"]} if output["partitions_moving"] == 0 else None
+    )
 
 
 def a_returning_member_is_rejected(cluster):
@@ -102,8 +110,9 @@ def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
     last.kill()
     os.unlink(os.path.join(last.directory, "commit-marker"))
     last.start()
-    wait_until(lambda: "The node knows of no other replica and serves nothing" in tail(last.log),
-               lambda: tail(last.log))
+    wait_until(
+        lambda: "The node knows of no other replica and serves nothing" in tail(last.log), lambda: tail(last.log)
+    )
     last.terminate()
     run([cluster.binary, "recover", "--data-dir", last.directory, "--i-accept-data-loss"])
     last.start()
@@ -117,8 +126,15 @@ def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 5, {"partitions": PARTITIONS, "n": 3}) as cluster:
         cluster.wait_all_live()
-        return run_steps([a_live_member_cannot_be_forced_out, two_of_five_continue_after_forced_reconfiguration,
-                           a_returning_member_is_rejected, the_last_node_knows_that_it_has_no_rebuild_source], cluster)
+        return run_steps(
+            [
+                a_live_member_cannot_be_forced_out,
+                two_of_five_continue_after_forced_reconfiguration,
+                a_returning_member_is_rejected,
+                the_last_node_knows_that_it_has_no_rebuild_source,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

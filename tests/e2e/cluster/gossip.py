@@ -112,8 +112,9 @@ def metrics(node):
 
 def membership_is_served_over_http(cluster):
     check("<title>Ringfort</title>" in page(cluster[0], "/")[1], "/ is for people")
-    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_without_quorum"], 0,
-                "partitions without a quorum")
+    check_equal(
+        json.loads(page(cluster[0], "/status.json")[1])["partitions_without_quorum"], 0, "partitions without a quorum"
+    )
     check_equal(page(cluster[0], "/healthz"), (200, "ok\n"), "/healthz")
     wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "n1 is ready")
     check_equal(page(cluster[0], "/nothing")[0], 404, "status of another path")
@@ -126,9 +127,16 @@ def membership_is_served_over_http(cluster):
     cluster[3].kill()
     wait_until(lambda: "!" in json.loads(page(cluster[0], "/status.json")[1])["map"], "some partitions lack a quorum")
     check_equal(page(cluster[0], "/readyz")[0], 200, "status of /readyz without two of five")
-    for flags, expected in (([], 3), (["--check", "traffic"], 0), (["--json", "--check", "traffic"], 0),
-                            (["--check", "restart"], 3), (["--check", "other"], 2)):
-        check_equal(exit_of([cluster.binary, "status", "-p", str(cluster[0].port), *flags])[0], expected, f"status {flags}")
+    for flags, expected in (
+        ([], 3),
+        (["--check", "traffic"], 0),
+        (["--json", "--check", "traffic"], 0),
+        (["--check", "restart"], 3),
+        (["--check", "other"], 2),
+    ):
+        check_equal(
+            exit_of([cluster.binary, "status", "-p", str(cluster[0].port), *flags])[0], expected, f"status {flags}"
+        )
     check_equal(page(cluster[0], "/healthz")[0], 200, "status of /healthz")
     wait_until(lambda: metrics(cluster[0])['ringfort_member_gossip{member="n5"}'] == 2, "n5 is dead")
     for node in cluster.nodes[3:]:
@@ -140,10 +148,18 @@ def body():
     given = arguments()
     with Cluster(given.ringfort, nodes=5) as cluster:
         cluster.wait_all_live()
-        run_steps([all_nodes_see_each_other, a_paused_node_is_declared_dead_after_several_reports,
-                    a_resumed_node_refutes_its_death, a_graceful_shutdown_is_not_a_failure,
-                    a_node_is_found_at_a_new_address, two_moved_nodes_find_each_other,
-                    membership_is_served_over_http], cluster)
+        run_steps(
+            [
+                all_nodes_see_each_other,
+                a_paused_node_is_declared_dead_after_several_reports,
+                a_resumed_node_refutes_its_death,
+                a_graceful_shutdown_is_not_a_failure,
+                a_node_is_found_at_a_new_address,
+                two_moved_nodes_find_each_other,
+                membership_is_served_over_http,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

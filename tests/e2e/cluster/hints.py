@@ -77,12 +77,18 @@ def write_sloppily(cluster, new, old):
         for key in new:
             refused = connection.call(*STRICT, "SET", key, "strict")
             check(isinstance(refused, Error) and refused.word() == "TRYAGAIN", f"strict SET: {refused}")
-            check_equal(connection.call(*SLOPPY, "SET", key, "first"),
-                        "OK 2 of 2 durable, 1 on fallbacks", f"sloppy SET of {key}")
+            check_equal(
+                connection.call(*SLOPPY, "SET", key, "first"),
+                "OK 2 of 2 durable, 1 on fallbacks",
+                f"sloppy SET of {key}",
+            )
             check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last write")
             check_equal(connection.call("WAIT", "1", "0"), 0, "other replicas that hold it")
-            check_equal(connection.call(*SLOPPY, "SET", key, key), "OK 2 of 2 durable, 1 on fallbacks",
-                        f"sloppy SET of {key}, again")
+            check_equal(
+                connection.call(*SLOPPY, "SET", key, key),
+                "OK 2 of 2 durable, 1 on fallbacks",
+                f"sloppy SET of {key}, again",
+            )
         refused = connection.call(*SLOPPY, "DEL", new[0])
         check(isinstance(refused, Error) and refused.word() == "TRYAGAIN", f"DEL as a transaction: {refused}")
         connection.call("SELECT", QUORUM_DATABASE)
@@ -90,8 +96,11 @@ def write_sloppily(cluster, new, old):
             check_equal(connection.call(*SLOPPY, "DEL", key), 1, f"sloppy DEL of {key}")
             check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last delete")
         connection.call("SELECT", 0)
-        check_equal(connection.call("RF.CONSISTENCY", "SET", "SLOPPY", "yes"),
-                    "ERR SLOPPY yes needs CONSISTENCY quorum: the next read may miss a write that fallback nodes acknowledged", "SLOPPY in a linearizable database")
+        check_equal(
+            connection.call("RF.CONSISTENCY", "SET", "SLOPPY", "yes"),
+            "ERR SLOPPY yes needs CONSISTENCY quorum: the next read may miss a write that fallback nodes acknowledged",
+            "SLOPPY in a linearizable database",
+        )
         check_equal(connection.call("RF.CONSISTENCY", "SET", "sloppy"), "OK", "sloppy by connection")
         check_equal(connection.call("SET", new[0], new[0]), "OK", "plain SET stays +OK")
         check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of a plain SET")
@@ -100,18 +109,16 @@ def write_sloppily(cluster, new, old):
 def check_values(node, new, old):
     with node.connect() as connection:
         for key in new:
-            wait_until(lambda key=key: connection.call("GET", key) == key.encode(),
-                       f"{key} through {node.name}")
+            wait_until(lambda key=key: connection.call("GET", key) == key.encode(), f"{key} through {node.name}")
         connection.call("SELECT", QUORUM_DATABASE)
         for key in old:
-            wait_until(lambda key=key: connection.call("GET", key) is None,
-                       f"deleted {key} through {node.name}")
+            wait_until(lambda key=key: connection.call("GET", key) is None, f"deleted {key} through {node.name}")
 
 
 def fallbacks_store_and_deliver_hints(cluster):
     with cluster[0].connect() as connection:
         ours = keys_of(connection, ("n1", "n4", "n5"), KEYS, "key")
-        new, old = ours[:KEYS // 2], ours[KEYS // 2:]
+        new, old = ours[: KEYS // 2], ours[KEYS // 2 :]
         connection.call("SELECT", QUORUM_DATABASE)
         for key in old:
             check_equal(connection.call("SET", key, "old"), "OK", f"SET of {key}")
@@ -147,8 +154,9 @@ def a_full_fallback_refuses(cluster):
         keys = keys_of(connection, replicas, 12, "budget")
     take_down(down, cluster)
     with cluster[0].connect() as connection:
-        check_equal(connection.call(*SLOPPY, "SET", keys[0], "x" * 2000),
-                    "OK 2 of 2 durable, 1 on fallbacks", "the first hint")
+        check_equal(
+            connection.call(*SLOPPY, "SET", keys[0], "x" * 2000), "OK 2 of 2 durable, 1 on fallbacks", "the first hint"
+        )
     size = hints(holder)["hints_pending_bytes"]
     check(size > 2000, f"a hint of {size} bytes")
     bring_back(cluster, down)
@@ -167,8 +175,10 @@ def a_full_fallback_refuses(cluster):
             if number < fit:
                 check_equal(output, "OK 2 of 2 durable, 1 on fallbacks", f"hint {number} of {limit} bytes")
             else:
-                check(isinstance(output, Error) and "needs 2 of its replicas, 1 acknowledged" in output,
-                      f"hint {number} of {limit} bytes: {output}")
+                check(
+                    isinstance(output, Error) and "needs 2 of its replicas, 1 acknowledged" in output,
+                    f"hint {number} of {limit} bytes: {output}",
+                )
         reported = hints(holder)
         check_equal(reported["hints_pending"], fit, f"hints within {limit} bytes")
         check_equal(reported["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
@@ -199,10 +209,11 @@ def a_database_may_be_sloppy(cluster):
 
 def sloppy_quorum_requires_consistency_quorum(binary):
     for options, message in (
-            (("--sloppy-quorum", "yes"), "sloppy-quorum yes needs consistency quorum"),
-            (("--db.3.sloppy-quorum", "yes"), "db.3.sloppy-quorum yes needs consistency quorum"),
-            (("--hint-bytes-max", "1023"), "hint-bytes-max must be a size from 1kb to 1024gb"),
-            (("--hint-bytes-per-second", "65535"), "hint-bytes-per-second must be a size from 64kb")):
+        (("--sloppy-quorum", "yes"), "sloppy-quorum yes needs consistency quorum"),
+        (("--db.3.sloppy-quorum", "yes"), "db.3.sloppy-quorum yes needs consistency quorum"),
+        (("--hint-bytes-max", "1023"), "hint-bytes-max must be a size from 1kb to 1024gb"),
+        (("--hint-bytes-per-second", "65535"), "hint-bytes-per-second must be a size from 64kb"),
+    ):
         status, output = exit_of([binary, "server", *options])
         check_equal(status, 2, f"exit status; output: {output}")
         check(message in output, f"words: {output}")
@@ -213,8 +224,9 @@ def body():
     run_cases([sloppy_quorum_requires_consistency_quorum], binary)
     with Cluster(binary, nodes=5, options={"partitions": 64, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
         run_cases([fallbacks_store_and_deliver_hints], cluster)
-    with Cluster(binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum",
-                                           "db.3.sloppy-quorum": "yes"}) as cluster:
+    with Cluster(
+        binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum", "db.3.sloppy-quorum": "yes"}
+    ) as cluster:
         run_cases([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)
 
 

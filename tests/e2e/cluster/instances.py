@@ -27,9 +27,24 @@ class Host(Node):
         self.directory = f"{root}/{name}"
         self.inbox = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.inbox.bind(f"{self.directory}.notify")
-        self.options = ["--node-name", name, "--data-dir", self.directory, "--partitions", "32", "--memory-bytes", "512mb",
-                        "--requirepass", "secret", "--client-listen", f"127.0.0.1:{self.port}",
-                        "--cluster-listen", f"127.0.0.1:{self.port + 100}", "--peer-listen", f"127.0.0.1:{self.port + 1000}"]
+        self.options = [
+            "--node-name",
+            name,
+            "--data-dir",
+            self.directory,
+            "--partitions",
+            "32",
+            "--memory-bytes",
+            "512mb",
+            "--requirepass",
+            "secret",
+            "--client-listen",
+            f"127.0.0.1:{self.port}",
+            "--cluster-listen",
+            f"127.0.0.1:{self.port + 100}",
+            "--peer-listen",
+            f"127.0.0.1:{self.port + 1000}",
+        ]
 
     def command(self, instances, *subcommand):
         return [arguments().ringfort, *(subcommand or ["server"]), *self.options, "--instances", str(instances)]
@@ -39,7 +54,9 @@ class Host(Node):
         with contextlib.suppress(BlockingIOError):
             while self.inbox.recv(4096):
                 pass
-        self.launch(self.command(instances, *subcommand), env={**os.environ, "NOTIFY_SOCKET": f"{self.directory}.notify"})
+        self.launch(
+            self.command(instances, *subcommand), env={**os.environ, "NOTIFY_SOCKET": f"{self.directory}.notify"}
+        )
 
     def expect(self, text):
         """Wait for a notification that contains `text`."""
@@ -77,10 +94,14 @@ def has_ended(pid):
 def wait_members(host, names):
     def is_settled():
         status = host.status()
-        return ({member["name"] for member in status["members"]} == set(names.split()) and status["ready"] and
-                status["partitions_under_replicated"] == 0 and
-                all(member["state"] in ("live", "self") for member in status["members"]) and
-                status["copies_left"] + status["partitions_moving"] == 0)
+        return (
+            {member["name"] for member in status["members"]} == set(names.split())
+            and status["ready"]
+            and status["partitions_under_replicated"] == 0
+            and all(member["state"] in ("live", "self") for member in status["members"])
+            and status["copies_left"] + status["partitions_moving"] == 0
+        )
+
     wait_until(is_settled, f"the members are {names}")
 
 
@@ -156,7 +177,9 @@ def a_killed_host_leaves_no_process_and_all_keys_available(a, b, *_):
     pids = [b.member_pid(member) for member in (0, 1)]
     b.kill()
     wait_until(lambda: all(map(has_ended, pids)), "the members end with their service")
-    wait_until(lambda: not any(member["live"] for member in a.status(0)["members"] if member["host"] == "b"), "b is down")
+    wait_until(
+        lambda: not any(member["live"] for member in a.status(0)["members"] if member["host"] == "b"), "b is down"
+    )
     wait_until(lambda: any("start it" in alert["text"] for alert in a.status(0)["alerts"]), "the port of b is closed")
     down = [alert["text"] for alert in a.status(0)["alerts"] if alert["kind"] == "member_down"]
     check(len(down) == 1 and "`ringfort replace b " in down[0], f"one alert for the host: {down}")
@@ -187,7 +210,9 @@ def a_host_joins_and_leaves_under_its_name(a, _, __, d):
 def the_members_of_a_former_host_are_not_restarted(a, _, __, d):
     command = d.command(2, "join", f"127.0.0.1:{a.port}")
     status, output = exit_of(command)
-    check(status == 2 and "d+1 has left the cluster and is not started" in output, f"systemd must not try again: {output}")
+    check(
+        status == 2 and "d+1 has left the cluster and is not started" in output, f"systemd must not try again: {output}"
+    )
     os.unlink(f"{d.directory}/instance-1/store/left")  # As if the member had been down when it left.
     status, output = exit_of(command)
     check(status == 0 and output.count("'d+1' has left this cluster") == 1, f"the member is started once: {output}")
@@ -210,8 +235,9 @@ def a_member_with_data_cannot_be_left_out(a, _, c, __):
 
 
 def a_service_that_is_not_admitted_gives_up(a, _, __, d):
-    status, output = exit_of(d.command(2, "replace", "nobody", "e", f"127.0.0.1:{a.port}") +
-                             ["--data-dir", f"{d.directory}-refused"])
+    status, output = exit_of(
+        d.command(2, "replace", "nobody", "e", f"127.0.0.1:{a.port}") + ["--data-dir", f"{d.directory}-refused"]
+    )
     check(status == 1 and "no member of this host can start" in output, output)
 
 
@@ -222,13 +248,23 @@ def body():
         for host in hosts[:3]:
             host.options += ["--initial-members", ",".join(f"{it.name}@127.0.0.1:{it.port + 1000}" for it in hosts[:3])]
         try:
-            run_steps([the_shared_port_says_why_nobody_serves, a_node_keeps_its_data_when_it_gains_a_member,
-                        the_members_share_a_port_and_the_memory, status_has_a_line_per_host,
-                        a_backup_through_the_shared_port_has_all_keys, repair_and_compact_cover_every_member_of_the_host,
-                        a_killed_member_is_started_again,
-                        a_killed_host_leaves_no_process_and_all_keys_available, a_host_joins_and_leaves_under_its_name,
-                        the_members_of_a_former_host_are_not_restarted,
-                        a_member_with_data_cannot_be_left_out, a_service_that_is_not_admitted_gives_up], *hosts)
+            run_steps(
+                [
+                    the_shared_port_says_why_nobody_serves,
+                    a_node_keeps_its_data_when_it_gains_a_member,
+                    the_members_share_a_port_and_the_memory,
+                    status_has_a_line_per_host,
+                    a_backup_through_the_shared_port_has_all_keys,
+                    repair_and_compact_cover_every_member_of_the_host,
+                    a_killed_member_is_started_again,
+                    a_killed_host_leaves_no_process_and_all_keys_available,
+                    a_host_joins_and_leaves_under_its_name,
+                    the_members_of_a_former_host_are_not_restarted,
+                    a_member_with_data_cannot_be_left_out,
+                    a_service_that_is_not_admitted_gives_up,
+                ],
+                *hosts,
+            )
             for host in hosts[:3]:
                 host.terminate()
             for host in hosts:

@@ -23,13 +23,15 @@ def figure(node, name):
 def send(node, commands, reply):
     with node.connect(30) as connection:
         for i in range(0, len(commands), 500):
-            check_equal(set(connection.pipeline(commands[i:i + 500])), {reply}, f"replies of {node.name}")
+            check_equal(set(connection.pipeline(commands[i : i + 500])), {reply}, f"replies of {node.name}")
 
 
 def missed_writes_move_to_the_disk(cluster):
     send(cluster[0], [("SET", key, "old") for key in STORED], "OK")
-    wait_until(lambda: all(figure(node, "log_entries") + figure(node, "log_archive_entries") == 0 for node in cluster),
-               "all replicas have all writes")
+    wait_until(
+        lambda: all(figure(node, "log_entries") + figure(node, "log_archive_entries") == 0 for node in cluster),
+        "all replicas have all writes",
+    )
     cluster[2].kill()
     with cluster[0].connect(30) as connection:
         wait_until(lambda: connection.call("SET", MISSED[0], "new") == "OK", "writes continue")
@@ -54,8 +56,10 @@ def the_node_fetches_only_what_it_missed(cluster):
             replicas = connection.explain(key)
             check(replicas["n3"] and replicas["n3"] == replicas["n1"], f"n3 holds {key}: {replicas}")
         for key in DELETED[::10]:
-            wait_until(lambda key=key: all(versions == [] for versions in connection.explain(key).values()),
-                       f"no replica holds {key}")
+            wait_until(
+                lambda key=key: all(versions == [] for versions in connection.explain(key).values()),
+                f"no replica holds {key}",
+            )
 
 
 def run_all():

@@ -60,8 +60,10 @@ def two_clusters_on_neighbouring_ports_never_merge(left, right):
     members = ",".join(f"{node.name}@127.0.0.1:{node.peer_port}" for node in left.nodes)
     lost.start("--peer-listen", f"127.0.0.1:{dead.peer_port}", "--initial-members", members)
     message = "it belongs to another cluster (its cluster id differs)"
-    wait_until(lambda: message in read_text(lost.log) or message in read_text(left[0].log),
-               lambda: f"they refuse each other:\n{tail(lost.log)}\n{tail(left[0].log)}")
+    wait_until(
+        lambda: message in read_text(lost.log) or message in read_text(left[0].log),
+        lambda: f"they refuse each other:\n{tail(lost.log)}\n{tail(left[0].log)}",
+    )
     check_equal(left[0].live_count(), 3, "live members of the left cluster")
     lost.terminate()
     for node in (dead, lost):
@@ -84,8 +86,20 @@ class Twin(Node):
         self.port = reserve_ports()
         more = [] if members is None else ["--initial-members", members]
         command = node.start_command() or node.command
-        self.command = [*command, "--data-dir", copy, "--client-listen", f"127.0.0.1:{self.port}", "--cluster-listen",
-                        "off", "--http-listen", "off", "--peer-listen", f"127.0.0.1:{self.port + 1}", *more]
+        self.command = [
+            *command,
+            "--data-dir",
+            copy,
+            "--client-listen",
+            f"127.0.0.1:{self.port}",
+            "--cluster-listen",
+            "off",
+            "--http-listen",
+            "off",
+            "--peer-listen",
+            f"127.0.0.1:{self.port + 1}",
+            *more,
+        ]
 
     def start(self):
         self.launch(self.command)
@@ -125,18 +139,24 @@ def check_both_are_refused(cluster, node, duplicate):
     """Both processes report the duplicate in replies, INFO and `status`. The other nodes use
     neither."""
     for port, other in ((duplicate.port, node.peer_port), (node.port, duplicate.port + 1)):
-        message = wait_until(lambda port=port: refusal(port),
-                           lambda: f"both are refused:\n{tail(duplicate.log)}\n{tail(node.log)}")
-        check(f"the other is at 127.0.0.1:{other}" in message,
-              f"the message gives the other process's address: {message}")
+        message = wait_until(
+            lambda port=port: refusal(port), lambda: f"both are refused:\n{tail(duplicate.log)}\n{tail(node.log)}"
+        )
+        check(
+            f"the other is at 127.0.0.1:{other}" in message, f"the message gives the other process's address: {message}"
+        )
         with Connection(port, 2) as connection:
             for output in (connection.call("INFO", "ringfort"), connection.call("RF.STATUS")):
                 check(b"one of two processes with the name" in output, f"INFO and status report it: {output[:900]}")
     for other in cluster.nodes:
         if other is not node:
             with other.connect() as connection:
-                wait_until(lambda connection=connection: re.search(rf"^{node.name} +duplicate ", connection.call(
-                    "RF.STATUS").decode(), re.MULTILINE), f"{other.name} counts neither")
+                wait_until(
+                    lambda connection=connection: re.search(
+                        rf"^{node.name} +duplicate ", connection.call("RF.STATUS").decode(), re.MULTILINE
+                    ),
+                    f"{other.name} counts neither",
+                )
             check(serves(other.port, 1), "the others continue")
     for _ in range(20):
         for port in (duplicate.port, node.port):
@@ -196,9 +216,14 @@ def a_duplicate_id_seen_by_one_member_is_refused_by_all(left, _):
     node = left[0]
     node.terminate()
     nowhere = reserve_ports()
-    duplicate = Twin(left, node, ",".join(
-        f"{other.name}@127.0.0.1:{other.peer_port if other is left[1] else nowhere + other.number}"
-        for other in left.nodes))
+    duplicate = Twin(
+        left,
+        node,
+        ",".join(
+            f"{other.name}@127.0.0.1:{other.peer_port if other is left[1] else nowhere + other.number}"
+            for other in left.nodes
+        ),
+    )
     node.start()
     node.wait_serving()
     duplicate.start()
@@ -223,9 +248,21 @@ def a_node_removed_while_down_exits_on_restart(left, _):
         check_equal(ended, 2, f"exit status of {gone.name}; output:\n{message}")
         for part in (f"node '{gone.name}' has left this cluster", "an empty data-dir", "ringfort join 127.0.0.1:"):
             check(part in message, f"the output contains '{part}':\n{message}")
-        ended, message = exit_of([left.binary, "join", f"127.0.0.1:{port}", "--node-name", gone.name, "--data-dir",
-                                gone.directory, "--client-listen", "off", "--peer-listen",
-                                f"127.0.0.1:{gone.peer_port}"])
+        ended, message = exit_of(
+            [
+                left.binary,
+                "join",
+                f"127.0.0.1:{port}",
+                "--node-name",
+                gone.name,
+                "--data-dir",
+                gone.directory,
+                "--client-listen",
+                "off",
+                "--peer-listen",
+                f"127.0.0.1:{gone.peer_port}",
+            ]
+        )
         check(ended == 2 and "has left" in message, f"neither may it join with that disk:\n{message}")
         shutil.rmtree(gone.directory)
         count("members_removed_told", 1)
@@ -239,10 +276,23 @@ class Alone(Node):
         self.directory = os.path.join(root, self.name)
         self.port, self.cluster_port = base + number, base + 100 + number
         verb = ["server", "--partitions", "16"] if by is None else ["join", f"127.0.0.1:{by.port}"]
-        self.command = [binary, *verb, "--node-name", self.name, "--data-dir", self.directory,
-                        "--client-listen", f"127.0.0.1:{self.port}", "--cluster-listen",
-                        f"127.0.0.1:{self.cluster_port}", "--peer-listen", f"127.0.0.1:{base + 1000 + number}",
-                        "--request-timeout-ms", "5000", *more]  # Other tests can keep the disk busy for a second.
+        self.command = [
+            binary,
+            *verb,
+            "--node-name",
+            self.name,
+            "--data-dir",
+            self.directory,
+            "--client-listen",
+            f"127.0.0.1:{self.port}",
+            "--cluster-listen",
+            f"127.0.0.1:{self.cluster_port}",
+            "--peer-listen",
+            f"127.0.0.1:{base + 1000 + number}",
+            "--request-timeout-ms",
+            "5000",
+            *more,
+        ]  # Other tests can keep the disk busy for a second.
         self.launch(self.command)
 
     def omit_partitions(self):
@@ -266,10 +316,17 @@ class Alone(Node):
 
 def wait_members(nodes):
     """Wait until these nodes agree that they are the members and no handoff is in progress."""
+
     def settled():
         infos = [node.info() for node in nodes]
-        return all(info.get("serving") == "1" and info.get("members") == info.get("members_live") == str(len(nodes))
-                   and info.get("partitions_moving") == "0" and info.get("partitions") != "0" for info in infos)
+        return all(
+            info.get("serving") == "1"
+            and info.get("members") == info.get("members_live") == str(len(nodes))
+            and info.get("partitions_moving") == "0"
+            and info.get("partitions") != "0"
+            for info in infos
+        )
+
     wait_until(settled, lambda: f"{len(nodes)} members:\n" + "\n".join(tail(node.log, 8) for node in nodes))
 
 
@@ -307,7 +364,9 @@ def cluster_clients(nodes, errors_max):
     finally:
         load.stop()
     errors = [client.messages for client in load.clients]
-    check(all(len(messages) <= errors_max for messages in errors), f"more than {errors_max} errors of a client: {errors}")
+    check(
+        all(len(messages) <= errors_max for messages in errors), f"more than {errors_max} errors of a client: {errors}"
+    )
     audit(nodes, load, retries=False)
     count("members_smart_writes", sum(client.writes for client in load.clients))
 
@@ -364,8 +423,10 @@ def a_node_that_has_served_keeps_its_data(nodes):
         node.resume()
     check_equal(lost.process.wait(30), 1, f"its exit status:\n{tail(lost.log)}")
     output = read_text(lost.log)
-    check(f"ringfort join 127.0.0.1:{others[0].port}" in output or f"ringfort join 127.0.0.1:{others[1].port}" in output,
-          f"the message gives the remedy:\n{tail(lost.log)}")
+    check(
+        f"ringfort join 127.0.0.1:{others[0].port}" in output or f"ringfort join 127.0.0.1:{others[1].port}" in output,
+        f"the message gives the remedy:\n{tail(lost.log)}",
+    )
     lost.launch(lost.command)
     wait_until(lambda: lost.info().get("serving") == "1", lambda: f"it serves again:\n{tail(lost.log)}")
     with Connection(lost.port) as connection:
@@ -374,8 +435,7 @@ def a_node_that_has_served_keeps_its_data(nodes):
 
 
 def a_wiped_first_node_is_found_by_its_cluster(binary):
-    """The node's initial members are only itself or have all left, so it knows no current member.
-    """
+    """The node's initial members are only itself or have all left, so it knows no current member."""
     for begins in (1, 2):
         root = tempfile.mkdtemp(prefix="ringfort-e2e-")
         base = reserve_ports()
@@ -473,7 +533,7 @@ def initial_members_keep_their_partitions_without_the_option(binary):
         # The list of members is stored too.
         nodes[1].terminate()
         at = nodes[1].command.index("--initial-members")
-        del nodes[1].command[at:at + 2]
+        del nodes[1].command[at : at + 2]
         start_and_check(nodes[1])
         # The first member dials the others, and the last one is dialed.
         for node, lost in (nodes[0], ""), (nodes[2], "store"):
@@ -481,8 +541,10 @@ def initial_members_keep_their_partitions_without_the_option(binary):
             shutil.rmtree(os.path.join(node.directory, lost))
             os.truncate(node.log, 0)
             node.launch([*node.command, "--partitions", "32"])
-            wait_until(lambda: re.search(r"partitions = (32, but a\d has 16|16, but a\d has 32)", read_text(node.log)),
-                       "the refusal has both numbers")
+            wait_until(
+                lambda: re.search(r"partitions = (32, but a\d has 16|16, but a\d has 32)", read_text(node.log)),
+                "the refusal has both numbers",
+            )
             node.terminate()
             start_and_check(node)
             node.terminate()
@@ -501,19 +563,30 @@ def initial_members_keep_their_partitions_without_the_option(binary):
 
 def body():
     given = arguments()
-    run_cases([cluster_clients_see_no_errors_during_membership_changes,
-                a_wiped_first_node_is_found_by_its_cluster,
-                nodes_adopt_the_consistency_of_their_cluster,
-                initial_members_keep_their_partitions_without_the_option], given.ringfort)
+    run_cases(
+        [
+            cluster_clients_see_no_errors_during_membership_changes,
+            a_wiped_first_node_is_found_by_its_cluster,
+            nodes_adopt_the_consistency_of_their_cluster,
+            initial_members_keep_their_partitions_without_the_option,
+        ],
+        given.ringfort,
+    )
     with Cluster(given.ringfort, 4, OPTIONS) as left:
         right = Cluster(given.ringfort, 4, OPTIONS)
         right.base = left.base + 4
         with right:
-            run_steps([two_clusters_on_neighbouring_ports_never_merge,
-                        two_processes_with_one_id_are_refused_until_one_is_gone,
-                        the_original_survives_a_copy_that_was_there_first,
-                        a_duplicate_id_seen_by_one_member_is_refused_by_all,
-                        a_node_removed_while_down_exits_on_restart], left, right)
+            run_steps(
+                [
+                    two_clusters_on_neighbouring_ports_never_merge,
+                    two_processes_with_one_id_are_refused_until_one_is_gone,
+                    the_original_survives_a_copy_that_was_there_first,
+                    a_duplicate_id_seen_by_one_member_is_refused_by_all,
+                    a_node_removed_while_down_exits_on_restart,
+                ],
+                left,
+                right,
+            )
 
 
 if __name__ == "__main__":

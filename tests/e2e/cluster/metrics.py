@@ -79,10 +79,15 @@ def samples(node):
 
 def wait_for(node, expected):
     """Wait until each series has its expected value, or satisfies its predicate."""
+
     def differences():
         found = samples(node)
-        return {series: found.get(series) for series, wanted in expected.items()
-                if series not in found or not (wanted(found[series]) if callable(wanted) else found[series] == wanted)}
+        return {
+            series: found.get(series)
+            for series, wanted in expected.items()
+            if series not in found or not (wanted(found[series]) if callable(wanted) else found[series] == wanted)
+        }
+
     wait_until(lambda: not differences(), lambda: f"{node.name} reports other values than {differences()}")
 
 
@@ -111,6 +116,7 @@ def keys_without(node, member):
                 if member.name not in connection.explain(tag):
                     return tag
         return None
+
     tag = wait_until(find_tag, f"a key without a replica on {member.name}")
     yield from (f"{tag}{i}" for i in itertools.count())
 
@@ -125,21 +131,35 @@ def figures_follow_the_workload(cluster):
     insist(cluster[0], "HSET", "h", "f", "v")
     before = samples(cluster[0])
     with cluster[0].connect(60) as connection:
-        connection.pipeline([("GET", "k0"), ("MULTI",), ("GET", "k0"), ("GET", "k1"), ("EXEC",), ("NOSUCH",), ("RF.ACTIVITY",)])
-    wait_for(cluster[0], {
-        **{series: before[series] + 1 for series in ('request_duration_seconds_count{class="read"}',
-                                                     'request_duration_seconds_count{class="transaction"}',
-                                                     'request_errors_total{kind="other"}')},
-        'request_duration_seconds_bucket{class="write",le="+Inf"}': lambda count: count >= 21,
-        'request_phase_seconds_total{phase="replica"}': positive,
-        'transactions_total{result="committed"}': positive,
-        'peer_round_trip_seconds_count{kind="ping"}': positive,
-        'peer_round_trip_seconds_count{kind="write"}': positive,
-        'member_round_trip_seconds{member="n2"}': positive,
-        "fsync_duration_seconds_sum": positive, "disk_used_bytes": positive, "disk_free_bytes": positive})
+        connection.pipeline(
+            [("GET", "k0"), ("MULTI",), ("GET", "k0"), ("GET", "k1"), ("EXEC",), ("NOSUCH",), ("RF.ACTIVITY",)]
+        )
+    wait_for(
+        cluster[0],
+        {
+            **{
+                series: before[series] + 1
+                for series in (
+                    'request_duration_seconds_count{class="read"}',
+                    'request_duration_seconds_count{class="transaction"}',
+                    'request_errors_total{kind="other"}',
+                )
+            },
+            'request_duration_seconds_bucket{class="write",le="+Inf"}': lambda count: count >= 21,
+            'request_phase_seconds_total{phase="replica"}': positive,
+            'transactions_total{result="committed"}': positive,
+            'peer_round_trip_seconds_count{kind="ping"}': positive,
+            'peer_round_trip_seconds_count{kind="write"}': positive,
+            'member_round_trip_seconds{member="n2"}': positive,
+            "fsync_duration_seconds_sum": positive,
+            "disk_used_bytes": positive,
+            "disk_free_bytes": positive,
+        },
+    )
 
     def total(series):
         return sum(samples(node).get(series, 0) for node in cluster.nodes)
+
     wait_until(lambda: total('keys{db="0"}') == 3 * 21, "each key counts on three nodes")
     wait_until(lambda: total('keys_expiring{db="0"}') == 3 * 5, "each key with a TTL counts on three nodes")
 
@@ -157,8 +177,11 @@ def unknown_series(expression, text):
     unknown = []
     for name, matchers in re.findall(r"\b((?:ringfort|process)_\w+)(?:\{([^}]*)\})?", expression):
         series = re.findall(rf"^{name}[{{ ].*$", text, re.MULTILINE)
-        wanted = [f'{label}="{value}"' for label, values in re.findall(r'(\w+)(?:=~|!=|=)"([^"$]*)"', matchers)
-                  for value in values.split("|")]
+        wanted = [
+            f'{label}="{value}"'
+            for label, values in re.findall(r'(\w+)(?:=~|!=|=)"([^"$]*)"', matchers)
+            for value in values.split("|")
+        ]
         if not series and re.search(rf"^# HELP {name} .* Absent ", text, re.MULTILINE):
             continue
         if not series or not all(any(re.search(pattern, line) for line in series) for pattern in wanted):
@@ -178,7 +201,9 @@ def rules_and_dashboard_name_existing_series(cluster):
         check(unknown_series(wrong, text), f"{wrong} is not reported")
 
     # promtool parses the dashboard's queries as recording rules.
-    records = [{"record": f"query{i}", "expr": query.replace("$__rate_interval", "1m")} for i, query in enumerate(queries)]
+    records = [
+        {"record": f"query{i}", "expr": query.replace("$__rate_interval", "1m")} for i, query in enumerate(queries)
+    ]
     path = pathlib.Path(cluster.root, "queries.yml")
     path.write_text(json.dumps({"groups": [{"name": "dashboard", "rules": records}]}))
     run(["promtool", "check", "rules", path])
@@ -222,7 +247,9 @@ def check_blame(keys, fault, cases):
             connection.call("CLIENT", "SETNAME", "app")
         with fault():
             for (_, commands, _), key, connection in runs:
-                connection.send(b"".join(encode(*(key if word == "KEY" else word for word in line)) for line in commands))
+                connection.send(
+                    b"".join(encode(*(key if word == "KEY" else word for word in line)) for line in commands)
+                )
             time.sleep(FAULT_S)
         seen.clear()
         for case, key, connection in runs:
@@ -231,22 +258,30 @@ def check_blame(keys, fault, cases):
                 for _ in commands:
                     connection.read()
             parts = logged_parts(node, key)
-            if all(name in parts and parts[name][part] > max(FAULT_S / 2, 0.6 * sum(parts[name].values()))
-                   for name, part in blamed.items()):
+            if all(
+                name in parts and parts[name][part] > max(FAULT_S / 2, 0.6 * sum(parts[name].values()))
+                for name, part in blamed.items()
+            ):
                 cases.remove(case)
             else:
                 seen.append((node.name, blamed, parts))
         return not cases
+
     wait_until(attempt, lambda: f"the right parts dominate: {seen}")
 
 
 def write_cases(cluster, part):
     """Return plain writes and transactions through n1, a replica, and n4, which is none."""
-    return [(node, commands, {name: part}) for node in (cluster[0], cluster[3]) for name, commands in (
-        ("SET", [("SET", "KEY", "v")]),
-        ("INCR", [("INCR", "KEY")]),
-        ("HSET", [("MULTI",), ("HSET", "KEY", "f", "v"), ("EXPIRE", "KEY", 100), ("EXEC",)]),
-        ("EVAL", [("EVAL", "return redis.call('RPUSH', KEYS[1], 1)", 1, "KEY")]))]
+    return [
+        (node, commands, {name: part})
+        for node in (cluster[0], cluster[3])
+        for name, commands in (
+            ("SET", [("SET", "KEY", "v")]),
+            ("INCR", [("INCR", "KEY")]),
+            ("HSET", [("MULTI",), ("HSET", "KEY", "f", "v"), ("EXPIRE", "KEY", 100), ("EXEC",)]),
+            ("EVAL", [("EVAL", "return redis.call('RPUSH', KEYS[1], 1)", 1, "KEY")]),
+        )
+    ]
 
 
 def slowlog_blames_a_slow_disk(cluster, keys):
@@ -259,6 +294,7 @@ def slowlog_blames_a_slow_disk(cluster, keys):
         check_blame(keys, lambda: stalled_disks(cluster), [(cluster[0], [("SET", "KEY", "v")], {"SET": "disk"})])
         found = samples(cluster[0])
         return found['fsync_duration_seconds_bucket{le="0.05"}'] < found["fsync_duration_seconds_count"]
+
     wait_until(has_slow_fsync, "the histogram shows the slow fsync")
 
 
@@ -276,6 +312,7 @@ def slowlog_blames_a_busy_script(cluster, keys):
             connection.pipeline([("CLIENT", "SETNAME", "app"), ("EVAL", loop, 1, key)])
         parts = logged_parts(cluster[0], key).get("EVAL")
         return parts and max(parts, key=parts.get) == "execution"
+
     wait_until(attempt, "execution dominates the entry of a script")
 
 
@@ -304,15 +341,23 @@ def partitions_reflect_a_dead_and_then_rebuilding_node(cluster):
     victim.kill()
     for _, key in zip(range(10), keys_without(cluster[0], cluster[1])):  # n1, n3 and n4 are their replicas.
         insist(cluster[0], "SET", key, "v")
-    wait_for(cluster[0], {"partitions_under_replicated": held, "partitions_unavailable": 0,
-                          backlog: lambda writes: writes >= 10})
+    wait_for(
+        cluster[0],
+        {"partitions_under_replicated": held, "partitions_unavailable": 0, backlog: lambda writes: writes >= 10},
+    )
 
     # With n2 and n3 frozen, n4 cannot finish its rebuild. It is live, but must not count as a replica.
     shutil.rmtree(os.path.join(victim.directory, "store"))
     with frozen(cluster[1], cluster[2]):
         victim.start()
-        wait_for(cluster[0], {'member_state{member="n4",state="rebuilding"}': 1,
-                              "partitions_under_replicated": 16, "partitions_unavailable": 16})
+        wait_for(
+            cluster[0],
+            {
+                'member_state{member="n4",state="rebuilding"}': 1,
+                "partitions_under_replicated": 16,
+                "partitions_unavailable": 16,
+            },
+        )
         wait_for(victim, {"rebuilding": 1, 'vnodes{state="data_loss"}': held, "partitions_unavailable": 16})
     wait_healthy(cluster)
     wait_for(cluster[0], {backlog: 0})
@@ -346,10 +391,19 @@ def a_long_step_is_counted_and_logged_with_its_cause(cluster):
 def body():
     given = arguments("stall")
     with StallableCluster(given.ringfort, given.stall) as cluster:
-        run_steps([figures_follow_the_workload, promtool_accepts_the_page, rules_and_dashboard_name_existing_series],
-                   cluster)
-        run_steps([slowlog_blames_a_slow_disk, slowlog_blames_paused_replicas, slowlog_blames_a_busy_script,
-                    redis_py_parses_the_entries], cluster, keys_without(cluster[0], cluster[3]))
+        run_steps(
+            [figures_follow_the_workload, promtool_accepts_the_page, rules_and_dashboard_name_existing_series], cluster
+        )
+        run_steps(
+            [
+                slowlog_blames_a_slow_disk,
+                slowlog_blames_paused_replicas,
+                slowlog_blames_a_busy_script,
+                redis_py_parses_the_entries,
+            ],
+            cluster,
+            keys_without(cluster[0], cluster[3]),
+        )
         run_steps([partitions_reflect_frozen_nodes, partitions_reflect_a_dead_and_then_rebuilding_node], cluster)
     # At this level, the limit on the rate of these lines hides none of them.
     with Cluster(given.ringfort, 1, {"log-level": "debug"}) as cluster:

@@ -36,9 +36,20 @@ def call(node, *words):
 def joiner(cluster, *options):
     node = DemoNode(cluster, 4)
     os.makedirs(node.directory, exist_ok=True)
-    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name,
-                    "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-                    "--peer-listen", f"127.0.0.1:{node.peer_port}", *options]
+    node.command = [
+        cluster.binary,
+        "join",
+        f"127.0.0.1:{cluster[0].port}",
+        "--node-name",
+        node.name,
+        "--data-dir",
+        node.directory,
+        "--client-listen",
+        f"127.0.0.1:{node.port}",
+        "--peer-listen",
+        f"127.0.0.1:{node.peer_port}",
+        *options,
+    ]
     return node
 
 
@@ -49,18 +60,34 @@ def every_subcommand_refuses_another_cluster(cluster):
     run(command(node, "export", "--cluster", "prod", dump))
     call(node, "FLUSHALL")
     before = status(node)["configuration"]
-    commands = [command(node, *words) for words in (
-        ["set-n", "--force", "1"], ["leave", "--force", "n3"], ["remove", "n3"], ["rebalance", "n1=2"], ["pause"],
-        ["resume"], ["cancel"], ["recover", "--i-accept-data-loss"], ["repair"], ["compact", "--all"],
-        ["bench", "--requests", "10"], ["restore", backup], ["import", dump], ["backup", backup + "2"])]
+    commands = [
+        command(node, *words)
+        for words in (
+            ["set-n", "--force", "1"],
+            ["leave", "--force", "n3"],
+            ["remove", "n3"],
+            ["rebalance", "n1=2"],
+            ["pause"],
+            ["resume"],
+            ["cancel"],
+            ["recover", "--i-accept-data-loss"],
+            ["repair"],
+            ["compact", "--all"],
+            ["bench", "--requests", "10"],
+            ["restore", backup],
+            ["import", dump],
+            ["backup", backup + "2"],
+        )
+    ]
     for words in [*commands, joiner(cluster).command]:
         code, output = exit_of([*words, "--cluster", "test"])
         check(code == 1 and "in the cluster 'prod', not in 'test'" in output, f"{words[1]} exits with {code}: {output}")
     check_equal((status(node)["configuration"], call(node, "DBSIZE")), (before, 0), "the configuration and the keys")
     run(command(node, "restore", "--cluster", "prod", backup))
     cluster[2].terminate()
-    code, output = exit_of([cluster.binary, "recover", "--data-dir", cluster[2].directory, "--cluster", "test",
-                            "--i-accept-data-loss"])
+    code, output = exit_of(
+        [cluster.binary, "recover", "--data-dir", cluster[2].directory, "--cluster", "test", "--i-accept-data-loss"]
+    )
     check(code == 1 and "in the cluster 'prod', not in 'test'" in output, f"recover of a directory: {output}")
 
 
@@ -84,8 +111,11 @@ def a_retired_option_causes_only_a_warning(cluster):
 
 
 def a_node_that_could_not_connect_is_not_admitted(cluster):
-    for options, key in (([], "cluster-name = prod"), (["--cluster", "prod", "--max-value-bytes", "1mb"], "max-value-bytes = 64mb"),
-                         (["--cluster", "prod", "--db.0.r", "1", "--db.0.w", "3"], "db.0.r = default")):
+    for options, key in (
+        ([], "cluster-name = prod"),
+        (["--cluster", "prod", "--max-value-bytes", "1mb"], "max-value-bytes = 64mb"),
+        (["--cluster", "prod", "--db.0.r", "1", "--db.0.w", "3"], "db.0.r = default"),
+    ):
         code, output = exit_of(joiner(cluster, *options).command)
         check(code == 1 and f"the cluster has {key}" in output, f"a join with {options}: {output}")
     check_equal(len(status(cluster[0])["members"]), 3, "members")
@@ -139,8 +169,11 @@ def a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored(cluster):
         node.start()
     for node in cluster:
         run(command(node, "status", "--check", "restart", "--wait", "60"), 90)
-        check_equal([call(node, "GET", key) for key in ("old", "majority", "minority")], [b"value", b"value", None],
-                    f"the keys at {node.name}")
+        check_equal(
+            [call(node, "GET", key) for key in ("old", "majority", "minority")],
+            [b"value", b"value", None],
+            f"the keys at {node.name}",
+        )
         check_equal(alerts(node, "cluster_split"), [], "alerts")
 
 
@@ -151,11 +184,18 @@ def run_all():
         cluster[0].terminate()
         cluster[0].start()
         cluster[0].wait_serving()
-        return run_steps([every_subcommand_refuses_another_cluster, a_member_with_another_option_raises_an_alert,
-                           a_retired_option_causes_only_a_warning,
-                           a_node_that_could_not_connect_is_not_admitted, a_joining_node_gets_the_options_of_the_cluster,
-                           the_majority_keeps_serving_after_a_recovery_in_the_minority,
-                           a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored], cluster)
+        return run_steps(
+            [
+                every_subcommand_refuses_another_cluster,
+                a_member_with_another_option_raises_an_alert,
+                a_retired_option_causes_only_a_warning,
+                a_node_that_could_not_connect_is_not_admitted,
+                a_joining_node_gets_the_options_of_the_cluster,
+                the_majority_keeps_serving_after_a_recovery_in_the_minority,
+                a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

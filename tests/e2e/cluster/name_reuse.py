@@ -18,9 +18,21 @@ CHANGE_S = 120
 
 
 def join_command(cluster, node):
-    return [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name,
-            "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-            "--cluster-listen", "off", "--peer-listen", f"127.0.0.1:{node.peer_port}"]
+    return [
+        cluster.binary,
+        "join",
+        f"127.0.0.1:{cluster[0].port}",
+        "--node-name",
+        node.name,
+        "--data-dir",
+        node.directory,
+        "--client-listen",
+        f"127.0.0.1:{node.port}",
+        "--cluster-listen",
+        "off",
+        "--peer-listen",
+        f"127.0.0.1:{node.peer_port}",
+    ]
 
 
 def members(node):
@@ -39,16 +51,21 @@ def join(cluster, node):
     node.pid, node.command = None, join_command(cluster, node)
     node.start()
     node.wait_serving()
-    wait_until(lambda: (members(node) or {}).get(node.name) == PARTITIONS * 3 // 4,
-               lambda: f"{node.name} takes its share: {members(node)}", CHANGE_S)
+    wait_until(
+        lambda: (members(node) or {}).get(node.name) == PARTITIONS * 3 // 4,
+        lambda: f"{node.name} takes its share: {members(node)}",
+        CHANGE_S,
+    )
 
 
 def call(node, *command):
     """Repeat an idempotent command until it succeeds."""
+
     def attempt():
         with node.connect() as connection:
             reply = connection.call(*command)
         return [reply] if reply is None or reply == "OK" or isinstance(reply, bytes) else None
+
     return wait_until(attempt, f"{command} succeeds on {node.name}")[0]
 
 
@@ -64,8 +81,10 @@ def check_values(node, word):
 def check_refused(cluster, node, directory):
     """Start `node` on an old directory, with the command by which a new node joins."""
     status, message = exit_of([*join_command(cluster, node), "--data-dir", directory])
-    check(status == 2 and "has left this cluster or was removed" in message and "empty data-dir" in message,
-          f"the old directory of {node.name} is refused: status {status}, {message}")
+    check(
+        status == 2 and "has left this cluster or was removed" in message and "empty data-dir" in message,
+        f"the old directory of {node.name} is refused: status {status}, {message}",
+    )
 
 
 def set_aside(node, suffix):
@@ -111,8 +130,13 @@ def a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place(cluste
 def run_all():
     with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS}, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_steps([a_removed_initial_member_is_succeeded_by_an_empty_node,
-                           a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place], cluster)
+        return run_steps(
+            [
+                a_removed_initial_member_is_succeeded_by_an_empty_node,
+                a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -54,8 +54,12 @@ def survive(cluster, victim, prefix, fail, recover):
 
         def make_progress():
             goals = [worker.rounds + ROUNDS for worker in workers]
-            wait_until(lambda: any(run.done() for run in runs) or all(w.rounds >= goal for w, goal in zip(workers, goals)),
-                       "all clients make progress", 120)
+            wait_until(
+                lambda: any(run.done() for run in runs) or all(w.rounds >= goal for w, goal in zip(workers, goals)),
+                "all clients make progress",
+                120,
+            )
+
         try:
             make_progress()
             fail()
@@ -87,6 +91,7 @@ def a_killed_node_fails_no_command_elsewhere(cluster):
         wait_until(victim.has_ended, "the node has ended")
         victim.start()
         victim.wait_serving()
+
     survive(cluster, victim, "kill:", victim.kill, restart)
 
 
@@ -118,7 +123,13 @@ def race(cluster, channel, first, second, stored):
 
 def the_last_message_is_the_stored_value(cluster):
     def writer(name):
-        return lambda number: [("MULTI",), ("SET", "state", f"{name}{number}"), ("PUBLISH", "news", f"{name}{number}"), ("EXEC",)]
+        return lambda number: [
+            ("MULTI",),
+            ("SET", "state", f"{name}{number}"),
+            ("PUBLISH", "news", f"{name}{number}"),
+            ("EXEC",),
+        ]
+
     race(cluster, "news", writer("a"), writer("b"), lambda client: client.call("GET", "state"))
 
 
@@ -127,9 +138,16 @@ def the_last_event_agrees_with_the_key(cluster):
         succeed(operator, "CONFIG", "SET", "notify-keyspace-events", "K$g")
     for node in cluster:
         with node.connect(60) as client:
-            wait_until(lambda: client.call("CONFIG", "GET", "notify-keyspace-events")[1], f"{node.name} has the setting")
-    race(cluster, "__keyspace@0__:state", lambda number: [("SET", "state", number)], lambda _: [("DEL", "state")],
-         lambda client: b"set" if client.call("EXISTS", "state") else b"del")
+            wait_until(
+                lambda: client.call("CONFIG", "GET", "notify-keyspace-events")[1], f"{node.name} has the setting"
+            )
+    race(
+        cluster,
+        "__keyspace@0__:state",
+        lambda number: [("SET", "state", number)],
+        lambda _: [("DEL", "state")],
+        lambda client: b"set" if client.call("EXISTS", "state") else b"del",
+    )
 
 
 def counts_cover_the_cluster(cluster):
@@ -140,8 +158,11 @@ def counts_cover_the_cluster(cluster):
     for node in cluster:
         with node.connect(60) as client:
             wait_until(lambda: client.call("PUBLISH", "all", "x") == len(listeners), f"PUBLISH through {node.name}")
-            wait_until(lambda: (info := client.info("clients"))["pubsub_clients"] == str(len(listeners)) and
-                       info["connected_clients"] == str(len(listeners) + 1), f"INFO through {node.name}")
+            wait_until(
+                lambda: (info := client.info("clients"))["pubsub_clients"] == str(len(listeners))
+                and info["connected_clients"] == str(len(listeners) + 1),
+                f"INFO through {node.name}",
+            )
     for listener in listeners:
         listener.close()
 
@@ -149,7 +170,10 @@ def counts_cover_the_cluster(cluster):
 def body():
     with Cluster(arguments().ringfort, 4, OPTIONS) as cluster:
         cluster.add_router()
-        run_steps([counts_cover_the_cluster, the_last_message_is_the_stored_value, the_last_event_agrees_with_the_key], cluster)
+        run_steps(
+            [counts_cover_the_cluster, the_last_message_is_the_stored_value, the_last_event_agrees_with_the_key],
+            cluster,
+        )
         with cluster[0].connect(60) as operator:
             succeed(operator, "CONFIG", "SET", "notify-keyspace-events", "")
         run_steps([a_killed_node_fails_no_command_elsewhere, a_paused_node_fails_no_command_elsewhere], cluster)

@@ -49,8 +49,9 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
     check_equal(page(cluster[2], "/readyz")[0], 200, "status of /readyz")
     with cluster[2].connect() as connection:
         repair = connection.info("repair")
-    check_equal((repair["transfers_completed"], repair["sync_eta_s"]), ("1", "0"),
-                "finished transfers, and seconds left")
+    check_equal(
+        (repair["transfers_completed"], repair["sync_eta_s"]), ("1", "0"), "finished transfers, and seconds left"
+    )
     cluster[1].terminate()
     write_keys(cluster[0])
     cluster[1].start()
@@ -77,12 +78,15 @@ def a_lost_quorum_shows_everywhere(cluster):
     try:
         wait_until(lambda: {"no_quorum", "member_down", "changes_blocked"} <= set(alerts(cluster[0])), "three alerts")
         check_equal(page(cluster[0], "/readyz")[0], 503, "status of /readyz")
-        check('\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1],
-              "the metric counts members")
+        check(
+            '\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1], "the metric counts members"
+        )
         for args in ([], ["--json"], ["--wait", "1"]):
             status, output = exit_of(verb(cluster[0], "status", *args))
-            check(status == 3 and "16 of 16 partitions have no quorum" in output,
-                  f"status {args} exits with {status}: {output}")
+            check(
+                status == 3 and "16 of 16 partitions have no quorum" in output,
+                f"status {args} exits with {status}: {output}",
+            )
     finally:
         for node in cluster.nodes[1:]:
             node.resume()
@@ -92,15 +96,26 @@ def a_lost_quorum_shows_everywhere(cluster):
 
 def changes_are_logged_without_passwords(cluster):
     with cluster[0].connect() as connection:
-        for command in (("ACL", "SETUSER", "eve", "on", ">hush1", "<hush1", "+get"), ("ACL", "DELUSER", "eve"),
-                        ("CONFIG", "SET", "timeout", "0", "MasterAuth", "hush2"), ("FLUSHDB",),
-                        ("CONFIG", "SET", "requirepass", "hush3"), ("CONFIG", "SET", "requirepass", ""),
-                        ("ACL", "SETUSER", "eve", "hush4"), ("ACL", "DELUSER", "a\nb")):
+        for command in (
+            ("ACL", "SETUSER", "eve", "on", ">hush1", "<hush1", "+get"),
+            ("ACL", "DELUSER", "eve"),
+            ("CONFIG", "SET", "timeout", "0", "MasterAuth", "hush2"),
+            ("FLUSHDB",),
+            ("CONFIG", "SET", "requirepass", "hush3"),
+            ("CONFIG", "SET", "requirepass", ""),
+            ("ACL", "SETUSER", "eve", "hush4"),
+            ("ACL", "DELUSER", "a\nb"),
+        ):
             connection.call(*command)
     wait_until(lambda: "ACL DELUSER a\\x0ab" in read_text(cluster[0].log), "the last command is logged")
     log = read_text(cluster[0].log)
-    for line in ("audit: user default at 127.0.0.1:", "ACL SETUSER eve on (redacted) (redacted) +get", "ACL DELUSER eve",
-                 "CONFIG SET timeout 0 MasterAuth (redacted)", "db 0: FLUSHDB"):
+    for line in (
+        "audit: user default at 127.0.0.1:",
+        "ACL SETUSER eve on (redacted) (redacted) +get",
+        "ACL DELUSER eve",
+        "CONFIG SET timeout 0 MasterAuth (redacted)",
+        "db 0: FLUSHDB",
+    ):
         check(line in log, f"the log has '{line}':\n{log}")
     check("hush" not in log, f"the log has no password:\n{log}")
 
@@ -120,10 +135,26 @@ def a_replica_is_dropped_only_by_force(cluster):
 
 def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
     remove_data(cluster[2].directory)
-    wait_until(lambda: "start it" in alerts(cluster[0]).get("member_down", ""), lambda: f"the advice of status: {alerts(cluster[0])}")
-    status, output = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
-                            cluster[2].directory, "--client-listen", "off", "--peer-listen",
-                            f"127.0.0.1:{cluster[2].peer_port}"], 90)
+    wait_until(
+        lambda: "start it" in alerts(cluster[0]).get("member_down", ""),
+        lambda: f"the advice of status: {alerts(cluster[0])}",
+    )
+    status, output = exit_of(
+        [
+            cluster.binary,
+            "join",
+            f"127.0.0.1:{cluster[0].port}",
+            "--node-name",
+            "n3",
+            "--data-dir",
+            cluster[2].directory,
+            "--client-listen",
+            "off",
+            "--peer-listen",
+            f"127.0.0.1:{cluster[2].peer_port}",
+        ],
+        90,
+    )
     check(status == 0 and "has left the cluster" in output, f"n3 joins, finishes its handoff and stops: {output}")
     wait_until(lambda: set(alerts(cluster[0])) == {"too_few_members"}, lambda: f"one alert: {alerts(cluster[0])}")
 
@@ -131,10 +162,17 @@ def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-max-bytes": 0}) as cluster:
         cluster.wait_all_live()
-        return run_steps([the_next_node_can_stop_once_a_restarted_node_is_ready,
-                           a_resumed_node_is_not_ready_before_anti_entropy, a_lost_quorum_shows_everywhere,
-                           changes_are_logged_without_passwords, a_replica_is_dropped_only_by_force,
-                           a_wiped_node_that_was_leaving_can_start_as_advised], cluster)
+        return run_steps(
+            [
+                the_next_node_can_stop_once_a_restarted_node_is_ready,
+                a_resumed_node_is_not_ready_before_anti_entropy,
+                a_lost_quorum_shows_everywhere,
+                changes_are_logged_without_passwords,
+                a_replica_is_dropped_only_by_force,
+                a_wiped_node_that_was_leaving_can_start_as_advised,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -31,17 +31,37 @@ class Nodes:
 
     def start(self, index, run_id="first", prefix=END_WITH_PARENT, **more):
         options = {
-            "NODE_NAME": f"n{index}", "DATA_DIR": self.directory / f"n{index}", "PARTITIONS": 8, "REJOIN_ID": run_id,
-            "CLIENT_LISTEN": f"127.0.0.1:{self.base + index}", "PEER_LISTEN": f"127.0.0.1:{self.base + 1000 + index}",
-            "JOIN": f"127.0.0.1:{self.base + 1},127.0.0.1:{self.base}", "REQUIREPASS_FILE": self.password,
-            "INITIAL_MEMBERS": ",".join(f"n{each}@127.0.0.1:{self.base + 1000 + each}" for each in range(self.initial_count)),
-            "PORT": "tcp://10.96.0.5:6379", "SERVICE_HOST": "10.96.0.5",  # Kubernetes adds these two.
-            **more}
-        self.nodes[index].launch([self.binary, "server"], prefix,
-                                 env={**os.environ, **{f"RINGFORT_{name}": str(value) for name, value in options.items()}})
+            "NODE_NAME": f"n{index}",
+            "DATA_DIR": self.directory / f"n{index}",
+            "PARTITIONS": 8,
+            "REJOIN_ID": run_id,
+            "CLIENT_LISTEN": f"127.0.0.1:{self.base + index}",
+            "PEER_LISTEN": f"127.0.0.1:{self.base + 1000 + index}",
+            "JOIN": f"127.0.0.1:{self.base + 1},127.0.0.1:{self.base}",
+            "REQUIREPASS_FILE": self.password,
+            "INITIAL_MEMBERS": ",".join(
+                f"n{each}@127.0.0.1:{self.base + 1000 + each}" for each in range(self.initial_count)
+            ),
+            "PORT": "tcp://10.96.0.5:6379",
+            "SERVICE_HOST": "10.96.0.5",  # Kubernetes adds these two.
+            **more,
+        }
+        self.nodes[index].launch(
+            [self.binary, "server"],
+            prefix,
+            env={**os.environ, **{f"RINGFORT_{name}": str(value) for name, value in options.items()}},
+        )
 
     def command(self, subcommand, *more, index=0):
-        return ["env", f"RINGFORT_PASSWORD_FILE={self.password}", self.binary, subcommand, "-p", str(self.base + index), *more]
+        return [
+            "env",
+            f"RINGFORT_PASSWORD_FILE={self.password}",
+            self.binary,
+            subcommand,
+            "-p",
+            str(self.base + index),
+            *more,
+        ]
 
     def call(self, index, *command):
         with Connection(self.base + index) as connection:
@@ -72,14 +92,21 @@ def a_secret_is_created_once(nodes):
     run([nodes.binary, "create-secret", nodes.password])
     text = read_text(nodes.password)
     run([nodes.binary, "create-secret", nodes.password, other])
-    check_equal((read_text(nodes.password), len(text), nodes.password.stat().st_mode & 0o777), (text, 49, 0o600), "the file")
+    check_equal(
+        (read_text(nodes.password), len(text), nodes.password.stat().st_mode & 0o777), (text, 49, 0o600), "the file"
+    )
     check(read_text(other) not in ("", text), "each file has its own secret")
-    check_equal(exit_of([nodes.binary, "create-secret", str(other / "below")])[0], 1, "the status for an impossible path")
+    check_equal(
+        exit_of([nodes.binary, "create-secret", str(other / "below")])[0], 1, "the status for an impossible path"
+    )
 
 
 def a_bad_or_misspelled_variable_is_named(nodes):
     status, message = exit_of(["env", "RINGFORT_SYNC=never", "RINGFORT_NODENAME=a", nodes.binary, "server"])
-    check(status == 2 and "RINGFORT_SYNC: sync must be" in message and "did you mean RINGFORT_NODE_NAME?" in message, message)
+    check(
+        status == 2 and "RINGFORT_SYNC: sync must be" in message and "did you mean RINGFORT_NODE_NAME?" in message,
+        message,
+    )
 
 
 def the_first_process_of_a_container_stops_while_it_waits_to_join(nodes):
@@ -153,8 +180,10 @@ def names_can_be_appended_before_their_nodes_join(nodes):
 
 def one_initial_member_with_data_prevents_a_second_cluster(nodes):
     with contextlib.closing(Nodes(nodes.binary, nodes.directory / "five", 5)) as five:
+
         def cluster_ids(index):
             return re.findall(r"member \d of 5, cluster (\w+)", read_text(five.nodes[index].log))
+
         shutil.copy(nodes.password, five.password)
         for index in range(5):
             five.start(index)
@@ -193,7 +222,9 @@ def a_list_that_leaves_too_few_hosts_changes_nothing(nodes):
 def the_nodes_of_a_list_leave_and_the_command_can_be_repeated(nodes):
     for _ in range(2):
         run(nodes.command("leave", "--except", "n0,n1,n2", "n0,n1,n2,n3,n4,never-joined"), CHANGE_S)
-    check_equal(exit_of(nodes.command("leave", "never-joined"))[0], 1, "the status for an unknown name without --except")
+    check_equal(
+        exit_of(nodes.command("leave", "never-joined"))[0], 1, "the status for an unknown name without --except"
+    )
     run(nodes.command("leave", "--except", "n0,n1", "n1", index=9))  # No node listens there, and none is needed.
     for index in (3, 4):
         nodes.nodes[index].wait_end()
@@ -205,7 +236,11 @@ def a_node_that_has_left_returns_only_with_another_rejoin_id(nodes):
     nodes.nodes[3].wait_end(status=2)
     nodes.start(3, "second")
     nodes.settle(4)
-    check_equal([path.name for path in (nodes.directory / "n3").glob("store*")], ["store"], "the stores after a complete handoff")
+    check_equal(
+        [path.name for path in (nodes.directory / "n3").glob("store*")],
+        ["store"],
+        "the stores after a complete handoff",
+    )
     check_equal(nodes.call(3, "GET", "key"), b"value", "GET")
 
 
@@ -230,27 +265,48 @@ def a_cluster_works_over_ipv6(first):
         run([nodes.binary, "create-secret", nodes.password, secret])
         for count in (3, 4):
             for index in range(count) if count == 3 else [3]:
-                nodes.start(index, SECRET_FILE=secret, JOIN=f"[::1]:{nodes.base}", ADVERTISE_PEER=peers[index],
-                            CLIENT_LISTEN=f"[::]:{nodes.base + index}", ADVERTISE_CLIENT=f"[::1]:{nodes.base + index}",
-                            PEER_LISTEN=peers[index].replace("::1", "::"),
-                            INITIAL_MEMBERS=",".join(f"n{each}@{peers[each]}" for each in range(3)))
+                nodes.start(
+                    index,
+                    SECRET_FILE=secret,
+                    JOIN=f"[::1]:{nodes.base}",
+                    ADVERTISE_PEER=peers[index],
+                    CLIENT_LISTEN=f"[::]:{nodes.base + index}",
+                    ADVERTISE_CLIENT=f"[::1]:{nodes.base + index}",
+                    PEER_LISTEN=peers[index].replace("::1", "::"),
+                    INITIAL_MEMBERS=",".join(f"n{each}@{peers[each]}" for each in range(3)),
+                )
             nodes.settle(count)
-        check_equal((nodes.call(0, "SET", "key", "value"), nodes.call(3, "GET", "key")), ("OK", b"value"), "SET and GET")
+        check_equal(
+            (nodes.call(0, "SET", "key", "value"), nodes.call(3, "GET", "key")), ("OK", b"value"), "SET and GET"
+        )
         run(nodes.command("status", "-h", "::1"))
 
 
 def body():
-    with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as name, \
-            contextlib.closing(Nodes(arguments().ringfort, pathlib.Path(name))) as nodes:
-        run_steps([a_secret_is_created_once, a_bad_or_misspelled_variable_is_named,
-                    the_first_process_of_a_container_stops_while_it_waits_to_join, the_initial_members_create_the_cluster,
-                    an_initial_member_can_return_by_a_join_to_the_first_configuration,
-                    an_initial_member_with_a_lost_directory_finds_the_cluster, the_first_configuration_restores_one_of_two_members,
-                    names_can_be_appended_before_their_nodes_join, one_initial_member_with_data_prevents_a_second_cluster,
-                    other_nodes_join, a_node_takes_another_rack_of_its_region,
-                    a_list_that_leaves_too_few_hosts_changes_nothing, the_nodes_of_a_list_leave_and_the_command_can_be_repeated,
-                    a_node_that_has_left_returns_only_with_another_rejoin_id, the_store_of_a_removed_node_is_kept,
-                    a_cluster_works_over_ipv6], nodes)
+    with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as name, contextlib.closing(
+        Nodes(arguments().ringfort, pathlib.Path(name))
+    ) as nodes:
+        run_steps(
+            [
+                a_secret_is_created_once,
+                a_bad_or_misspelled_variable_is_named,
+                the_first_process_of_a_container_stops_while_it_waits_to_join,
+                the_initial_members_create_the_cluster,
+                an_initial_member_can_return_by_a_join_to_the_first_configuration,
+                an_initial_member_with_a_lost_directory_finds_the_cluster,
+                the_first_configuration_restores_one_of_two_members,
+                names_can_be_appended_before_their_nodes_join,
+                one_initial_member_with_data_prevents_a_second_cluster,
+                other_nodes_join,
+                a_node_takes_another_rack_of_its_region,
+                a_list_that_leaves_too_few_hosts_changes_nothing,
+                the_nodes_of_a_list_leave_and_the_command_can_be_repeated,
+                a_node_that_has_left_returns_only_with_another_rejoin_id,
+                the_store_of_a_removed_node_is_kept,
+                a_cluster_works_over_ipv6,
+            ],
+            nodes,
+        )
 
 
 if __name__ == "__main__":

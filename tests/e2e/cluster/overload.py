@@ -22,13 +22,13 @@ from tests.support.resp import Connection, Error, encode
 from tests.support.waiting import wait_until
 
 CONNECTIONS = 2000
-PIPELINE = 64        # Commands that a connection sends before reading any reply.
+PIPELINE = 64  # Commands that a connection sends before reading any reply.
 SECONDS = 6
 KEYS = 20000
 VALUE_SIZES = [20] * 12 + [1000] * 3 + [20000]
 RETRYABLE = {"BUSY", "TRYAGAIN", "UNCERTAIN"}
 MEMORY_MB_MAX = 400
-PROBE_S = 20         # Time limit for another client's PING or GET on a busy machine.
+PROBE_S = 20  # Time limit for another client's PING or GET on a busy machine.
 
 
 def batch(chance):
@@ -42,8 +42,7 @@ def batch(chance):
 
 
 class Flood(threading.Thread):
-    """Sends pipelines on all connections as fast as the nodes accept them, and reads the replies.
-    """
+    """Sends pipelines on all connections as fast as the nodes accept them, and reads the replies."""
 
     ERROR = re.compile(rb"(?:^|\r\n)-([A-Z]+)([^\r]*)")
 
@@ -59,8 +58,7 @@ class Flood(threading.Thread):
             node = cluster[i % len(cluster.nodes)]
             link = socket.create_connection(("127.0.0.1", node.port), 30)
             link.setblocking(False)
-            self.selector.register(link, selectors.EVENT_READ | selectors.EVENT_WRITE,
-                                   [self.batches[i % 50], 0])
+            self.selector.register(link, selectors.EVENT_READ | selectors.EVENT_WRITE, [self.batches[i % 50], 0])
 
     def run(self):
         while not self.is_stopping:
@@ -108,8 +106,10 @@ def memory_mb(node):
 
 
 def shown(took):
-    return ", ".join(f"{name} p50 {sorted(times)[len(times) // 2] * 1000:.0f} max {max(times) * 1000:.0f} ms"
-                     for name, times in took.items())
+    return ", ".join(
+        f"{name} p50 {sorted(times)[len(times) // 2] * 1000:.0f} max {max(times) * 1000:.0f} ms"
+        for name, times in took.items()
+    )
 
 
 def flooded(cluster):
@@ -151,13 +151,17 @@ def body():
         begin = time.monotonic()
         wait_until(lambda: is_well(cluster), "SETs take as long as before")
         refused = sum(count for count, _ in flood.errors.values())
-        print(f"{flood.oks} SETs done, {refused} commands refused {flood.errors}; well after "
-              f"{time.monotonic() - begin:.1f} s")
+        print(
+            f"{flood.oks} SETs done, {refused} commands refused {flood.errors}; well after "
+            f"{time.monotonic() - begin:.1f} s"
+        )
         for node, (took, errors) in zip(cluster, seen):
             with node.connect(30) as connection:
                 info = connection.info()
-            print(f"{node.name}: {memory_mb(node):.0f} MB at most, slices of {info['event_loop_stall_ms_max']} ms at "
-                  f"most, {info['admission_limit']} operations; {shown(took)}; {errors} errors")
+            print(
+                f"{node.name}: {memory_mb(node):.0f} MB at most, slices of {info['event_loop_stall_ms_max']} ms at "
+                f"most, {info['admission_limit']} operations; {shown(took)}; {errors} errors"
+            )
         for node, (took, _) in zip(cluster, seen):
             output = re.findall(r".*(?: is silent| is slow| is down).*", read_text(node.log))
             check(not output, f"{node.name} says: {output}")

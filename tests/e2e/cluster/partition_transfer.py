@@ -15,12 +15,17 @@ from tests.support.processes import run
 from tests.support.waiting import wait_until
 
 KEYS = 4000
-SAMPLE = 13        # Every 13th key is compared across replicas.
+SAMPLE = 13  # Every 13th key is compared across replicas.
 PARTITIONS = 16
-CHUNKS = 4         # The chunks that arrive between two kills.
-KILLS = 3          # Kills of the receiver, and equally many of a sender.
-OPTIONS = {"partitions": PARTITIONS, "log-max-bytes": 0, "transfer-chunk-keys": 20,
-           "transfer-bytes-per-second": "64kb", "cache-bytes": "1mb"}
+CHUNKS = 4  # The chunks that arrive between two kills.
+KILLS = 3  # Kills of the receiver, and equally many of a sender.
+OPTIONS = {
+    "partitions": PARTITIONS,
+    "log-max-bytes": 0,
+    "transfer-chunk-keys": 20,
+    "transfer-bytes-per-second": "64kb",
+    "cache-bytes": "1mb",
+}
 
 
 def value(key, number):
@@ -36,7 +41,7 @@ FRESH = [f"fresh:{i}" for i in range(KEYS // 4)]
 def put(node, keys, number, *more):
     with node.connect(30) as connection:
         for i in range(0, len(keys), 500):
-            part = keys[i:i + 500]
+            part = keys[i : i + 500]
             replies = connection.pipeline([("SET", key, value(key, number), *more) for key in part])
             check_equal(set(replies), {"OK"}, f"replies of {node.name} to SET")
 
@@ -67,14 +72,12 @@ def keys_change_while_a_node_is_down(cluster):
         wait_until(lambda: connection.call("SET", "probe", "1") == "OK", "writes continue")
         put(cluster[0], STAY, 2)
         for i in range(0, len(DELETED), 500):
-            part = DELETED[i:i + 500]
-            check_equal(set(connection.pipeline([("DEL", key) for key in part])), {1},
-                        "replies to DEL")
+            part = DELETED[i : i + 500]
+            check_equal(set(connection.pipeline([("DEL", key) for key in part])), {1}, "replies to DEL")
         put(cluster[1], FRESH, 2)
         put(cluster[0], EXPIRED, 2, "PX", "300")
         # Log truncation runs once per second.
-        truncated = wait_until(lambda: int(connection.info()["log_truncated"]),
-                               "the log has been cut")
+        truncated = wait_until(lambda: int(connection.info()["log_truncated"]), "the log has been cut")
     count("full_sync_log_truncated", truncated)
 
 
@@ -91,6 +94,7 @@ def a_transfer_survives_kills_of_receiver_and_senders(cluster):
             def goes_on(before=before):
                 output = repair(receiver)
                 return output is not None and output["transfer_batches_received"] > before + CHUNKS
+
             wait_until(goes_on, "chunks come")
             again = max(again, repair(receiver)["transfer_batches_retried"])
             victim.kill()
@@ -100,8 +104,10 @@ def a_transfer_survives_kills_of_receiver_and_senders(cluster):
             killed += 1
     # The counter was reset at the receiver's last restart, and a sender was killed after that.
     output = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "the partition transfer completes")
-    check(output["transfer_batches_retried"] <= 2 * PARTITIONS,
-          f"each kill repeats one chunk of each partition in progress, not {output['transfer_batches_retried']}")
+    check(
+        output["transfer_batches_retried"] <= 2 * PARTITIONS,
+        f"each kill repeats one chunk of each partition in progress, not {output['transfer_batches_retried']}",
+    )
     wait_until(lambda: (repair(receiver) or {}).get("vnodes_ready") == PARTITIONS, "all vnodes count")
     count("full_sync_kills", killed)
     count("full_sync_chunks_again", max(again, output["transfer_batches_retried"]))
@@ -114,7 +120,7 @@ def no_old_value_reappears(cluster):
         with node.connect(30) as connection:
             keys = list(wanted)
             for i in range(0, len(keys), 500):
-                part = keys[i:i + 500]
+                part = keys[i : i + 500]
                 got = connection.pipeline([("GET", key) for key in part])
                 for key, reply in zip(part, got):
                     check_equal(reply, wanted[key], f"{key} through {node.name}")
@@ -126,14 +132,17 @@ def all_replicas_converge(cluster):
             # A vnode may catch up once more, with the writes that only the other peer had reported.
             def agree(key=key):
                 replicas = connection.explain(key)
-                return len(replicas) == 3 and all(versions and len(versions) == 1 and versions == replicas["n1"]
-                                                  for versions in replicas.values())
+                return len(replicas) == 3 and all(
+                    versions and len(versions) == 1 and versions == replicas["n1"] for versions in replicas.values()
+                )
+
             wait_until(agree, lambda key=key: f"the replicas of {key} agree: {connection.explain(key)}")
         # Not a sample: the next claim stops the nodes, and expects that none of these is left.
         for key in DELETED + EXPIRED:
-            wait_until(lambda key=key: all(versions == [] for versions in
-                                           connection.explain(key).values()),
-                       lambda key=key: f"no replica holds {key}: {connection.explain(key)}")
+            wait_until(
+                lambda key=key: all(versions == [] for versions in connection.explain(key).values()),
+                lambda key=key: f"no replica holds {key}: {connection.explain(key)}",
+            )
 
 
 def deleted_data_leaves_the_disk(cluster, given):
@@ -142,6 +151,7 @@ def deleted_data_leaves_the_disk(cluster, given):
     def stored():
         with cluster[2].connect() as connection:
             return connection.info()["log_entries"] == "0"
+
     wait_until(stored, "the log is collected")
     cluster.stop()
     for node in cluster:
@@ -155,13 +165,16 @@ def body():
     given = arguments("store_dump")
     begin = time.monotonic()
     with Cluster(given.ringfort, options=OPTIONS, long_timeout=True) as cluster:
-        run_steps([
-            everything_is_written,
-            keys_change_while_a_node_is_down,
-            a_transfer_survives_kills_of_receiver_and_senders,
-            no_old_value_reappears,
-            all_replicas_converge,
-        ], cluster)
+        run_steps(
+            [
+                everything_is_written,
+                keys_change_while_a_node_is_down,
+                a_transfer_survives_kills_of_receiver_and_senders,
+                no_old_value_reappears,
+                all_replicas_converge,
+            ],
+            cluster,
+        )
         run_steps([deleted_data_leaves_the_disk], cluster, given)
     print(f"   {time.monotonic() - begin:.1f} s", flush=True)
 

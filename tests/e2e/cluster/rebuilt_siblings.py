@@ -29,9 +29,13 @@ def call_for_each_key(node, command):
 
     def all_are_served():
         keys = [key for key in KEYS if key not in replies]
-        replies.update((key, reply) for key, reply in zip(keys, connection.pipeline([command(key) for key in keys]))
-                       if not isinstance(reply, Error) or reply.word() not in ("TRYAGAIN", "LOADING"))
+        replies.update(
+            (key, reply)
+            for key, reply in zip(keys, connection.pipeline([command(key) for key in keys]))
+            if not isinstance(reply, Error) or reply.word() not in ("TRYAGAIN", "LOADING")
+        )
         return len(replies) == len(KEYS)
+
     with node.connect(30) as connection:
         wait_until(all_are_served, f"{node.name} serves all keys")
     return replies
@@ -47,8 +51,14 @@ def two_replicas_miss_one_write_each(cluster):
     # At this rate, the copy to the rebuilt node outlasts the return of the second.
     first.start("--transfer-bytes-per-second", "64kb")
     first.wait_serving()
-    replies = call_for_each_key(third, lambda key: (*(("RF.DEL", key) if key in DELETED else ("RF.SET", key, "new".ljust(VALUE_BYTES, "."))),
-                                                    "CONTEXT", fields(read[key])["context"]))
+    replies = call_for_each_key(
+        third,
+        lambda key: (
+            *(("RF.DEL", key) if key in DELETED else ("RF.SET", key, "new".ljust(VALUE_BYTES, "."))),
+            "CONTEXT",
+            fields(read[key])["context"],
+        ),
+    )
     check_equal(set(replies.values()), {"OK", 1}, "the replies to the second writes")
 
 
@@ -59,7 +69,10 @@ def the_rebuilt_replica_has_only_the_new_values(cluster):
     third.start()
     wait_until(lambda: figure(first, "transfer_batches_sent") > 0, "the first source sends")
     second.start()
-    wait_until(lambda: all(node.is_serving() for node in cluster) and figure(third, "transfers_completed") > 0, "the rebuild ends")
+    wait_until(
+        lambda: all(node.is_serving() for node in cluster) and figure(third, "transfers_completed") > 0,
+        "the rebuild ends",
+    )
     first.kill()
     for key, reply in call_for_each_key(third, lambda key: ("RF.GET", key)).items():
         values = [fields(sibling)["value"][:3] for sibling in fields(reply)["siblings"]]

@@ -35,9 +35,21 @@ def check_counts(cluster, **wanted):
 def join(cluster, number):
     node = DemoNode(cluster, number)
     os.makedirs(node.directory)
-    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name,
-                    "--rack", f"{REGIONS[node.name]}/{node.name}", "--data-dir", node.directory,
-                    "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen", f"127.0.0.1:{node.peer_port}"]
+    node.command = [
+        cluster.binary,
+        "join",
+        f"127.0.0.1:{cluster[0].port}",
+        "--node-name",
+        node.name,
+        "--rack",
+        f"{REGIONS[node.name]}/{node.name}",
+        "--data-dir",
+        node.directory,
+        "--client-listen",
+        f"127.0.0.1:{node.port}",
+        "--peer-listen",
+        f"127.0.0.1:{node.peer_port}",
+    ]
     node.start()
     cluster.nodes.append(node)
     node.wait_serving()
@@ -50,8 +62,11 @@ def writing(nodes):
 
     def wait_for_writes():
         before = [client.writes for client in load.clients]
-        wait_until(lambda: all(client.writes > count + 5 or client.failure for client, count in zip(load.clients, before)),
-                   "every client writes")
+        wait_until(
+            lambda: all(client.writes > count + 5 or client.failure for client, count in zip(load.clients, before)),
+            "every client writes",
+        )
+
     try:
         wait_for_writes()
         yield
@@ -106,9 +121,15 @@ def run_all():
     options = {"partitions": 8, "db.15.consistency": "quorum"}
     with Cluster(arguments().ringfort, 3, options, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_steps([the_nodes_of_a_new_region_store_nothing_until_it_gets_a_count, regions_are_added_under_load,
-                           the_counts_survive_a_restart_and_the_loss_of_a_region, regions_are_removed_under_load],
-                          cluster)
+        return run_steps(
+            [
+                the_nodes_of_a_new_region_store_nothing_until_it_gets_a_count,
+                regions_are_added_under_load,
+                the_counts_survive_a_restart_and_the_loss_of_a_region,
+                regions_are_removed_under_load,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -24,8 +24,7 @@ TOKENS = []  # Session tokens that every node must accept from then on.
 
 def write_file(cluster, name, text):
     path = os.path.join(cluster.root, name)
-    with open(os.open(path, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600), "w",
-              encoding="utf-8") as file:
+    with open(os.open(path, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
         file.write(text)
     return path
 
@@ -42,8 +41,11 @@ def nodes_with_one_secret_serve(cluster):
 def check_keys(nodes):
     for node in nodes:
         with node.connect() as connection:
-            check_equal(connection.pipeline([("GET", f"key:{i}") for i in range(KEYS)]),
-                        [f"value {i}".encode() for i in range(KEYS)], f"keys of {node.name}")
+            check_equal(
+                connection.pipeline([("GET", f"key:{i}") for i in range(KEYS)]),
+                [f"value {i}".encode() for i in range(KEYS)],
+                f"keys of {node.name}",
+            )
             for token in TOKENS:
                 check_equal(connection.call("RF.SESSION", token), "OK", f"a session token at {node.name}")
 
@@ -65,18 +67,23 @@ def is_refused(cluster, node, server_options, label):
     try:
         for other, mark in zip(others, marks):
             # The connecting node detects the mismatch first.
-            wait_until(lambda other=other, mark=mark: "secret" in read_text(other.log)[mark:] or
-                       "secret" in read_text(log),
-                       lambda other=other: f"one of the two reports that secrets differ:\n"
-                       f"{tail(other.log)}\n{tail(log)}")
+            wait_until(
+                lambda other=other, mark=mark: "secret" in read_text(other.log)[mark:] or "secret" in read_text(log),
+                lambda other=other: f"one of the two reports that secrets differ:\n" f"{tail(other.log)}\n{tail(log)}",
+            )
             check_equal(other.live_count(), 2, f"members that {other.name} sees alive")
         for each in cluster:
-            wait_until(lambda each=each: names_the_secret(each, is_certain=label != "no-secret"), f"the status of {each.name} has the cause")
+            wait_until(
+                lambda each=each: names_the_secret(each, is_certain=label != "no-secret"),
+                f"the status of {each.name} has the cause",
+            )
         check(process.poll() is None, f"the node keeps retrying:\n{tail(log)}")
         with node.connect() as connection:
             reply = connection.call("GET", "key:1")
-            check(isinstance(reply, Error) and reply.word() in ("LOADING", "TRYAGAIN", "CLUSTERDOWN"),
-                  f"it answers nothing without a quorum: {reply}")
+            check(
+                isinstance(reply, Error) and reply.word() in ("LOADING", "TRYAGAIN", "CLUSTERDOWN"),
+                f"it answers nothing without a quorum: {reply}",
+            )
             reply = connection.call("SET", "key:1", "changed")
             check(isinstance(reply, Error), f"it takes nothing: {reply}")
         check_keys(others)
@@ -90,8 +97,7 @@ def is_refused(cluster, node, server_options, label):
 def another_secret_is_refused(cluster):
     other = write_file(cluster, "other-secret", "not what the others have\n")
     for node in (cluster[2], cluster[0]):
-        is_refused(cluster, node, ["-c", node.configuration, "--secret-file", other],
-                   f"another-secret-{node.name}")
+        is_refused(cluster, node, ["-c", node.configuration, "--secret-file", other], f"another-secret-{node.name}")
 
 
 def a_secret_with_the_same_prefix_is_refused(cluster):
@@ -111,8 +117,9 @@ def no_secret_is_refused(cluster):
 
 def an_unusable_secret_file_prevents_startup(cluster):
     for path in (os.path.join(cluster.root, "no such file"), write_file(cluster, "empty-secret", "")):
-        status, output = exit_of([cluster.binary, "server", "-c", cluster[2].configuration,
-                                "--secret-file", path], REFUSES_S)
+        status, output = exit_of(
+            [cluster.binary, "server", "-c", cluster[2].configuration, "--secret-file", path], REFUSES_S
+        )
         check(status in (1, 2), f"exit status {status}; output: {output}")
         check("secret-file" in output and os.path.basename(path) in output, f"words: {output}")
 
@@ -160,9 +167,23 @@ def a_node_without_the_secret_cannot_join(cluster):
     base = reserve_ports()
     wrong = write_file(cluster, "wrong-secret", "not what the members have\n")
     for secret in (["--secret-file", wrong], []):
-        status, output = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n4",
-                                "--data-dir", os.path.join(cluster.root, "n4"), "--client-listen",
-                                f"127.0.0.1:{base}", "--peer-listen", f"127.0.0.1:{base + 1000}", *secret], REFUSES_S)
+        status, output = exit_of(
+            [
+                cluster.binary,
+                "join",
+                f"127.0.0.1:{cluster[0].port}",
+                "--node-name",
+                "n4",
+                "--data-dir",
+                os.path.join(cluster.root, "n4"),
+                "--client-listen",
+                f"127.0.0.1:{base}",
+                "--peer-listen",
+                f"127.0.0.1:{base + 1000}",
+                *secret,
+            ],
+            REFUSES_S,
+        )
         check(status != 0 and "secret-file" in output, f"exit status {status}; output: {output}")
     with cluster[0].connect() as connection:
         reply = connection.call("RF.JOIN", "n4", f"127.0.0.1:{base + 1000}", "", "1")
@@ -195,11 +216,32 @@ def a_wiretap_learns_nothing_and_its_bytes_only_close_the_link(cluster):
     tap = Wiretap(base + 1002, base + 1001)
     tap.start()
     members = f"left-member@127.0.0.1:{base + 1000},right-member@127.0.0.1:{base + 1002}"
-    processes = [spawn([cluster.binary, "server", "--node-name", name, "--data-dir", os.path.join(cluster.root, name),
-                        "--client-listen", f"127.0.0.1:{base + i}", "--peer-listen", f"127.0.0.1:{base + 1000 + i}",
-                        "--advertise-peer", f"127.0.0.1:{base + 1000 + 2 * i}", "--initial-members", members,
-                        "--partitions", "8", "--secret-file", cluster.secret], log)
-                 for i, name in enumerate(("left-member", "right-member"))]
+    processes = [
+        spawn(
+            [
+                cluster.binary,
+                "server",
+                "--node-name",
+                name,
+                "--data-dir",
+                os.path.join(cluster.root, name),
+                "--client-listen",
+                f"127.0.0.1:{base + i}",
+                "--peer-listen",
+                f"127.0.0.1:{base + 1000 + i}",
+                "--advertise-peer",
+                f"127.0.0.1:{base + 1000 + 2 * i}",
+                "--initial-members",
+                members,
+                "--partitions",
+                "8",
+                "--secret-file",
+                cluster.secret,
+            ],
+            log,
+        )
+        for i, name in enumerate(("left-member", "right-member"))
+    ]
 
     def writes():
         try:
@@ -211,6 +253,7 @@ def a_wiretap_learns_nothing_and_its_bytes_only_close_the_link(cluster):
     def notices_injection():
         tap.to_inject = b"\0\0\0\x26\x07\x01" + bytes(36)  # The header of a REMOVED frame.
         return "modified or injected" in read_text(log)
+
     try:
         with socket.socket(type=socket.SOCK_DGRAM) as gossip:
             gossip.bind(("127.0.0.1", base + 1002))
@@ -240,18 +283,21 @@ def body():
     cluster.secret = write_file(cluster, "secret", "what only members know 0123456789\n")
     cluster.options["secret-file"] = cluster.secret
     with cluster:
-        run_steps([
-            nodes_with_one_secret_serve,
-            another_secret_is_refused,
-            a_secret_with_the_same_prefix_is_refused,
-            no_secret_is_refused,
-            an_unusable_secret_file_prevents_startup,
-            the_secret_is_rotated_without_downtime,
-            a_wiped_node_gets_the_token_key_during_a_rotation,
-            a_node_without_the_secret_cannot_join,
-            a_wiretap_learns_nothing_and_its_bytes_only_close_the_link,
-            the_secret_is_shown_nowhere,
-        ], cluster)
+        run_steps(
+            [
+                nodes_with_one_secret_serve,
+                another_secret_is_refused,
+                a_secret_with_the_same_prefix_is_refused,
+                no_secret_is_refused,
+                an_unusable_secret_file_prevents_startup,
+                the_secret_is_rotated_without_downtime,
+                a_wiped_node_gets_the_token_key_during_a_rotation,
+                a_node_without_the_secret_cannot_join,
+                a_wiretap_learns_nothing_and_its_bytes_only_close_the_link,
+                the_secret_is_shown_nowhere,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

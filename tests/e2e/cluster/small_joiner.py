@@ -20,13 +20,13 @@ from tests.support.resp import Error
 from tests.support.waiting import wait_until
 
 PARTITIONS = 16
-KEYS = 300            # Keys with 64 KB values, stored on each of the three nodes.
+KEYS = 300  # Keys with 64 KB values, stored on each of the three nodes.
 DISK_MB = 400
 # n4 accepts writes above its reserve, and partitions above 5/4 of it. The difference must be much larger than the
 # space that a compaction uses for a moment.
 RESERVE_MB = 200
-ROOM_MB = 8           # Initially available for partitions: about half of n4's share.
-CHANGE_S = 120        # A join is slow on a busy machine.
+ROOM_MB = 8  # Initially available for partitions: about half of n4's share.
+CHANGE_S = 120  # A join is slow on a busy machine.
 
 
 class SmallJoinerCluster(Cluster):
@@ -66,10 +66,12 @@ def status_text(cluster):
 
 def call(connection, *commands):
     """Return the replies to idempotent commands. Repeat them after a timeout or a write stall."""
+
     def attempt():
         replies = connection.pipeline(commands)
         is_late = any(isinstance(it, Error) and it.word() in ("BUSY", "TRYAGAIN", "UNCERTAIN") for it in replies)
         return None if is_late else replies
+
     return wait_until(attempt, f"{commands[0][0]} {commands[0][1]} is served")
 
 
@@ -93,8 +95,11 @@ def owned_by_joiner(cluster):
 def waits_for_room(cluster):
     """Return whether transfers remain but none is in flight."""
     output = status(cluster[0])
-    return (output["partitions_moving"] == 0 and output["copies_left"] > 0 and
-            "blocked: handoff is waiting for n4, which has no disk space for " in status_text(cluster))
+    return (
+        output["partitions_moving"] == 0
+        and output["copies_left"] > 0
+        and "blocked: handoff is waiting for n4, which has no disk space for " in status_text(cluster)
+    )
 
 
 def the_plan_names_the_disk(cluster):
@@ -103,8 +108,13 @@ def the_plan_names_the_disk(cluster):
 
     def names_it():  # Nodes exchange their disk usage once per second.
         plan[:] = [run([*cluster.joiner.command, "--plan"])]
-        return re.search(r"^violates:disk: n4 would receive about \d+ MB but has only \d+ MB free above disk-reserve: "
-                         "partitions that do not fit", plan[0], re.MULTILINE)
+        return re.search(
+            r"^violates:disk: n4 would receive about \d+ MB but has only \d+ MB free above disk-reserve: "
+            "partitions that do not fit",
+            plan[0],
+            re.MULTILINE,
+        )
+
     wait_until(names_it, lambda: f"the plan names the disk:\n{plan[0]}")
 
 
@@ -113,8 +123,11 @@ def the_node_serves_the_partitions_that_fit(cluster):
     node.start()
     node.wait_serving()
     # n4 judges its space once per second, so its log can be behind the status of n1.
-    wait_until(lambda: waits_for_room(cluster) and "this node accepts no more partitions: " in read_text(node.log),
-               lambda: f"status and log report that n4 is full:\n{status_text(cluster)}\n{read_text(node.log)}", CHANGE_S)
+    wait_until(
+        lambda: waits_for_room(cluster) and "this node accepts no more partitions: " in read_text(node.log),
+        lambda: f"status and log report that n4 is full:\n{status_text(cluster)}\n{read_text(node.log)}",
+        CHANGE_S,
+    )
     has = owned_by_joiner(cluster)
     check(0 < has < PARTITIONS * 3 // 4, f"n4 has a part of its share: {has}")
     count("partitions_that_fit", has)
@@ -132,26 +145,40 @@ def is_done(cluster):
 
 def handoff_resumes_when_space_is_available(cluster):
     cluster.disk.drop_ballast()
-    wait_until(lambda: owned_by_joiner(cluster) == PARTITIONS * 3 // 4 and is_done(cluster),
-               lambda: f"n4 has its share:\n{status_text(cluster)}", CHANGE_S)
+    wait_until(
+        lambda: owned_by_joiner(cluster) == PARTITIONS * 3 // 4 and is_done(cluster),
+        lambda: f"n4 has its share:\n{status_text(cluster)}",
+        CHANGE_S,
+    )
 
 
 def a_blocked_change_is_reported_and_can_be_cancelled(cluster):
     """One of four nodes leaves, and n4 has no space for the partitions that it would receive."""
     cluster.disk.put_ballast(cluster.disk.free_mb() - RESERVE_MB * 9 // 8)
     verb = [cluster.binary, "leave", "-p", str(cluster[0].port), "n3"]
-    wait_until(lambda: "violates:disk: n4 would receive" in run([*verb, "--plan"]),
-               "the plan of a leave names n4's disk")
+    wait_until(
+        lambda: "violates:disk: n4 would receive" in run([*verb, "--plan"]), "the plan of a leave names n4's disk"
+    )
     log = os.path.join(cluster.root, "leave.log")
     with open(log, "wb") as output:
         leave = subprocess.Popen(END_WITH_PARENT + verb, stdout=output, stderr=subprocess.STDOUT)
-    wait_until(lambda: waits_for_room(cluster) and "handoff is waiting" in read_text(log),
-               lambda: f"n3 waits for n4:\n{status_text(cluster)}\n{read_text(log)}", CHANGE_S)
+    wait_until(
+        lambda: waits_for_room(cluster) and "handoff is waiting" in read_text(log),
+        lambda: f"n3 waits for n4:\n{status_text(cluster)}\n{read_text(log)}",
+        CHANGE_S,
+    )
     run([cluster.binary, "cancel", "-p", str(cluster[0].port)])
     check_equal(leave.wait(CHANGE_S), 1, "exit status of leave")
     text = read_text(log)
-    check(re.search(r"^handoff is waiting for n4, which has no disk space for \d+ incoming partitions: free about "
-                    r"\d+ MB on it, or run `ringfort cancel`$", text, re.MULTILINE), f"status_text of leave:\n{text}")
+    check(
+        re.search(
+            r"^handoff is waiting for n4, which has no disk space for \d+ incoming partitions: free about "
+            r"\d+ MB on it, or run `ringfort cancel`$",
+            text,
+            re.MULTILINE,
+        ),
+        f"status_text of leave:\n{text}",
+    )
     check_equal(owned_by_joiner(cluster), PARTITIONS * 3 // 4, "n4 has what it had")
     audit(cluster[2])
 
@@ -160,10 +187,15 @@ def body():
     given = arguments()
     with SmallJoinerCluster(given.ringfort) as cluster:
         cluster.wait_all_live()
-        run_steps([the_plan_names_the_disk,
-                    the_node_serves_the_partitions_that_fit,
-                    handoff_resumes_when_space_is_available,
-                    a_blocked_change_is_reported_and_can_be_cancelled], cluster)
+        run_steps(
+            [
+                the_plan_names_the_disk,
+                the_node_serves_the_partitions_that_fit,
+                handoff_resumes_when_space_is_available,
+                a_blocked_change_is_reported_and_can_be_cancelled,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -59,16 +59,26 @@ def wait_settled(cluster, names):
             if any(not share <= number <= share + 1 for number in members.values()):
                 return False
         return True
+
     wait_until(settled, lambda: f"{names} share evenly: {[owned(node) for node in cluster.nodes]}", CHANGE_S)
 
 
 def join_command(cluster, node, replaced=None, first=None):
-    """Return the command with which `node` joins through the first node, trying `first` before it.
-    """
+    """Return the command with which `node` joins through the first node, trying `first` before it."""
     port = ",".join(f"127.0.0.1:{node.port}" for node in (first, cluster[0]) if node is not None)
     verb = ["join", port, "--node-name", node.name] if replaced is None else ["replace", replaced, node.name, port]
-    return [cluster.binary, *verb, "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-            "--cluster-listen", f"127.0.0.1:{node.cluster_port}", "--peer-listen", f"127.0.0.1:{node.peer_port}"]
+    return [
+        cluster.binary,
+        *verb,
+        "--data-dir",
+        node.directory,
+        "--client-listen",
+        f"127.0.0.1:{node.port}",
+        "--cluster-listen",
+        f"127.0.0.1:{node.cluster_port}",
+        "--peer-listen",
+        f"127.0.0.1:{node.peer_port}",
+    ]
 
 
 def join(cluster, number, replaced=None, more=(), waits=True, first=None):
@@ -98,9 +108,11 @@ def a_joining_node_without_enough_disk_space_leaves_again(cluster):
 def a_fourth_node_joins_under_load_and_takes_its_share(cluster):
     with reported_load(cluster, "join"):
         node = join(cluster, 4, more=["--disk-reserve", "1000gb"])
-        wait_until(lambda: f"blocked: handoff is waiting for n4, which has no disk space for {PARTITIONS * 3 // 4} "
-                   "incoming partitions: free about" in run([cluster.binary, "status", "-p", str(cluster[0].port)]),
-                   "status reports that n4 has no space for its partitions, and how much is needed")
+        wait_until(
+            lambda: f"blocked: handoff is waiting for n4, which has no disk space for {PARTITIONS * 3 // 4} "
+            "incoming partitions: free about" in run([cluster.binary, "status", "-p", str(cluster[0].port)]),
+            "status reports that n4 has no space for its partitions, and how much is needed",
+        )
         with node.connect() as connection:
             check_equal(connection.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
         wait_settled(cluster, names_of(cluster) + ["n4"])
@@ -111,9 +123,21 @@ def a_fourth_node_joins_under_load_and_takes_its_share(cluster):
 
 
 def a_name_that_is_alive_elsewhere_is_refused(cluster):
-    status_, message = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n2",
-                              "--data-dir", os.path.join(cluster.root, "copy"), "--client-listen", "off",
-                              "--peer-listen", f"127.0.0.1:{cluster[3].peer_port + 1}"])
+    status_, message = exit_of(
+        [
+            cluster.binary,
+            "join",
+            f"127.0.0.1:{cluster[0].port}",
+            "--node-name",
+            "n2",
+            "--data-dir",
+            os.path.join(cluster.root, "copy"),
+            "--client-listen",
+            "off",
+            "--peer-listen",
+            f"127.0.0.1:{cluster[3].peer_port + 1}",
+        ]
+    )
     check_equal(status_, 1, "exit status of a second n2")
     check("alive at another address" in message, f"error for a second n2: {message}")
 
@@ -122,9 +146,22 @@ def a_node_waiting_to_join_logs_why_and_exits_on_sigterm(cluster):
     """The first address is closed, and the second is a member's port that is not for clients."""
     for port, why in ((cluster[3].peer_port + 2, "refused"), (cluster[0].peer_port, "the node's client port")):
         log = os.path.join(cluster.root, f"waits.{port}")
-        process = spawn([cluster.binary, "join", f"127.0.0.1:{port}", "--node-name", "n8", "--data-dir",
-                         os.path.join(cluster.root, "waits"), "--client-listen", "off", "--peer-listen",
-                         f"127.0.0.1:{cluster[3].peer_port + 1}"], log)
+        process = spawn(
+            [
+                cluster.binary,
+                "join",
+                f"127.0.0.1:{port}",
+                "--node-name",
+                "n8",
+                "--data-dir",
+                os.path.join(cluster.root, "waits"),
+                "--client-listen",
+                "off",
+                "--peer-listen",
+                f"127.0.0.1:{cluster[3].peer_port + 1}",
+            ],
+            log,
+        )
         wait_until(lambda log=log: "still waiting" in read_text(log), "the output reports the wait")
         check(why in read_text(log), f"the output contains {why}: {read_text(log)}")
         process.terminate()
@@ -233,8 +270,11 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
         wait_until(lambda: cluster[0].live_count() == 2, "its exit is detected")
         cluster.nodes.append(join(cluster, 6))
         with cluster[0].connect() as connection:
-            wait_until(lambda: f"blocked: handoff is waiting for {dead.name}, which is down" in connection.call("RF.STATUS").decode(),
-                       "all that can move without it has moved")
+            wait_until(
+                lambda: f"blocked: handoff is waiting for {dead.name}, which is down"
+                in connection.call("RF.STATUS").decode(),
+                "all that can move without it has moved",
+            )
             output = connection.call("RF.STATUS").decode()
             check("copies left, about" not in output, f"no time estimate while waiting for {dead.name}: {output}")
         run([cluster.binary, "remove", "--force", "-p", str(cluster[0].port), dead.name], CHANGE_S)
@@ -254,9 +294,15 @@ def a_join_a_leave_and_a_change_of_n_run_together(cluster):
     """Each subcommand exits when its own change is complete."""
     leaver = cluster.nodes.pop(1)
     with reported_load(cluster, "join, leave and set-n"):
-        asked = [subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), *what], stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, text=True)
-                 for verb, index, what in (("leave", 0, ["--force", leaver.name]), ("set-n", 1, ["2"]))]
+        asked = [
+            subprocess.Popen(
+                [cluster.binary, verb, "-p", str(cluster[index].port), *what],
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+            )
+            for verb, index, what in (("leave", 0, ["--force", leaver.name]), ("set-n", 1, ["2"]))
+        ]
         cluster.nodes.append(join(cluster, 8))
         for process in asked:
             output, _ = process.communicate(timeout=CHANGE_S)
@@ -280,19 +326,24 @@ def run_all():
     given = arguments()
     with Cluster(given.ringfort, 3, {"partitions": PARTITIONS}) as cluster:
         cluster.wait_all_live()
-        return run_steps([a_joining_node_without_enough_disk_space_leaves_again,
-                           a_fourth_node_joins_under_load_and_takes_its_share,
-                           a_name_that_is_alive_elsewhere_is_refused,
-                           a_node_waiting_to_join_logs_why_and_exits_on_sigterm,
-                           a_plan_lists_transfers_and_changes_nothing,
-                           a_node_leaves_gracefully_under_load_and_exits,
-                           all_data_survives_kill_9_of_every_node,
-                           a_replacement_completes_although_its_coordinator_is_killed,
-                           a_joined_node_rebuilds_after_disk_loss,
-                           a_dead_node_is_removed_and_the_others_take_over,
-                           a_dead_node_is_replaced_by_one_command,
-                           a_join_a_leave_and_a_change_of_n_run_together,
-                           an_initial_member_without_its_disk_comes_back_by_join], cluster)
+        return run_steps(
+            [
+                a_joining_node_without_enough_disk_space_leaves_again,
+                a_fourth_node_joins_under_load_and_takes_its_share,
+                a_name_that_is_alive_elsewhere_is_refused,
+                a_node_waiting_to_join_logs_why_and_exits_on_sigterm,
+                a_plan_lists_transfers_and_changes_nothing,
+                a_node_leaves_gracefully_under_load_and_exits,
+                all_data_survives_kill_9_of_every_node,
+                a_replacement_completes_although_its_coordinator_is_killed,
+                a_joined_node_rebuilds_after_disk_loss,
+                a_dead_node_is_removed_and_the_others_take_over,
+                a_dead_node_is_replaced_by_one_command,
+                a_join_a_leave_and_a_change_of_n_run_together,
+                an_initial_member_without_its_disk_comes_back_by_join,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -20,11 +20,11 @@ from tests.support.resp import Connection, encode
 from tests.support.waiting import wait_until
 
 KEYS = 200
-CROWD = 60            # Concurrent unauthenticated connections.
-RECONNECTING = 150           # Idle connections that reconnect when closed.
+CROWD = 60  # Concurrent unauthenticated connections.
+RECONNECTING = 150  # Idle connections that reconnect when closed.
 CROWD_SENDS = 256 * 1024
 MEMORY_PER_STRANGER = 16 * 1024
-GONE_S = 3            # Time for the node to notice closed connections.
+GONE_S = 3  # Time for the node to notice closed connections.
 ANSWER_S = 10
 
 
@@ -40,8 +40,9 @@ def check_unharmed(cluster):
         with node.connect() as connection:
             replies = connection.pipeline([("GET", f"key:{i}") for i in range(KEYS)])
             check_equal(replies, [f"value {i}".encode() for i in range(KEYS)], f"keys of {node.name}")
-            wait_until(lambda connection=connection: connection.call("DBSIZE") == KEYS,
-                       f"{node.name} has no unexpected key")
+            wait_until(
+                lambda connection=connection: connection.call("DBSIZE") == KEYS, f"{node.name} has no unexpected key"
+            )
 
 
 def client_hello():
@@ -57,22 +58,27 @@ def client_hello():
 
 def frame(kind, body, version=6, size=None):
     """A peer frame whose checksum is wrong."""
-    rest = struct.pack(">BBHQHQQQ", kind, version, 0, 0, 0, 0, 0, 0x0123456789abcdef) + body
+    rest = struct.pack(">BBHQHQQQ", kind, version, 0, 0, 0, 0, 0, 0x0123456789ABCDEF) + body
     return struct.pack(">I", len(rest) if size is None else size) + rest
 
 
 def strange_words():
     generator = random.Random(23)
     words = [generator.randbytes(generator.randrange(1, 3000)) for _ in range(40)]
-    words += [bytes([byte]) * 64 for byte in (0, 1, 0x7f, 0x80, 0xff)]
+    words += [bytes([byte]) * 64 for byte in (0, 1, 0x7F, 0x80, 0xFF)]
     words += [
         b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
         b"POST /key:1 HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc",
         client_hello(),
         encode("SET", "key:1", "changed") + encode("FLUSHALL") + encode("SHUTDOWN"),
         b"SET key:1 changed\r\nFLUSHALL\r\nSHUTDOWN\r\n",
-        frame(1, b"\x80"), frame(1, b"\x80", version=1), frame(16, b"\x80"), frame(255, b""),
-        frame(1, b"", size=0), frame(1, b"", size=41), frame(1, b"", size=0xffffffff),
+        frame(1, b"\x80"),
+        frame(1, b"\x80", version=1),
+        frame(16, b"\x80"),
+        frame(255, b""),
+        frame(1, b"", size=0),
+        frame(1, b"", size=41),
+        frame(1, b"", size=0xFFFFFFFF),
         frame(1, b"", size=60 << 20) + b"x" * 100000,
         frame(1, b"\xde\xff\xff" + b"\x81" * 3000),
     ]
@@ -96,16 +102,20 @@ def read_until_closed(intruder):
 def is_dropped(intruder):
     """Return whether the node closes the connection after sending at most a refusal."""
     output = read_until_closed(intruder)
-    check(output is None or len(output) < 4096,
-          f"an unauthenticated peer received too much data: {(output or b'')[:200]!r}")
+    check(
+        output is None or len(output) < 4096,
+        f"an unauthenticated peer received too much data: {(output or b'')[:200]!r}",
+    )
     return output is not None
 
 
 def a_hello_of_another_protocol_version_is_refused_with_a_reason(cluster):
     with socket.create_connection(("127.0.0.1", cluster[0].peer_port), ANSWER_S) as older:
         older.sendall(frame(1, b"\x80", version=1))
-        check(b"version 1 of the peer protocol is not supported" in (read_until_closed(older) or b""),
-              "the refusal names the version")
+        check(
+            b"version 1 of the peer protocol is not supported" in (read_until_closed(older) or b""),
+            "the refusal names the version",
+        )
 
 
 def nothing_sent_to_a_peer_port_changes_anything(cluster):
@@ -145,7 +155,7 @@ def feed_crowd(crowd):
     for entry in list(crowd):
         intruder, text = entry
         try:
-            entry[1] = text[intruder.send(text):]
+            entry[1] = text[intruder.send(text) :]
         except BlockingIOError:
             pass
         except OSError:
@@ -179,16 +189,18 @@ def a_connection_flood_uses_bounded_memory(cluster):
             growth, left = flood_and_disconnect(node, text)
             if left <= growth / 4:
                 break
-        print(f"   {CROWD} unauthenticated peers sending {len(text)} bytes: {growth / CROWD:.0f} bytes each, "
-              f"{left} left in all", flush=True)
+        print(
+            f"   {CROWD} unauthenticated peers sending {len(text)} bytes: {growth / CROWD:.0f} bytes each, "
+            f"{left} left in all",
+            flush=True,
+        )
         check(growth < CROWD * MEMORY_PER_STRANGER, f"memory per intruder: {growth / CROWD} bytes")
         check(left <= growth / 4, f"the memory of closed connections is released, but {left} of {growth} bytes")
     check_unharmed(cluster)
 
 
 def idle_connections_do_not_block_a_member(cluster):
-    """Idle connections occupy every slot, but a restarted member must still complete its handshake.
-    """
+    """Idle connections occupy every slot, but a restarted member must still complete its handshake."""
     cluster[0].kill()
     crowd = open_crowd(cluster[1], b"") + open_crowd(cluster[2], b"")
     cluster[0].start()
@@ -223,8 +235,7 @@ class Reconnector(threading.Thread):
 
 
 def reconnecting_attackers_do_not_block_a_member(cluster):
-    """The connections outnumber the slots and keep returning. The node evicts the oldest idle ones.
-    """
+    """The connections outnumber the slots and keep returning. The node evicts the oldest idle ones."""
     cluster[0].kill()
     pests = [Reconnector(cluster[i].peer_port, RECONNECTING) for i in (1, 2)]
     for pest in pests:
@@ -249,9 +260,23 @@ def catch_hello(cluster, given):
     with socket.create_server(("127.0.0.1", base + 1000)) as listener:
         listener.settimeout(30)
         members = f"a@127.0.0.1:{base + 1001}, b@127.0.0.1:{base + 1000}"
-        lonely = spawn([given.ringfort, "server", "--data-dir", directory, "--node-name", "a",
-                        "--client-listen", f"127.0.0.1:{base}", "--peer-listen",
-                        f"127.0.0.1:{base + 1001}", "--initial-members", members], log)
+        lonely = spawn(
+            [
+                given.ringfort,
+                "server",
+                "--data-dir",
+                directory,
+                "--node-name",
+                "a",
+                "--client-listen",
+                f"127.0.0.1:{base}",
+                "--peer-listen",
+                f"127.0.0.1:{base + 1001}",
+                "--initial-members",
+                members,
+            ],
+            log,
+        )
         try:
             connection, _ = listener.accept()
             with connection:
@@ -273,8 +298,10 @@ def a_hello_from_another_cluster_is_refused_with_a_reason(cluster, given):
         with socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S) as intruder:
             intruder.sendall(hello)
             check(is_dropped(intruder), f"{node.name} hangs up on another cluster's member")
-        wait_until(lambda node=node: "initial-members" in read_text(node.log).split("refused")[-1],
-                   f"{node.name}'s log gives the reason")
+        wait_until(
+            lambda node=node: "initial-members" in read_text(node.log).split("refused")[-1],
+            f"{node.name}'s log gives the reason",
+        )
     check_unharmed(cluster)
 
 
@@ -308,18 +335,25 @@ def peer_frames_on_client_ports_are_refused(cluster, given):
                     output = read_until_closed(client)
                     check(output is not None, f"port {port} hangs up on peer frames")
                     lines = output.split(b"\r\n-")
-                    check(output == b"" or all(line.lstrip(b"-").startswith(b"ERR ") for line in lines),
-                          f"port {port} answers peer frames: {output[:200]!r}")
+                    check(
+                        output == b"" or all(line.lstrip(b"-").startswith(b"ERR ") for line in lines),
+                        f"port {port} answers peer frames: {output[:200]!r}",
+                    )
     check_unharmed(cluster)
 
 
 def client_ports_survive_garbage(cluster, given):
-    """Random bytes, HTTP and truncated commands cause at most errors, and their memory is released.
-    """
+    """Random bytes, HTTP and truncated commands cause at most errors, and their memory is released."""
     node = cluster[2]
     before = memory_of(node)
-    for text in strange_words()[:45] + [client_hello(), b"*1000000\r\n", b"*1\r\n$1000000000\r\n",
-                                        b"*-5\r\n", b"$5\r\nhello\r\n", b"GET key:1" * 20000]:
+    for text in strange_words()[:45] + [
+        client_hello(),
+        b"*1000000\r\n",
+        b"*1\r\n$1000000000\r\n",
+        b"*-5\r\n",
+        b"$5\r\nhello\r\n",
+        b"GET key:1" * 20000,
+    ]:
         with socket.create_connection(("127.0.0.1", node.port), ANSWER_S) as client:
             try:
                 client.sendall(text.replace(b"SHUTDOWN", b"shut"))
@@ -340,19 +374,26 @@ def client_ports_survive_garbage(cluster, given):
 def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
-        run_steps([
-            a_hello_of_another_protocol_version_is_refused_with_a_reason,
-            nothing_sent_to_a_peer_port_changes_anything,
-            a_connection_flood_uses_bounded_memory,
-            idle_connections_do_not_block_a_member,
-            reconnecting_attackers_do_not_block_a_member,
-        ], cluster)
-        run_steps([
-            a_hello_from_another_cluster_is_refused_with_a_reason,
-            refused_peers_hold_no_connection_slots,
-            peer_frames_on_client_ports_are_refused,
-            client_ports_survive_garbage,
-        ], cluster, given)
+        run_steps(
+            [
+                a_hello_of_another_protocol_version_is_refused_with_a_reason,
+                nothing_sent_to_a_peer_port_changes_anything,
+                a_connection_flood_uses_bounded_memory,
+                idle_connections_do_not_block_a_member,
+                reconnecting_attackers_do_not_block_a_member,
+            ],
+            cluster,
+        )
+        run_steps(
+            [
+                a_hello_from_another_cluster_is_refused_with_a_reason,
+                refused_peers_hold_no_connection_slots,
+                peer_frames_on_client_ports_are_refused,
+                client_ports_survive_garbage,
+            ],
+            cluster,
+            given,
+        )
 
 
 if __name__ == "__main__":

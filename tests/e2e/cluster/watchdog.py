@@ -22,13 +22,30 @@ PTRACE_ATTACH, PTRACE_DETACH = 16, 17
 def supervised(timeout_ms, joins=False):
     """Start a node as systemd does. Yield the process and the socket that receives its notifications."""
     port = reserve_ports()
-    with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as inbox:
+    with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root, socket.socket(
+        socket.AF_UNIX, socket.SOCK_DGRAM
+    ) as inbox:
         inbox.bind(f"{root}/notify")
         inbox.settimeout(START_S)
-        node = spawn([arguments().ringfort, "server", "--data-dir", f"{root}/data", "--disk-reserve", "0",
-                      "--client-listen", f"127.0.0.1:{port}", "--peer-listen", f"127.0.0.1:{port + 1000}",
-                      "--http-listen", f"127.0.0.1:{port + 100}", *(["--join", f"127.0.0.1:{port + 1001}"] if joins else [])],
-                     f"{root}/log", env={**os.environ, "NOTIFY_SOCKET": f"{root}/notify", "WATCHDOG_USEC": f"{timeout_ms}000"})
+        node = spawn(
+            [
+                arguments().ringfort,
+                "server",
+                "--data-dir",
+                f"{root}/data",
+                "--disk-reserve",
+                "0",
+                "--client-listen",
+                f"127.0.0.1:{port}",
+                "--peer-listen",
+                f"127.0.0.1:{port + 1000}",
+                "--http-listen",
+                f"127.0.0.1:{port + 100}",
+                *(["--join", f"127.0.0.1:{port + 1001}"] if joins else []),
+            ],
+            f"{root}/log",
+            env={**os.environ, "NOTIFY_SOCKET": f"{root}/notify", "WATCHDOG_USEC": f"{timeout_ms}000"},
+        )
         try:
             yield node, inbox
         finally:
@@ -83,8 +100,12 @@ def closing_the_store_is_kept_alive():
 
 
 if __name__ == "__main__":
-    main(lambda: run_cases([
-        a_start_that_blocks_is_kept_alive,
-        a_hanging_event_loop_is_not_kept_alive,
-        closing_the_store_is_kept_alive,
-    ]))
+    main(
+        lambda: run_cases(
+            [
+                a_start_that_blocks_is_kept_alive,
+                a_hanging_event_loop_is_not_kept_alive,
+                closing_the_store_is_kept_alive,
+            ]
+        )
+    )

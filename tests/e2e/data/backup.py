@@ -46,14 +46,25 @@ DATA = [
     (0, ["PFADD", "visitors", *range(100)], ["PFCOUNT", "visitors"]),
     (0, ["FUNCTION", "LOAD", LIBRARY], ["FCALL", "answer", 0]),
     (1, ["SADD", "set", *(f"member {i}" for i in range(600))], ["SORT", "set", "ALPHA"]),
-    (1, ["ZADD", "zset", *(x for i in range(300) for x in (i, f"member {i}"))], ["ZRANGE", "zset", 0, -1, "WITHSCORES"]),
+    (
+        1,
+        ["ZADD", "zset", *(x for i in range(300) for x in (i, f"member {i}"))],
+        ["ZRANGE", "zset", 0, -1, "WITHSCORES"],
+    ),
     # These two need several parts (redis/types/generic/export.c).
     (2, ["RPUSH", "list", *(b"%d" % i + LARGE[:60_000] for i in range(40))], ["LRANGE", "list", 0, -1]),
     (2, ["HSET", "hash", *(x for i in range(40) for x in (i, LARGE[i:60_000]))], ["HMGET", "hash", *range(40)]),
-    (3, ["EVAL", "for i = 1, 250 do redis.call('XADD', KEYS[1], i .. '-1', 'n', i) end", 1, "stream"],
-     ["XRANGE", "stream", "-", "+"]),
+    (
+        3,
+        ["EVAL", "for i = 1, 250 do redis.call('XADD', KEYS[1], i .. '-1', 'n', i) end", 1, "stream"],
+        ["XRANGE", "stream", "-", "+"],
+    ),
     (3, ["XGROUP", "CREATE", "stream", "group", 0], ["XLEN", "stream"]),
-    (3, ["XREADGROUP", "GROUP", "group", "reader", "COUNT", 3, "STREAMS", "stream", ">"], ["XPENDING", "stream", "group"]),
+    (
+        3,
+        ["XREADGROUP", "GROUP", "group", "reader", "COUNT", 3, "STREAMS", "stream", ">"],
+        ["XPENDING", "stream", "group"],
+    ),
     (15, ["INCRBY", "counter", 7], ["GET", "counter"]),
     (4, ["SET", "flushed", 1], ["EXISTS", "flushed"]),
     (4, ["FLUSHDB"], ["KEYS", "*"]),
@@ -67,13 +78,19 @@ FIELD_TTLS = [
     (7, ["HPERSIST", "session", "FIELDS", 1, "b"], ["HPEXPIRETIME", "session", "FIELDS", 2, "a", "b"]),
     (7, ["HSETEX", "session", "PX", 1, "FIELDS", 1, "expired", 1], ["HLEN", "session"]),
     (7, ["HSETEX", "ended", "PX", 1, "FIELDS", 1, "expired", 1], ["KEYS", "*"]),
-    (2, ["HPEXPIREAT", "hash", EXPIRY_MS + 1, "FIELDS", 30, *range(30)], ["HPEXPIRETIME", "hash", "FIELDS", 40, *range(40)]),
+    (
+        2,
+        ["HPEXPIREAT", "hash", EXPIRY_MS + 1, "FIELDS", 30, *range(30)],
+        ["HPEXPIRETIME", "hash", "FIELDS", 40, *range(40)],
+    ),
 ]
 
 
 def check_fails(command, text):
     status, output = exit_of(command, 120)
-    check(status == 1 and text in output and "Sanitizer" not in output, f"{command[1]} must fail with '{text}': {output}")
+    check(
+        status == 1 and text in output and "Sanitizer" not in output, f"{command[1]} must fail with '{text}': {output}"
+    )
 
 
 def read_data(port, data=DATA):
@@ -97,12 +114,23 @@ class Teller(threading.Thread):
     def run(self):
         with Connection(self.port, 60) as connection:
             while not self.is_stopping.wait(0.002):
-                source, field, amount = f"account:{random.randrange(ACCOUNTS)}", random.randrange(500), random.randint(1, 9)
+                source, field, amount = (
+                    f"account:{random.randrange(ACCOUNTS)}",
+                    random.randrange(500),
+                    random.randint(1, 9),
+                )
                 if amount % 2:
                     reply = connection.call("EVAL", TRANSFER, 3, source, "vault", self.log, amount, field)
                 else:
-                    reply = connection.pipeline([["MULTI"], ["DECRBY", source, amount], ["HINCRBY", "vault", field, amount],
-                                                 ["RPUSH", self.log, amount], ["EXEC"]])[-1]
+                    reply = connection.pipeline(
+                        [
+                            ["MULTI"],
+                            ["DECRBY", source, amount],
+                            ["HINCRBY", "vault", field, amount],
+                            ["RPUSH", self.log, amount],
+                            ["EXEC"],
+                        ]
+                    )[-1]
                 self.acknowledged += not isinstance(reply, Error)
 
 
@@ -161,8 +189,19 @@ def fill(cluster):
     with cluster[0].connect(60) as connection:
         for value in "apples", "pears":
             served(connection, "RF.SET", "cart", value)
-        served(connection, "ACL", "SETUSER", "reader", "reset", "on", ">secret", "~app:*", "+get", "(~other:* +set)",
-               "max-connections=9")
+        served(
+            connection,
+            "ACL",
+            "SETUSER",
+            "reader",
+            "reset",
+            "on",
+            ">secret",
+            "~app:*",
+            "+get",
+            "(~other:* +set)",
+            "max-connections=9",
+        )
         return served(connection, "RF.USERS")[-1]
 
 
@@ -184,6 +223,7 @@ def export_loads_in_redis(binary, cluster, expected):
 
 def back_up_under_load(binary, cluster, directory):
     """Return the number of each teller's transfers that were acknowledged before the backup began."""
+
     def change_data():
         """The snapshot must not see this."""
         with cluster[0].connect(60) as connection:
@@ -197,7 +237,9 @@ def back_up_under_load(binary, cluster, directory):
     for _ in range(5):
         acknowledged, actions = [teller.acknowledged for teller in tellers], {1: change_data, 2: cluster[2].kill}
         ports = [proxy(cluster[2].port, actions), cluster[0].port, cluster[1].port]
-        output = run([binary, "backup", "--nodes", ",".join(f"127.0.0.1:{port}" for port in ports), directory], 180, False)
+        output = run(
+            [binary, "backup", "--nodes", ",".join(f"127.0.0.1:{port}" for port in ports), directory], 180, False
+        )
         if not actions and output.count("warning") == 1:
             break
         # A stalled node was left out, so the backup has not met the intended faults.
@@ -261,7 +303,14 @@ def a_transaction_that_is_only_in_the_logs_is_backed_up(binary, cluster):
     """A barrier withholds the vote, so the transaction stays locked. The cluster must have one node."""
     directory = os.path.join(cluster.root, "locked")
     items = [b"%d" % i + b"." * 200 for i in range(100)]
-    commands = [["MULTI"], ["SET", "changed", 1], ["DEL", "deleted"], ["SET", "created", 1], ["LSET", "paged", 50, "new"], ["EXEC"]]
+    commands = [
+        ["MULTI"],
+        ["SET", "changed", 1],
+        ["DEL", "deleted"],
+        ["SET", "created", 1],
+        ["LSET", "paged", 50, "new"],
+        ["EXEC"],
+    ]
     with cluster[0].connect(60) as holder, cluster[0].connect(60) as writer:
         served(holder, "CONFIG", "SET", "request-timeout-ms", 60000)
         for command in ["FLUSHALL"], ["MSET", "changed", 0, "deleted", 0], ["RPUSH", "paged", *items]:
@@ -306,12 +355,19 @@ def test(binary, sizes):
 
         def check_restored(port):
             check(read_data(port) == expected, "the restored data is that of the snapshot")
-            check_equal(read_data(port, FIELD_TTLS),
-                        [[b"a", b"1", b"b", b"2"], [EXPIRY_MS, -1], 2, [b"session"], [EXPIRY_MS + 1] * 30 + [-1] * 10], "field TTLs")
+            check_equal(
+                read_data(port, FIELD_TTLS),
+                [[b"a", b"1", b"b", b"2"], [EXPIRY_MS, -1], 2, [b"session"], [EXPIRY_MS + 1] * 30 + [-1] * 10],
+                "field TTLs",
+            )
             check_bank(port, acknowledged)
             with Connection(port, 60) as connection:
                 check_equal(served(connection, "EXISTS", "later", MARKER), 0, "later writes and the marker")
-                check_equal((siblings(connection), served(connection, "GET", "cart")), ([b"apples", b"pears"], b"pears"), "siblings")
+                check_equal(
+                    (siblings(connection), served(connection, "GET", "cart")),
+                    ([b"apples", b"pears"], b"pears"),
+                    "siblings",
+                )
                 wait_until(lambda: user in connection.call("RF.USERS"), "the user is restored")
 
         for nodes in sizes:

@@ -22,7 +22,11 @@ def fill(cluster, database, count):
 
 
 def rows(cluster, directory):
-    return [line.split(maxsplit=6) for line in run(tool(cluster, "backup", "--list", directory)).splitlines() if line[0].isdigit()]
+    return [
+        line.split(maxsplit=6)
+        for line in run(tool(cluster, "backup", "--list", directory)).splitlines()
+        if line[0].isdigit()
+    ]
 
 
 def is_alerted(cluster):
@@ -66,7 +70,10 @@ def a_damaged_chain_replaces_no_other(cluster, root):
         first = rows(cluster, directory)[0][0]
         command = tool(cluster, "backup", "--retain", "1ms", directory)
         if number == 0:
-            check("is damaged" in run(command, check_status=False, preexec_fn=refuse_writes), "a full directory is read back too")
+            check(
+                "is damaged" in run(command, check_status=False, preexec_fn=refuse_writes),
+                "a full directory is read back too",
+            )
         check_fails(command, "the next snapshot will be full")
         check(is_alerted(cluster), "the alert is raised")
         check_equal(rows(cluster, directory)[0][0], first, "the oldest snapshot")
@@ -79,7 +86,15 @@ def a_damaged_chain_replaces_no_other(cluster, root):
 def chains_that_latest_hides_can_be_read(cluster, root):
     directory = root + "/hidden"
     two_chains(cluster, directory)
-    command = [cluster.binary, "export", "--from", directory, "--at", rows(cluster, directory)[0][0], root + "/dump.rdb"]
+    command = [
+        cluster.binary,
+        "export",
+        "--from",
+        directory,
+        "--at",
+        rows(cluster, directory)[0][0],
+        root + "/dump.rdb",
+    ]
     shutil.copytree(directory, directory + ".saved", ignore=shutil.ignore_patterns("LATEST"))
     run(tool(cluster, "backup", "--retain", "1ms", directory))
     shutil.copytree(directory + ".saved", directory, dirs_exist_ok=True)
@@ -96,9 +111,15 @@ def the_copy_of_a_manifest_outlasts_later_snapshots(cluster, root):
     for words in [], ["--full"]:
         run(tool(cluster, "backup", *words, directory))
         check(time in [row[0] for row in rows(cluster, directory)], "the snapshot is listed")
-        check(f"is from {time}" in run(tool(cluster, "restore", "--replace", "--at", time, directory)), "that snapshot is restored")
+        check(
+            f"is from {time}" in run(tool(cluster, "restore", "--replace", "--at", time, directory)),
+            "that snapshot is restored",
+        )
     run(tool(cluster, "backup", "--verify", directory))  # A killed backup can leave the same files.
-    check(f"as of {time}" in run(tool(cluster, "backup", "--verify", "--at", time, directory)), "that snapshot is verified")
+    check(
+        f"as of {time}" in run(tool(cluster, "backup", "--verify", "--at", time, directory)),
+        "that snapshot is verified",
+    )
     flip(files_of_run(manifests[-1], ".data")[0])
     check_fails(tool(cluster, "backup", "--verify", directory), "1 of the 7 snapshots")
 
@@ -109,7 +130,14 @@ def files_of_run(manifest, *suffixes):
 
 def an_older_snapshot_does_not_pass_for_a_lost_one(cluster, root):
     def statuses(*words):
-        commands = tool(cluster, "restore", "--replace", *words, directory), [cluster.binary, "export", "--from", directory, *words, root + "/dump.rdb"]
+        commands = tool(cluster, "restore", "--replace", *words, directory), [
+            cluster.binary,
+            "export",
+            "--from",
+            directory,
+            *words,
+            root + "/dump.rdb",
+        ]
         return {exit_of(command, 120)[0] for command in commands}
 
     directory = root + "/lost"
@@ -121,7 +149,11 @@ def an_older_snapshot_does_not_pass_for_a_lost_one(cluster, root):
     check_equal(statuses("--at", lost), {0}, "with the copy of the manifest")
     for name in files_of_run(manifest, ""):
         os.remove(name)
-    check_equal([statuses("--at", lost), statuses("--at", earlier), statuses()], [{3}, {0}, {0}], "without any file of the snapshot")
+    check_equal(
+        [statuses("--at", lost), statuses("--at", earlier), statuses()],
+        [{3}, {0}, {0}],
+        "without any file of the snapshot",
+    )
     for name in directory + "/LATEST", *files_of_run(max(glob.glob(directory + "/*.snapshot")), ".snapshot", ".copy"):
         os.remove(name)
     check_equal([statuses(), statuses("--at", earlier)], [{3}, {0}], "without LATEST and the last manifest")
@@ -132,7 +164,13 @@ def damage_in_the_only_chain_is_found(cluster, root):
     run(tool(cluster, "backup", directory))
     flip(glob.glob(directory + "/*.data")[0])
     # The checkpoint of a slow run can put the read-back off by one snapshot.
-    check(any("the next snapshot will be full" in run(tool(cluster, "backup", directory), check_status=False) for _ in range(2)), "the damage is found")
+    check(
+        any(
+            "the next snapshot will be full" in run(tool(cluster, "backup", directory), check_status=False)
+            for _ in range(2)
+        ),
+        "the damage is found",
+    )
     run(tool(cluster, "backup", directory))
 
 
@@ -145,7 +183,11 @@ def a_failed_verification_reaches_the_next_snapshot(cluster, root):
 
     directory = root + "/unmarked"
     flip(two_chains(cluster, directory)[0])
-    check("is damaged" in run(tool(cluster, "backup", "--verify", directory), check_status=False, preexec_fn=refuse_writes), "--verify")
+    check(
+        "is damaged"
+        in run(tool(cluster, "backup", "--verify", directory), check_status=False, preexec_fn=refuse_writes),
+        "--verify",
+    )
     check(is_alerted(cluster) and not glob.glob(directory + "/*.damaged"), "only the cluster knows")
     check_fails(tool(cluster, "backup", directory), "the next snapshot will be full")
     check(is_alerted(cluster), "the increment has not ended the alert")
@@ -182,24 +224,46 @@ def the_snapshot_of_an_accident_is_refused(cluster, root):
     fill(cluster, 3, 10)
     before_flushdb = after((0, "DEL", 0, "absent"))
     good = after((3, "FLUSHDB"))
-    check(before_flushdb in run([cluster.binary, "export", "--from", directory, root + "/dump.rdb"]), "a note names the earlier snapshot")
+    check(
+        before_flushdb in run([cluster.binary, "export", "--from", directory, root + "/dump.rdb"]),
+        "a note names the earlier snapshot",
+    )
     run(tool(cluster, "restore", "--db", "0", directory))
     for words in ["--db", "3"], ["--keep"], ["--match", "1*"]:
         check_equal(advice(tool(cluster, "restore", *words, directory)), before_flushdb, f"the advice for {words}")
     after((0, "FLUSHALL"), (0, "SET", "new", 1), words=["--full"])
     after((0, "SET", "newer", 1))
-    check_equal(advice([cluster.binary, "export", "--from", directory, root + "/dump.rdb"]), good, "the advice of export")
+    check_equal(
+        advice([cluster.binary, "export", "--from", directory, root + "/dump.rdb"]), good, "the advice of export"
+    )
     fill(cluster, 0, 200)
     unfinished = after((0, "SET", "ringfort:restore-in-progress", 1))
-    check_equal([row[4:] for row in rows(cluster, directory)],
-                [["0", "keys"], ["309", "keys"], ["299", "keys", "after FLUSHDB of database 3"], ["1", "keys", "after FLUSHALL"],
-                 ["2", "keys"], ["202", "keys", "during an unfinished restore"]], "the list")
+    check_equal(
+        [row[4:] for row in rows(cluster, directory)],
+        [
+            ["0", "keys"],
+            ["309", "keys"],
+            ["299", "keys", "after FLUSHDB of database 3"],
+            ["1", "keys", "after FLUSHALL"],
+            ["2", "keys"],
+            ["202", "keys", "during an unfinished restore"],
+        ],
+        "the list",
+    )
     write(cluster, (0, "FLUSHALL"))
     check_equal(advice(tool(cluster, "restore", directory)), good, "the advice after an unfinished restore")
     for at, status, count in (good, 0, 299), (unfinished, 3, 202), ("latest", 3, 202):
         write(cluster, (0, "FLUSHALL"))
-        check_equal((exit_of(tool(cluster, "restore", "--at", at, directory), 120)[0], write(cluster, (0, "DBSIZE"))), (status, count), at)
-        check_equal(exit_of(tool(cluster, "backup", "--verify", "--at", at, directory), 120)[0], status, f"the verification of {at}")
+        check_equal(
+            (exit_of(tool(cluster, "restore", "--at", at, directory), 120)[0], write(cluster, (0, "DBSIZE"))),
+            (status, count),
+            at,
+        )
+        check_equal(
+            exit_of(tool(cluster, "backup", "--verify", "--at", at, directory), 120)[0],
+            status,
+            f"the verification of {at}",
+        )
 
 
 def a_drained_queue_hides_no_flush(cluster, root):
@@ -211,7 +275,11 @@ def a_drained_queue_hides_no_flush(cluster, root):
         write(cluster, command)
         run(tool(cluster, "backup", directory))
     output = run([cluster.binary, "export", "--from", directory, root + "/dump.rdb"])
-    check_equal(re.findall(r"--at (\S+)", output), [row[0] for row in rows(cluster, directory)[1::-1]], "the snapshots in the notes")
+    check_equal(
+        re.findall(r"--at (\S+)", output),
+        [row[0] for row in rows(cluster, directory)[1::-1]],
+        "the snapshots in the notes",
+    )
 
 
 def ever_new_locations_leave_holds_for_others(cluster, root):
@@ -254,16 +322,32 @@ def a_jump_of_all_clocks_deletes_and_misdates_nothing(cluster, root):
     write(cluster, (0, "FLUSHALL"))
     run(tool(cluster, "backup", directory))
     check_equal(advice(tool(cluster, "restore", directory)), listed[3][0], "the advice")
-    check(f"is from {listed[3][0]}" in run(tool(cluster, "restore", "--at", listed[3][0], directory)), "the advice selects that snapshot")
+    check(
+        f"is from {listed[3][0]}" in run(tool(cluster, "restore", "--at", listed[3][0], directory)),
+        "the advice selects that snapshot",
+    )
 
 
 def body():
     with Cluster(arguments("skew").ringfort, 1, {"partitions": 4, "request-timeout-ms": 8000}) as cluster:
-        run_steps([no_snapshot_builds_on_a_file_of_another_size, a_damaged_chain_replaces_no_other, damage_in_the_only_chain_is_found,
-                    chains_that_latest_hides_can_be_read, a_failed_verification_reaches_the_next_snapshot, a_full_snapshot_waits_for_the_lock,
-                    the_copy_of_a_manifest_outlasts_later_snapshots, an_older_snapshot_does_not_pass_for_a_lost_one, a_drained_queue_hides_no_flush,
-                    the_snapshot_of_an_accident_is_refused, ever_new_locations_leave_holds_for_others,
-                    a_jump_of_all_clocks_deletes_and_misdates_nothing], cluster, cluster.root)
+        run_steps(
+            [
+                no_snapshot_builds_on_a_file_of_another_size,
+                a_damaged_chain_replaces_no_other,
+                damage_in_the_only_chain_is_found,
+                chains_that_latest_hides_can_be_read,
+                a_failed_verification_reaches_the_next_snapshot,
+                a_full_snapshot_waits_for_the_lock,
+                the_copy_of_a_manifest_outlasts_later_snapshots,
+                an_older_snapshot_does_not_pass_for_a_lost_one,
+                a_drained_queue_hides_no_flush,
+                the_snapshot_of_an_accident_is_refused,
+                ever_new_locations_leave_holds_for_others,
+                a_jump_of_all_clocks_deletes_and_misdates_nothing,
+            ],
+            cluster,
+            cluster.root,
+        )
 
 
 if __name__ == "__main__":

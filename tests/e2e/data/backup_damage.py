@@ -42,7 +42,10 @@ def fresh_copy(cluster, directory):
 
 def expect(status, command, *texts):
     found, output = exit_of(command, 120)
-    check(found == status and all(text in output for text in texts) and "Sanitizer" not in output, f"{command[1:]}: {found}: {output}")
+    check(
+        found == status and all(text in output for text in texts) and "Sanitizer" not in output,
+        f"{command[1:]}: {found}: {output}",
+    )
     return output
 
 
@@ -52,12 +55,22 @@ def state(cluster):
 
 def fill(cluster, directory):
     """Store a full snapshot and an increment, and return the values of both. Each has a file of keys and one of pages."""
-    write(cluster, (0, "MSET", *(x for key in KEYS for x in (key, random.randbytes(500)))), (0, "RPUSH", "list", *ITEMS),
-          (0, "SET", "star*", 1), (0, "MSET", "{tag}a", 1, "{tag}b", 2))
+    write(
+        cluster,
+        (0, "MSET", *(x for key in KEYS for x in (key, random.randbytes(500)))),
+        (0, "RPUSH", "list", *ITEMS),
+        (0, "SET", "star*", 1),
+        (0, "MSET", "{tag}a", 1, "{tag}b", 2),
+    )
     run(tool(cluster, "backup", directory))
     old = state(cluster)
-    write(cluster, (0, "DEL", *KEYS[:50]), (0, "MSET", *(x for key in KEYS[50:100] for x in (key, random.randbytes(500)))),
-          (0, "RENAME", "list", "renamed"), (0, "LSET", "renamed", 100, "changed"))
+    write(
+        cluster,
+        (0, "DEL", *KEYS[:50]),
+        (0, "MSET", *(x for key in KEYS[50:100] for x in (key, random.randbytes(500)))),
+        (0, "RENAME", "list", "renamed"),
+        (0, "LSET", "renamed", 100, "changed"),
+    )
     run(tool(cluster, "backup", "--last", directory))
     if files(directory, "*.partial"):  # A slow run has written a checkpoint, which splits those files.
         shutil.rmtree(directory)
@@ -68,8 +81,11 @@ def fill(cluster, directory):
 
 def data_files(directory, number):
     """Return the file of keys and the file of pages of a snapshot."""
-    return sorted(glob.glob(files(directory, "*.snapshot")[number][:-len("0000-0123456789abcdef.snapshot")] + "*.data"),
-                  key=os.path.getsize, reverse=True)
+    return sorted(
+        glob.glob(files(directory, "*.snapshot")[number][: -len("0000-0123456789abcdef.snapshot")] + "*.data"),
+        key=os.path.getsize,
+        reverse=True,
+    )
 
 
 def a_salvage_restores_no_old_value_and_its_advice_fills_the_gap(cluster, directory, old, new):
@@ -88,7 +104,10 @@ def a_salvage_restores_no_old_value_and_its_advice_fills_the_gap(cluster, direct
     is_lost = [first <= binascii.crc_hqx(key.encode(), 0) % 16384 <= last for key in KEYS]
     check(state(cluster) == [None if lost else value for lost, value in zip(is_lost, new)], "the salvaged values")
     expect(0, tool(cluster, "restore", *re.search(r"`(--at \S+ --slots \S+)`", output)[1].split(), copy))
-    check(state(cluster) == [a if lost else b for lost, a, b in zip(is_lost, old, new)], "the values after filling the slots")
+    check(
+        state(cluster) == [a if lost else b for lost, a, b in zip(is_lost, old, new)],
+        "the values after filling the slots",
+    )
 
 
 def a_key_without_its_pages_is_named_and_left_out(cluster, directory, _, new):
@@ -137,7 +156,11 @@ def a_named_key_costs_its_partitions(cluster, directory, *_):
     for pattern, count in (r"star\*", 1), ("{tag}*", 2):
         expect(0, tool(cluster, "restore", "--match", pattern, remote), f"Restored {count} keys")
     # Each of the two restores reads its partition to check it, and to restore it.
-    check(os.path.getsize(wrapper + ".read") < 4 * 1.5 * sum(map(os.path.getsize, files(directory, "*.data"))) / PARTITIONS, "the bytes read")
+    check(
+        os.path.getsize(wrapper + ".read")
+        < 4 * 1.5 * sum(map(os.path.getsize, files(directory, "*.data"))) / PARTITIONS,
+        "the bytes read",
+    )
     expect(0, tool(cluster, "restore", "--match", "renamed", directory))
     check_equal(write(cluster, (0, "LRANGE", "renamed", 0, -1)), ITEMS[:100] + [b"changed"] + ITEMS[101:], "the list")
     os.symlink(wrapper, wrapper + ".omits")
@@ -164,14 +187,20 @@ def only_the_holder_of_the_key_can_add_snapshots(cluster, directory, *_):
         """Add a plain snapshot, and one that is encrypted as by release 2.0."""
         back_up(value, directory + "." + value)
         os.makedirs(location, exist_ok=True)
-        for path in (path for kind in ("data", "partial", "snapshot") for path in files(directory + "." + value, "*." + kind)):
+        for path in (
+            path for kind in ("data", "partial", "snapshot") for path in files(directory + "." + value, "*." + kind)
+        ):
             run(["age", "-r", public, "-o", shutil.copy(path, location) + ".age", path])
 
     plant("earlier", genuine)
     output, payee = restored(genuine)
     check(payee == b"earlier" and "is not authenticated" in output, output)
     check("1 keys, 0 function" in back_up("shop", genuine, *key), "an unauthenticated snapshot is no base")
-    check_equal(restored(genuine, "--at", re.search(r"is from (\S+)\.", output)[1])[1], b"earlier", "the payee before authentication began")
+    check_equal(
+        restored(genuine, "--at", re.search(r"is from (\S+)\.", output)[1])[1],
+        b"earlier",
+        "the payee before authentication began",
+    )
     plant("intruder", genuine)
     check_equal(restored(genuine)[1], b"shop", "the payee")
     check_equal(restored(genuine, "--allow-unauthenticated")[1], b"intruder", "the payee if anything is allowed")
@@ -183,10 +212,17 @@ def only_the_holder_of_the_key_can_add_snapshots(cluster, directory, *_):
     shutil.copytree(directory + ".aside", directory + ".newer", dirs_exist_ok=True)
     first = run(tool(cluster, "backup", "--list", *key, directory + ".newer")).split(" full")[0].split()[-1]
     expect(1, tool(cluster, "restore", "--keep", "--at", first, *key, directory + ".newer"), "may have been planted")
-    check_equal(restored(directory + ".newer", "--at", first, "--allow-unauthenticated")[1], b"older", "the payee of the planted snapshot")
+    check_equal(
+        restored(directory + ".newer", "--at", first, "--allow-unauthenticated")[1],
+        b"older",
+        "the payee of the planted snapshot",
+    )
     renamed = directory + ".renamed"
     back_up("shop", renamed, *key)
-    check("--full" not in expect(1, tool(cluster, "backup", "--verify", renamed), "--key-file"), "a forgotten key is no damage")
+    check(
+        "--full" not in expect(1, tool(cluster, "backup", "--verify", renamed), "--key-file"),
+        "a forgotten key is no damage",
+    )
     for path in files(renamed, "2*"):
         os.rename(path, os.path.join(renamed, "2400" + os.path.basename(path)[4:]))
     check_fails(tool(cluster, "restore", "--keep", *key, renamed), "planted or renamed")
@@ -206,13 +242,25 @@ def links_and_names_in_a_directory_do_no_harm(cluster, directory, *_):
 
 
 def no_credentials_are_printed(cluster, *_):
-    os.environ.update(AWS_ENDPOINT_URL="http://user:hunter2@127.0.0.1:x", AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="hunter2")
-    for words in (["restore", "s3://KEY:hunter2@bucket/path"], ["restore", "gs://KEY:hunter2@bucket"], ["restore", "s3:/KEY:hunter2@b"],
-                  ["restore", "rclone::nothing,secret_access_key=hunter2:b"], ["restore", "s3://bucket"], ["import", "redis:/u:hunter2@h"],
-                  ["restore", "https://KEY:hunter2/b"], ["restore", "--key-file", "AGE-SECRET-KEY-1hunter2", "b"],
-                  ["import", "-p", str(cluster[0].port), "redis://localhost?password=hunter2"], ["restore", "--at", "s3://KEY:hunter2@b", "b"],
-                  ["status", "-h", "redis://u:hunter2@h"], ["status", "--host", "redis://u:hunter2@h"],
-                  ["join", "redis://u:hunter2@h"], ["export", "s3://KEY:hunter2@b/dump.rdb"]):
+    os.environ.update(
+        AWS_ENDPOINT_URL="http://user:hunter2@127.0.0.1:x", AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="hunter2"
+    )
+    for words in (
+        ["restore", "s3://KEY:hunter2@bucket/path"],
+        ["restore", "gs://KEY:hunter2@bucket"],
+        ["restore", "s3:/KEY:hunter2@b"],
+        ["restore", "rclone::nothing,secret_access_key=hunter2:b"],
+        ["restore", "s3://bucket"],
+        ["import", "redis:/u:hunter2@h"],
+        ["restore", "https://KEY:hunter2/b"],
+        ["restore", "--key-file", "AGE-SECRET-KEY-1hunter2", "b"],
+        ["import", "-p", str(cluster[0].port), "redis://localhost?password=hunter2"],
+        ["restore", "--at", "s3://KEY:hunter2@b", "b"],
+        ["status", "-h", "redis://u:hunter2@h"],
+        ["status", "--host", "redis://u:hunter2@h"],
+        ["join", "redis://u:hunter2@h"],
+        ["export", "s3://KEY:hunter2@b/dump.rdb"],
+    ):
         status, output = exit_of([cluster.binary, *words], 120)
         check(status in (1, 2) and "hunter2" not in output, output)
 
@@ -221,10 +269,21 @@ def body():
     with Cluster(arguments().ringfort, 1, {"partitions": PARTITIONS, "request-timeout-ms": 8000}) as cluster:
         directory = os.path.join(cluster.root, "backup")
         random.seed(1)
-        run_cases([a_salvage_restores_no_old_value_and_its_advice_fills_the_gap, a_key_without_its_pages_is_named_and_left_out,
-                    a_manifest_has_a_copy, damage_that_a_flush_has_replaced_costs_nothing,
-                    a_named_key_costs_its_partitions, only_the_holder_of_the_key_can_add_snapshots,
-                    links_and_names_in_a_directory_do_no_harm, no_credentials_are_printed], cluster, directory, *fill(cluster, directory))
+        run_cases(
+            [
+                a_salvage_restores_no_old_value_and_its_advice_fills_the_gap,
+                a_key_without_its_pages_is_named_and_left_out,
+                a_manifest_has_a_copy,
+                damage_that_a_flush_has_replaced_costs_nothing,
+                a_named_key_costs_its_partitions,
+                only_the_holder_of_the_key_can_add_snapshots,
+                links_and_names_in_a_directory_do_no_harm,
+                no_credentials_are_printed,
+            ],
+            cluster,
+            directory,
+            *fill(cluster, directory),
+        )
 
 
 if __name__ == "__main__":

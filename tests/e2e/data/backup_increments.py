@@ -24,13 +24,15 @@ NOISE = random.Random(1).randbytes(2_000_000)
 
 
 def noise(number, size=100):
-    return NOISE[number * size:(number + 1) * size]
+    return NOISE[number * size : (number + 1) * size]
 
 
 def write(cluster, *commands):
     """Run commands, each of which begins with its database, and return the last reply."""
     with cluster[0].connect(60) as connection:
-        return [served(connection, "SELECT", database) and served(connection, *command) for database, *command in commands][-1]
+        return [
+            served(connection, "SELECT", database) and served(connection, *command) for database, *command in commands
+        ][-1]
 
 
 def tool(cluster, subcommand, *words):
@@ -39,29 +41,52 @@ def tool(cluster, subcommand, *words):
 
 def snapshots(cluster, directory):
     """Return the time, the kind and the size of each snapshot."""
-    return [(time, kind, int(size)) for time, kind, size, *_ in map(str.split, run(tool(cluster, "backup", "--list", directory)).splitlines())]
+    return [
+        (time, kind, int(size))
+        for time, kind, size, *_ in map(str.split, run(tool(cluster, "backup", "--list", directory)).splitlines())
+    ]
 
 
 def contents_of(path):
     """Return what Redis finds in an RDB file."""
-    process, port = start_redis(os.path.dirname(path), "--dbfilename", os.path.basename(path), "--enable-debug-command", "yes")
+    process, port = start_redis(
+        os.path.dirname(path), "--dbfilename", os.path.basename(path), "--enable-debug-command", "yes"
+    )
     try:
         with Connection(port) as connection:
             libraries = sorted(fields(library)["library_name"] for library in connection.call("FUNCTION", "LIST"))
-            return connection.call("DEBUG", "DIGEST"), re.findall(rb"db\d+:keys=\d+", connection.call("INFO", "keyspace")), libraries
+            return (
+                connection.call("DEBUG", "DIGEST"),
+                re.findall(rb"db\d+:keys=\d+", connection.call("INFO", "keyspace")),
+                libraries,
+            )
     finally:
         stop(process)
 
 
 def each_snapshot_equals_its_export(cluster, directory):
     rounds = [
-        [(0, "MSET", *(x for i in range(1000) for x in (f"key:{i}", noise(i)))), (0, "FUNCTION", "LOAD", LIBRARY % ("old", "f")),
-         (0, "HSET", "hash", *(x for i in range(10000) for x in (i, noise(i)))), (0, "RPUSH", "list", *map(noise, range(500))),
-         (0, "SETBIT", "bits", 10 ** 8, 1), (1, "SADD", "set", *map(noise, range(200))), (1, "SET", "flushed", 1),
-         (9, "SADD", "convergent", 1, 2), (9, "INCRBY", "counter", 5)],
+        [
+            (0, "MSET", *(x for i in range(1000) for x in (f"key:{i}", noise(i)))),
+            (0, "FUNCTION", "LOAD", LIBRARY % ("old", "f")),
+            (0, "HSET", "hash", *(x for i in range(10000) for x in (i, noise(i)))),
+            (0, "RPUSH", "list", *map(noise, range(500))),
+            (0, "SETBIT", "bits", 10**8, 1),
+            (1, "SADD", "set", *map(noise, range(200))),
+            (1, "SET", "flushed", 1),
+            (9, "SADD", "convergent", 1, 2),
+            (9, "INCRBY", "counter", 5),
+        ],
         [(0, "HSET", "hash", 7, "changed")],
-        [(0, "DEL", "key:1"), (0, "SET", "key:2", "new"), (0, "RENAME", "list", "renamed"), (1, "MOVE", "set", 2),
-         (0, "FUNCTION", "DELETE", "old"), (0, "FUNCTION", "LOAD", LIBRARY % ("new", "g")), (9, "INCRBY", "counter", 1)],
+        [
+            (0, "DEL", "key:1"),
+            (0, "SET", "key:2", "new"),
+            (0, "RENAME", "list", "renamed"),
+            (1, "MOVE", "set", 2),
+            (0, "FUNCTION", "DELETE", "old"),
+            (0, "FUNCTION", "LOAD", LIBRARY % ("new", "g")),
+            (9, "INCRBY", "counter", 1),
+        ],
         [(1, "FLUSHDB"), (1, "SET", "after", 1), (0, "LTRIM", "renamed", 100, 300), (0, "SET", "key:1", "again")],
         [],
         [(0, "FLUSHALL"), (3, "SET", "last", 1)],
@@ -94,17 +119,25 @@ def the_loss_or_damage_of_any_file_is_found(cluster, directory):
                 data = bytearray(file.read())
                 data[random.randrange(len(data))] ^= 1
                 os.remove(file.name) if removes else os.pwrite(file.fileno(), data, 0)
-            check_fails(tool(cluster, "backup", "--verify", copy), "missing" if removes and name.endswith(("snapshot", "partial")) else name)
+            check_fails(
+                tool(cluster, "backup", "--verify", copy),
+                "missing" if removes and name.endswith(("snapshot", "partial")) else name,
+            )
     for lost in "*.data", "*.snapshot":
         shutil.rmtree(copy)
         shutil.copytree(directory, copy)
         os.remove(sorted(glob.glob(os.path.join(copy, lost)))[2])
-        check("so this one is full" in run(tool(cluster, "backup", copy)), f"a backup does not build on a chain that lacks {lost}")
+        check(
+            "so this one is full" in run(tool(cluster, "backup", copy)),
+            f"a backup does not build on a chain that lacks {lost}",
+        )
     shutil.rmtree(copy)
     shutil.copytree(directory, copy)
     run(tool(cluster, "backup", "--full", copy))
     os.remove(sorted(glob.glob(os.path.join(copy, "*.snapshot")))[-2])
-    check_fails(tool(cluster, "backup", "--verify", copy), f"the snapshot of {snapshots(cluster, directory)[-1][0]} is missing")
+    check_fails(
+        tool(cluster, "backup", "--verify", copy), f"the snapshot of {snapshots(cluster, directory)[-1][0]} is missing"
+    )
 
 
 def a_part_is_restored_into_a_live_cluster(cluster, directory):
@@ -113,20 +146,32 @@ def a_part_is_restored_into_a_live_cluster(cluster, directory):
 
     def fill(database, value, names):
         for name in names:
-            write(cluster, (database, "SET", f"{name}:string", value), (database, "HSET", f"{name}:small", value, 1),
-                  (database, "RF.SET", f"{name}:causal", value), (database, "RF.SET", f"{name}:causal", value + "2"))
+            write(
+                cluster,
+                (database, "SET", f"{name}:string", value),
+                (database, "HSET", f"{name}:small", value, 1),
+                (database, "RF.SET", f"{name}:causal", value),
+                (database, "RF.SET", f"{name}:causal", value + "2"),
+            )
             if database != 9:
                 write(cluster, (database, "HSET", f"{name}:large", value, 1, *(big if value == "old" else [])))
 
     def states(database, name):
         def state_of(key):
-            return {(0, 0): None, (1, 0): "old", (0, 1): "new"}[tuple(write(cluster, (database, "HEXISTS", key, x)) for x in ("old", "new"))]
+            return {(0, 0): None, (1, 0): "old", (0, 1): "new"}[
+                tuple(write(cluster, (database, "HEXISTS", key, x)) for x in ("old", "new"))
+            ]
+
         found = write(cluster, (database, "RF.GET", f"{name}:causal"))
         siblings = sorted(fields(sibling)["value"].decode() for sibling in fields(found)["siblings"])
         check(not siblings or siblings == [siblings[0], siblings[0] + "2"], siblings)
         string = write(cluster, (database, "GET", f"{name}:string"))
-        return {string and string.decode(), siblings[0] if siblings else None, state_of(f"{name}:small"),
-                state_of(f"{name}:large" if database != 9 else f"{name}:small")}
+        return {
+            string and string.decode(),
+            siblings[0] if siblings else None,
+            state_of(f"{name}:small"),
+            state_of(f"{name}:large" if database != 9 else f"{name}:small"),
+        }
 
     write(cluster, (0, "FLUSHALL"))
     for database in 4, 9:
@@ -138,9 +183,15 @@ def a_part_is_restored_into_a_live_cluster(cluster, directory):
         command = tool(cluster, "restore", "--db", str(database), "--match", "a*", directory)
         output = run(command)
         check(f"Restored {count} keys and kept {count} existing" in output, output)
-        check_equal([states(database, name) for name in ("a1", "a2", "b")], [{"new"}, {"old"}, {None}], "existing keys are kept")
+        check_equal(
+            [states(database, name) for name in ("a1", "a2", "b")], [{"new"}, {"old"}, {None}], "existing keys are kept"
+        )
         run([*command, "--replace"])
-        check_equal([states(database, name) for name in ("a1", "a2", "b")], [{"old"}, {"old"}, {None}], "existing keys are replaced")
+        check_equal(
+            [states(database, name) for name in ("a1", "a2", "b")],
+            [{"old"}, {"old"}, {None}],
+            "existing keys are replaced",
+        )
         check_equal(len(write(cluster, (database, "KEYS", "*"))), 2 * count, "no other key is left")
     run(tool(cluster, "restore", "--db", "4", "--into", "5", directory))
     check_equal((states(5, "b"), states(4, "b")), ({"old"}, {None}), "the other database has the keys")
@@ -200,7 +251,9 @@ def a_periodic_backup_outlives_a_failure_and_deletes_old_chains(cluster, directo
         process.kill()
         process.wait()
     check("an increment" in read_text(log) and "Sanitizer" not in read_text(log), read_text(log))
-    check("is intact: 1 keys" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies after kill -9")
+    check(
+        "is intact: 1 keys" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies after kill -9"
+    )
 
 
 def refuse_writes():
@@ -215,8 +268,12 @@ def retention_frees_a_full_disk(cluster, directory):
         run(tool(cluster, "backup", "--full", directory))
     latest = snapshots(cluster, directory)[-1]
     # ThreadSanitizer maps a temporary file if it can create one, and crashes if that file has stayed empty.
-    output = run(tool(cluster, "backup", "--retain", "1ms", directory), check_status=False, preexec_fn=refuse_writes,
-                 env={**os.environ, "TMPDIR": "/nonexistent"})
+    output = run(
+        tool(cluster, "backup", "--retain", "1ms", directory),
+        check_status=False,
+        preexec_fn=refuse_writes,
+        env={**os.environ, "TMPDIR": "/nonexistent"},
+    )
     check("cannot write" in output, output)
     check_equal(snapshots(cluster, directory), [latest], "the snapshots that remain")
     check("is intact" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies")
@@ -228,11 +285,16 @@ def a_snapshot_from_the_future_is_reported(cluster, directory):
     for name in glob.glob("2*", root_dir=directory):
         os.rename(os.path.join(directory, name), os.path.join(directory, "2400" + name[4:]))
     check("from the future" in run(tool(cluster, "backup", "--last", "--retain", "1ms", directory)), "the warning")
-    check_equal([time < "2400" for time, _, _ in snapshots(cluster, directory)], [True, True], "the snapshots have their own times")
+    check_equal(
+        [time < "2400" for time, _, _ in snapshots(cluster, directory)],
+        [True, True],
+        "the snapshots have their own times",
+    )
 
 
 def an_increment_notices_that_the_volumes_have_gone_back(cluster, directory):
     """The copy is that of a graceful stop, and gets more writes than it has lost."""
+
     def restart(between):
         node.terminate()
         between()
@@ -242,6 +304,7 @@ def an_increment_notices_that_the_volumes_have_gone_back(cluster, directory):
     def restore():
         shutil.rmtree(node.directory)
         os.rename(node.directory + ".copy", node.directory)
+
     node, directory = cluster[0], directory + ".back"
     restart(lambda: shutil.copytree(node.directory, node.directory + ".copy"))
     write(cluster, (0, "SET", "{back}lost", 1))
@@ -250,11 +313,14 @@ def an_increment_notices_that_the_volumes_have_gone_back(cluster, directory):
     write(cluster, *((0, "SET", f"{{back}}{i}", i) for i in range(20)))
     run(tool(cluster, "backup", "--export", f"{directory}.cluster.rdb", directory))
     run([cluster.binary, "export", "--from", directory, f"{directory}.backup.rdb"])
-    check_equal(contents_of(f"{directory}.backup.rdb"), contents_of(f"{directory}.cluster.rdb"), "the contents of the increment")
+    check_equal(
+        contents_of(f"{directory}.backup.rdb"), contents_of(f"{directory}.cluster.rdb"), "the contents of the increment"
+    )
 
 
 def the_export_equals_the_snapshot_although_a_member_fails(single, directory):
     """A write reaches only the snapshot of the third member, which fails after the backup has read it."""
+
     def write_late():
         with cluster[2].connect(60) as connection:
             connection.pipeline([("RF.CONSISTENCY", "SET", "W", 1, "quorum"), ("SET", "late", 1)])
@@ -264,9 +330,12 @@ def the_export_equals_the_snapshot_although_a_member_fails(single, directory):
             raise OSError
 
     def back_up():
-        port = proxy(proxy(cluster[2].port, dict.fromkeys(range(10000), fail_during_export)), {1: write_late}, b"CREATE")
+        port = proxy(
+            proxy(cluster[2].port, dict.fromkeys(range(10000), fail_during_export)), {1: write_late}, b"CREATE"
+        )
         nodes = ",".join(f"127.0.0.1:{one}" for one in (cluster[0].port, cluster[1].port, port))
         return run(tool(cluster, "backup", "--nodes", nodes, "--export", export, directory))
+
     directory, export = directory + ".failing", directory + ".direct.rdb"
     with Cluster(single.binary, 3, {**OPTIONS, "partitions": 16}) as cluster:
         cluster.wait_all_live()
@@ -287,12 +356,23 @@ def another_cluster_is_refused(cluster, directory):
 
 def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster:
-        run_steps([each_snapshot_equals_its_export, the_loss_or_damage_of_any_file_is_found, a_part_is_restored_into_a_live_cluster,
-                    an_interrupted_backup_is_resumed, a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
-                    siblings_do_not_hide_a_write_during_the_restore, retention_frees_a_full_disk,
-                    a_snapshot_from_the_future_is_reported, an_increment_notices_that_the_volumes_have_gone_back,
-                    the_export_equals_the_snapshot_although_a_member_fails, another_cluster_is_refused],
-                   cluster, os.path.join(cluster.root, "backup"))
+        run_steps(
+            [
+                each_snapshot_equals_its_export,
+                the_loss_or_damage_of_any_file_is_found,
+                a_part_is_restored_into_a_live_cluster,
+                an_interrupted_backup_is_resumed,
+                a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
+                siblings_do_not_hide_a_write_during_the_restore,
+                retention_frees_a_full_disk,
+                a_snapshot_from_the_future_is_reported,
+                an_increment_notices_that_the_volumes_have_gone_back,
+                the_export_equals_the_snapshot_although_a_member_fails,
+                another_cluster_is_refused,
+            ],
+            cluster,
+            os.path.join(cluster.root, "backup"),
+        )
 
 
 if __name__ == "__main__":

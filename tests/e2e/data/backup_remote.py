@@ -55,13 +55,35 @@ class Seaweed:
         base, self.budget = reserve_ports(), float("inf")
         self.port, listener = base + 3, socket.create_server(("127.0.0.1", 0))
         os.mkdir(f"{root}/weed")
-        os.environ.update(AWS_ENDPOINT_URL=f"http://127.0.0.1:{listener.getsockname()[1]}", AWS_ACCESS_KEY_ID="id",
-                          AWS_SECRET_ACCESS_KEY="secret")  # The server takes its credentials from these too.
-        ports = [f"-{name}.port{kind}={base + offset + i}" for i, name in enumerate(["master", "volume", "filer", "s3"])
-                 for kind, offset in (("", 0), (".grpc", 100))]
-        self.process = spawn(["weed", "server", "-ip=127.0.0.1", f"-dir={root}/weed", "-s3", "-s3.port.iceberg=0", "-volume.max=100",
-                              "-master.volumeSizeLimitMB=64", "-master.telemetry=false", *ports], f"{root}/weed.log", cwd=f"{root}/weed")
-        wait_until(lambda: socket.socket().connect_ex(("127.0.0.1", self.port)) == 0, lambda: read_text(f"{root}/weed.log"), 60)
+        os.environ.update(
+            AWS_ENDPOINT_URL=f"http://127.0.0.1:{listener.getsockname()[1]}",
+            AWS_ACCESS_KEY_ID="id",
+            AWS_SECRET_ACCESS_KEY="secret",
+        )  # The server takes its credentials from these too.
+        ports = [
+            f"-{name}.port{kind}={base + offset + i}"
+            for i, name in enumerate(["master", "volume", "filer", "s3"])
+            for kind, offset in (("", 0), (".grpc", 100))
+        ]
+        self.process = spawn(
+            [
+                "weed",
+                "server",
+                "-ip=127.0.0.1",
+                f"-dir={root}/weed",
+                "-s3",
+                "-s3.port.iceberg=0",
+                "-volume.max=100",
+                "-master.volumeSizeLimitMB=64",
+                "-master.telemetry=false",
+                *ports,
+            ],
+            f"{root}/weed.log",
+            cwd=f"{root}/weed",
+        )
+        wait_until(
+            lambda: socket.socket().connect_ex(("127.0.0.1", self.port)) == 0, lambda: read_text(f"{root}/weed.log"), 60
+        )
         threading.Thread(target=self.serve, args=(listener,), daemon=True).start()
         self.location = "s3://backups/one"
         self.remote = f":s3,provider=Other,env_auth=true,endpoint='http://127.0.0.1:{self.port}':backups/one"
@@ -89,8 +111,15 @@ class Seaweed:
 
 
 def tool(cluster, subcommand, store, *words, key="key"):
-    return [cluster.binary, subcommand, "-p", str(cluster[0].port), *(["--key-file", f"{cluster.root}/{key}"] if key else []), *words,
-            store.location]
+    return [
+        cluster.binary,
+        subcommand,
+        "-p",
+        str(cluster[0].port),
+        *(["--key-file", f"{cluster.root}/{key}"] if key else []),
+        *words,
+        store.location,
+    ]
 
 
 def files_of(store):
@@ -107,7 +136,9 @@ def a_backup_is_encrypted(cluster, connection, store):
     served(connection, "FLUSHALL")
     served(connection, "SET", "secret", VALUES[0][:1000])
     run(tool(cluster, "backup", store), 120)
-    check_equal([name for name in files_of(store) if not name.endswith(".age")], ["LATEST"], "the files that are not encrypted")
+    check_equal(
+        [name for name in files_of(store) if not name.endswith(".age")], ["LATEST"], "the files that are not encrypted"
+    )
     check_equal(run(["rclone", "cat", "-q", store.remote]).count("age-encryption.org/v1"), 3, "the files of age")
     check_fails(tool(cluster, "backup", store, "--every", "1s", key=None), "--key-file")
     check_fails(tool(cluster, "restore", store, key="other"), "cannot decrypt")
@@ -153,7 +184,9 @@ def an_incomplete_listing_deletes_nothing(cluster, _, store):
 
 def a_chain_that_expires_during_verification_is_no_damage(cluster, _, store):
     with open(store.wrapper + ".script", "w", encoding="ascii") as file:
-        file.write("\n".join(" ".join(tool(cluster, "backup", store, *words)) for words in (["--full"], ["--retain", "1ms"])))
+        file.write(
+            "\n".join(" ".join(tool(cluster, "backup", store, *words)) for words in (["--full"], ["--retain", "1ms"]))
+        )
     check("verifying again" in run(tool(cluster, "backup", store, "--verify"), 120), "the second attempt succeeds")
 
 
@@ -162,32 +195,69 @@ def a_signal_ends_the_wait_for_a_silent_store(cluster, _, store):
     process = spawn(tool(cluster, "backup", store), store.wrapper + ".log")
     wait_until(lambda: not os.path.exists(store.wrapper + ".hangs"), "the backup lists the store")
     process.terminate()
-    check(process.wait(120) == 1 and "does not answer" in read_text(store.wrapper + ".log"), read_text(store.wrapper + ".log"))
+    check(
+        process.wait(120) == 1 and "does not answer" in read_text(store.wrapper + ".log"),
+        read_text(store.wrapper + ".log"),
+    )
 
 
 def a_bundle_of_certificates_is_accepted(cluster):
-    environment = {**os.environ, "AWS_CA_BUNDLE": f"{cluster.root}/ca.pem", "AWS_ENDPOINT_URL": "https://127.0.0.1:1",
-                   "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "RCLONE_LOW_LEVEL_RETRIES": "1"}
-    run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=ca", "-keyout", os.devnull,
-         "-out", environment["AWS_CA_BUNDLE"]])
+    environment = {
+        **os.environ,
+        "AWS_CA_BUNDLE": f"{cluster.root}/ca.pem",
+        "AWS_ENDPOINT_URL": "https://127.0.0.1:1",
+        "AWS_ACCESS_KEY_ID": "id",
+        "AWS_SECRET_ACCESS_KEY": "secret",
+        "RCLONE_LOW_LEVEL_RETRIES": "1",
+    }
+    run(
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ed25519",
+            "-nodes",
+            "-subj",
+            "/CN=ca",
+            "-keyout",
+            os.devnull,
+            "-out",
+            environment["AWS_CA_BUNDLE"],
+        ]
+    )
     output = run([cluster.binary, "backup", "--list", "s3://backups"], check_status=False, env=environment)
     check("connection refused" in output, f"rclone tries to connect: {output}")
 
 
 def body():
-    with Cluster(arguments().ringfort, 1, {"partitions": 16, "request-timeout-ms": 8000}) as cluster, cluster[0].connect(60) as connection:
+    with Cluster(arguments().ringfort, 1, {"partitions": 16, "request-timeout-ms": 8000}) as cluster, cluster[
+        0
+    ].connect(60) as connection:
         for key in "key", "other":
             run(["age-keygen", "-o", f"{cluster.root}/{key}"])
         run_steps([a_bundle_of_certificates_is_accepted], cluster)
         for kind in [Directory] + [Seaweed] * bool(shutil.which("weed")):
             store = kind(cluster.root)
             try:
-                run_steps([a_backup_is_encrypted, a_store_that_fails_damages_no_snapshot, expired_files_are_deleted],
-                           cluster, connection, store)
+                run_steps(
+                    [a_backup_is_encrypted, a_store_that_fails_damages_no_snapshot, expired_files_are_deleted],
+                    cluster,
+                    connection,
+                    store,
+                )
                 if kind is Directory:
-                    run_steps([an_empty_read_is_repeated, an_incomplete_listing_deletes_nothing,
-                                a_chain_that_expires_during_verification_is_no_damage, a_signal_ends_the_wait_for_a_silent_store],
-                               cluster, connection, store)
+                    run_steps(
+                        [
+                            an_empty_read_is_repeated,
+                            an_incomplete_listing_deletes_nothing,
+                            a_chain_that_expires_during_verification_is_no_damage,
+                            a_signal_ends_the_wait_for_a_silent_store,
+                        ],
+                        cluster,
+                        connection,
+                        store,
+                    )
             finally:
                 if kind is Seaweed:
                     store.process.kill()

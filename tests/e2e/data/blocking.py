@@ -44,8 +44,10 @@ def streams_and_sorted_sets_wake_waiters_on_all_nodes(cluster):
     pusher = cluster[0].connect(60)
     pusher.call("XGROUP", "CREATE", "log", "group", "$", "MKSTREAM")
     readers = [block(node, "XREAD", "BLOCK", 0, "STREAMS", "log", "$") for node in cluster]
-    consumers = [block(node, "XREADGROUP", "GROUP", "group", number, "COUNT", 1, "BLOCK", 0, "STREAMS", "log", ">")
-                 for number, node in enumerate(cluster)]
+    consumers = [
+        block(node, "XREADGROUP", "GROUP", "group", number, "COUNT", 1, "BLOCK", 0, "STREAMS", "log", ">")
+        for number, node in enumerate(cluster)
+    ]
     poppers = [block(node, "BZPOPMIN", "ranks", 0) for node in cluster]
     ids = [pusher.call("XADD", "log", "*", "field", number) for number in range(len(consumers))]
     for entry_id in ids:
@@ -75,10 +77,16 @@ def the_largest_command_is_woken_and_fills_no_peer_queue(cluster):
     for count, size in ((4096, 256), (32, 32768)):
         keys = [b"%d" % number + b"k" * (size - len(str(number))) for number in range(count)]
         reply = pusher.call("BLPOP", *keys[1:], keys[0] + b"k", 0)
-        check_equal(reply, f"ERR 'blpop' has {count} keys of 1048577 bytes in total; a blocking command can wait for at "
-                    "most 4096 keys of 1048576 bytes in total", "the reply to one more byte")
+        check_equal(
+            reply,
+            f"ERR 'blpop' has {count} keys of 1048577 bytes in total; a blocking command can wait for at "
+            "most 4096 keys of 1048576 bytes in total",
+            "the reply to one more byte",
+        )
         waiter = block(cluster[0], "BLPOP", *keys, 0)
-        pusher.call("EVAL", "redis.call('rpush', KEYS[1], 'b') redis.call('rpush', KEYS[2], 'a')", 2, keys[-1], keys[-2])
+        pusher.call(
+            "EVAL", "redis.call('rpush', KEYS[1], 'b') redis.call('rpush', KEYS[2], 'a')", 2, keys[-1], keys[-2]
+        )
         check_equal(waiter.read(), [keys[-2], b"a"], "the first key that has an element")
     for node, start in zip(cluster, logged):
         check("its queue is full" not in read_text(node.log)[start:], f"a peer queue of {node.name} was full")
@@ -103,11 +111,17 @@ def an_idle_entry_wakes_a_claiming_consumer_of_each_node(cluster):
     """No entry is added while they wait. Each consumer claims the entry from the one before it."""
     pusher = cluster[0].connect(60)
     pusher.call("XGROUP", "CREATE", "tasks", "group", "$", "MKSTREAM")
-    consumers = [block(node, "XREADGROUP", "GROUP", "group", number, "CLAIM", 200, "BLOCK", 0, "STREAMS", "tasks", ">")
-                 for number, node in enumerate(cluster)]
+    consumers = [
+        block(node, "XREADGROUP", "GROUP", "group", number, "CLAIM", 200, "BLOCK", 0, "STREAMS", "tasks", ">")
+        for number, node in enumerate(cluster)
+    ]
     pusher.call("XADD", "tasks", 1, "field", "value")
-    deliveries = sorted((count, idle_ms >= 200) for consumer in consumers for _, _, idle_ms, count in consumer.read()[0][1])
-    check_equal(deliveries, [(count, count > 0) for count in range(len(consumers))], "the earlier deliveries and idle times")
+    deliveries = sorted(
+        (count, idle_ms >= 200) for consumer in consumers for _, _, idle_ms, count in consumer.read()[0][1]
+    )
+    check_equal(
+        deliveries, [(count, count > 0) for count in range(len(consumers))], "the earlier deliveries and idle times"
+    )
 
 
 def a_shutdown_ends_the_wait(cluster):
@@ -117,18 +131,23 @@ def a_shutdown_ends_the_wait(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, nodes=4, options={"txn-max-time-ms": 60000, "request-timeout-ms": 10000}) as cluster:
+    with Cluster(
+        arguments().ringfort, nodes=4, options={"txn-max-time-ms": 60000, "request-timeout-ms": 10000}
+    ) as cluster:
         cluster.wait_all_live()
-        run_cases([
-            waiters_of_one_node_are_served_in_order,
-            each_element_goes_to_one_client,
-            streams_and_sorted_sets_wake_waiters_on_all_nodes,
-            an_idle_entry_wakes_a_claiming_consumer_of_each_node,
-            a_token_returns_the_element_again,
-            the_largest_command_is_woken_and_fills_no_peer_queue,
-            waiting_survives_the_death_of_other_nodes,
-            a_shutdown_ends_the_wait,
-        ], cluster)
+        run_cases(
+            [
+                waiters_of_one_node_are_served_in_order,
+                each_element_goes_to_one_client,
+                streams_and_sorted_sets_wake_waiters_on_all_nodes,
+                an_idle_entry_wakes_a_claiming_consumer_of_each_node,
+                a_token_returns_the_element_again,
+                the_largest_command_is_woken_and_fills_no_peer_queue,
+                waiting_survives_the_death_of_other_nodes,
+                a_shutdown_ends_the_wait,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

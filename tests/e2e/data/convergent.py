@@ -13,8 +13,13 @@ from tests.support.waiting import wait_until
 FAR_MS = 4102444800000  # The year 2100.
 READERS = {"string": ("GET",), "hash": ("HGETALL",), "set": ("SMEMBERS",), "zset": ("ZRANGE", 0, -1, "WITHSCORES")}
 # All replicas answer and acknowledge, so that no result depends on which of them lags.
-OPTIONS = {"partitions": 16, "db.1.consistency": "quorum", "db.1.w": 3, "request-timeout-ms": 20000,
-           "enable-debug-command": "yes"}
+OPTIONS = {
+    "partitions": 16,
+    "db.1.consistency": "quorum",
+    "db.1.w": 3,
+    "request-timeout-ms": 20000,
+    "enable-debug-command": "yes",
+}
 WIDE = [b"%03d" % i + b"x" * 1000 for i in range(100)]  # More than quorum-collection-max-bytes.
 
 
@@ -45,15 +50,24 @@ def contents(port, unit_ms=1):
 def writes_through_all_nodes_at_once_are_all_kept(cluster):
     clients = [connect(node.port) for node in cluster]
     for number, client in enumerate(clients):
-        client.send(b"".join(encode("SADD", "set", f"{number}:{i}") + encode("HINCRBY", "hash", "count", 1) +
-                             encode("ZINCRBY", "zset", 0.5, "member") for i in range(20)))
+        client.send(
+            b"".join(
+                encode("SADD", "set", f"{number}:{i}")
+                + encode("HINCRBY", "hash", "count", 1)
+                + encode("ZINCRBY", "zset", 0.5, "member")
+                for i in range(20)
+            )
+        )
     for client in clients:
         with client:
             errors = [reply for reply in (client.read() for _ in range(60)) if isinstance(reply, Error)]
             check_equal(errors, [], "the errors")
     with connect(cluster[1].port) as client:
-        check_equal(client.pipeline([("SCARD", "set"), ("HGET", "hash", "count"), ("ZSCORE", "zset", "member")]),
-                    [60, b"60", b"30"], "the merged values")
+        check_equal(
+            client.pipeline([("SCARD", "set"), ("HGET", "hash", "count"), ("ZSCORE", "zset", "member")]),
+            [60, b"60", b"30"],
+            "the merged values",
+        )
 
 
 def a_backup_is_restored_even_above_the_limit(cluster):
@@ -61,14 +75,26 @@ def a_backup_is_restored_even_above_the_limit(cluster):
     with connect(cluster[0].port) as client:
         write(client, ("CONFIG", "SET", "quorum-collection-max-bytes", "1mb"))
         wait_until(lambda: client.call("SADD", "wide", *WIDE) == len(WIDE), "the coordinator has the new limit")
-        write(client, ("CONFIG", "SET", "quorum-collection-max-bytes", "64kb"), ("PEXPIREAT", "hash", FAR_MS),
-              ("ZADD", "zset", "-inf", b"\x00\xff"), ("SADD", "emptied", 1), ("SREM", "emptied", 1), ("SET", "string", 1))
+        write(
+            client,
+            ("CONFIG", "SET", "quorum-collection-max-bytes", "64kb"),
+            ("PEXPIREAT", "hash", FAR_MS),
+            ("ZADD", "zset", "-inf", b"\x00\xff"),
+            ("SADD", "emptied", 1),
+            ("SREM", "emptied", 1),
+            ("SET", "string", 1),
+        )
         before = contents(cluster[0].port)
         check_equal(sorted(before), [b"hash", b"set", b"string", b"wide", b"zset"], "the keys")
-        check("is complete: 5 keys" in run([cluster.binary, "backup", "-p", str(cluster[0].port), backup], 200), "the backup")
+        check(
+            "is complete: 5 keys" in run([cluster.binary, "backup", "-p", str(cluster[0].port), backup], 200),
+            "the backup",
+        )
         write(client, ("FLUSHALL",))
         status, output = exit_of([cluster.binary, "restore", "-p", str(cluster[0].port), backup], 200)
-        check(status == 0 and 'key "wide": warning: the collection exceeds' in output, f"the restore: {status}: {output}")
+        check(
+            status == 0 and 'key "wide": warning: the collection exceeds' in output, f"the restore: {status}: {output}"
+        )
         check_equal(contents(cluster[2].port), before, "the restored keys")
 
 
@@ -77,7 +103,15 @@ def redis_loads_an_export_and_is_followed(cluster):
     os.mkdir(directory)
     run([cluster.binary, "export", "-p", str(cluster[1].port), os.path.join(directory, "dump.rdb")], 200)
     redis, port = start_redis(directory, "--repl-diskless-sync-delay", "0", "--enable-debug-command", "yes")
-    command = [cluster.binary, "import", "-p", str(cluster[0].port), "--temp-dir", cluster.root, f"redis://127.0.0.1:{port}"]
+    command = [
+        cluster.binary,
+        "import",
+        "-p",
+        str(cluster[0].port),
+        "--temp-dir",
+        cluster.root,
+        f"redis://127.0.0.1:{port}",
+    ]
     process = None
     try:
         check_equal(contents(port), contents(cluster[0].port), "the exported keys")
@@ -85,19 +119,45 @@ def redis_loads_an_export_and_is_followed(cluster):
             write(client, ("FLUSHALL",))
             process = spawn([*command, "--follow"], log)
             wait_until(lambda: "Following" in read_text(log), lambda: read_text(log))
-            write(source, *[words for i in range(50) for words in (
-                ("HINCRBY", "hash", "count", 1), ("SPOP", "set"), ("ZADD", f"new:{i}", "NX", i, "m"), ("APPEND", "string", i),
-                ("SELECT", 0), ("INCR", "linearizable"), ("SELECT", 1))], ("RENAME", "zset", "renamed"), ("DEL", "wide"))
+            write(
+                source,
+                *[
+                    words
+                    for i in range(50)
+                    for words in (
+                        ("HINCRBY", "hash", "count", 1),
+                        ("SPOP", "set"),
+                        ("ZADD", f"new:{i}", "NX", i, "m"),
+                        ("APPEND", "string", i),
+                        ("SELECT", 0),
+                        ("INCR", "linearizable"),
+                        ("SELECT", 1),
+                    )
+                ],
+                ("RENAME", "zset", "renamed"),
+                ("DEL", "wide"),
+            )
             wait_until(lambda: source.call("WAIT", 1, 1000) == 1, lambda: f"WAIT: {read_text(log)}", 200)
             # A key that is copied again gets the TTL that was left, so its expiry time moves a little.
             check_equal(contents(cluster[1].port, 10**6), contents(port, 10**6), "the followed keys")
-            check_equal(served(client, "DEBUG", "DIGEST"), source.call("DEBUG", "DIGEST"), "the digest of both databases")
+            check_equal(
+                served(client, "DEBUG", "DIGEST"), source.call("DEBUG", "DIGEST"), "the digest of both databases"
+            )
             stop(process)
 
-            write(source, ("FLUSHALL",), ("RPUSH", "list", 1), ("SADD", "huge", *(b"%d" % i + b"x" * 90000 for i in range(50))))
+            write(
+                source,
+                ("FLUSHALL",),
+                ("RPUSH", "list", 1),
+                ("SADD", "huge", *(b"%d" % i + b"x" * 90000 for i in range(50))),
+            )
             status, output = exit_of(command, 200)
-            check(status == 3 and 'key "list": lists and streams need' in output and
-                  'key "huge": a collection of more than 4 MB' in output, f"the import: {status}: {output}")
+            check(
+                status == 3
+                and 'key "list": lists and streams need' in output
+                and 'key "huge": a collection of more than 4 MB' in output,
+                f"the import: {status}: {output}",
+            )
     finally:
         for each in filter(None, (process, redis)):
             stop(each)
@@ -106,8 +166,14 @@ def redis_loads_an_export_and_is_followed(cluster):
 def body():
     with Cluster(arguments().ringfort, options=OPTIONS) as cluster:
         cluster.wait_all_live()
-        run_steps([writes_through_all_nodes_at_once_are_all_kept, a_backup_is_restored_even_above_the_limit,
-                    redis_loads_an_export_and_is_followed], cluster)
+        run_steps(
+            [
+                writes_through_all_nodes_at_once_are_all_kept,
+                a_backup_is_restored_even_above_the_limit,
+                redis_loads_an_export_and_is_followed,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -17,24 +17,74 @@ COMMANDS = 600
 KILLS = 4
 KEYS = ["hits", "votes", "{hits}more"]
 THREADS_PER_NODE = 2
-VALUES = ["5", "-3", "0", "1.5", "10.50", "5.0e3", "abc", "", " 1", "9223372036854775806",
-          "-9223372036854775808", "3.0", "99999999999999999999", "inf"]
-AMOUNTS = ["1", "2", "-7", "0", "x", "0.1", "-0.3", "2.5e2", "1.25", "9223372036854775807",
-           "-9223372036854775808", "1e400", "nan", "010"]
+VALUES = [
+    "5",
+    "-3",
+    "0",
+    "1.5",
+    "10.50",
+    "5.0e3",
+    "abc",
+    "",
+    " 1",
+    "9223372036854775806",
+    "-9223372036854775808",
+    "3.0",
+    "99999999999999999999",
+    "inf",
+]
+AMOUNTS = [
+    "1",
+    "2",
+    "-7",
+    "0",
+    "x",
+    "0.1",
+    "-0.3",
+    "2.5e2",
+    "1.25",
+    "9223372036854775807",
+    "-9223372036854775808",
+    "1e400",
+    "nan",
+    "010",
+]
 
 
 def random_command(generator):
     """One command on one of three keys."""
     key = generator.choice(["a", "b", "c"])
     amount, value = generator.choice(AMOUNTS), generator.choice(VALUES)
-    return generator.choice([
-        ("INCR", key), ("INCR", key), ("DECR", key), ("INCRBY", key, amount), ("DECRBY", key, amount),
-        ("INCRBYFLOAT", key, amount), ("INCRBYFLOAT", key, amount), ("GET", key), ("STRLEN", key),
-        ("MGET", "a", "b", "c"), ("EXISTS", key), ("TYPE", key), ("TTL", key), ("DEL", key),
-        ("SET", key, value), ("SET", key, value, "EX", "1000"), ("SET", key, value, "KEEPTTL"),
-        ("SET", key, value, "GET"), ("EXPIRE", key, "1000"), ("EXPIRE", key, "9999999999999", "GT"),
-        ("GETRANGE", key, "1", "3"), ("BITCOUNT", key), ("PERSIST", key),
-        ("GETEX", key, "EX", "500"), ("EXPIRE", key, "-1"), ("FLUSHDB",)])
+    return generator.choice(
+        [
+            ("INCR", key),
+            ("INCR", key),
+            ("DECR", key),
+            ("INCRBY", key, amount),
+            ("DECRBY", key, amount),
+            ("INCRBYFLOAT", key, amount),
+            ("INCRBYFLOAT", key, amount),
+            ("GET", key),
+            ("STRLEN", key),
+            ("MGET", "a", "b", "c"),
+            ("EXISTS", key),
+            ("TYPE", key),
+            ("TTL", key),
+            ("DEL", key),
+            ("SET", key, value),
+            ("SET", key, value, "EX", "1000"),
+            ("SET", key, value, "KEEPTTL"),
+            ("SET", key, value, "GET"),
+            ("EXPIRE", key, "1000"),
+            ("EXPIRE", key, "9999999999999", "GT"),
+            ("GETRANGE", key, "1", "3"),
+            ("BITCOUNT", key),
+            ("PERSIST", key),
+            ("GETEX", key, "EX", "500"),
+            ("EXPIRE", key, "-1"),
+            ("FLUSHDB",),
+        ]
+    )
 
 
 def replies_match_redis(cluster):
@@ -93,12 +143,16 @@ def no_increment_is_lost_or_counted_twice(cluster):
     for number in range(KILLS):
         victim = cluster[number % 3]
         others = [counter for counter in counters if counter.node is not victim]
-        wait_until(lambda: all(sum(counter.done.values()) > 20 * (number + 1) for counter in counters),
-                   "all clients make progress")
+        wait_until(
+            lambda: all(sum(counter.done.values()) > 20 * (number + 1) for counter in counters),
+            "all clients make progress",
+        )
         victim.kill()
         before = sum(sum(counter.done.values()) for counter in others)
-        wait_until(lambda: sum(sum(counter.done.values()) for counter in others) > before + 50,
-                   f"the others count without {victim.name}")
+        wait_until(
+            lambda: sum(sum(counter.done.values()) for counter in others) > before + 50,
+            f"the others count without {victim.name}",
+        )
         victim.start()
         victim.wait_serving()
         cluster.wait_all_live()
@@ -112,23 +166,26 @@ def no_increment_is_lost_or_counted_twice(cluster):
         shown = {int(node.connect(30).call("GET", key)) for node in cluster}
         check_equal(len(shown), 1, f"what the nodes show of {key}: {shown}")
         total = shown.pop()
-        check(done <= total <= done + unknown,
-              f"{key} is {total}; {done} were acknowledged, {unknown} are unknown")
+        check(done <= total <= done + unknown, f"{key} is {total}; {done} were acknowledged, {unknown} are unknown")
         count("counter_acknowledged", done)
         count("counter_unknown", unknown)
         clients = [node.connect(30) for node in cluster]
         for client in clients:  # The restarted node compacts its counters from before the kill.
             client.call("INCRBY", key, 0)
-        wait_until(lambda: all(held is not None and len(held) <= 3 for held in clients[0].explain(key).values()),
-                   lambda: f"{key} has one counter for each node: {clients[0].explain(key)}")
+        wait_until(
+            lambda: all(held is not None and len(held) <= 3 for held in clients[0].explain(key).values()),
+            lambda: f"{key} has one counter for each node: {clients[0].explain(key)}",
+        )
         check_equal(int(clients[0].call("GET", key)), total, f"{key} after that")
 
 
 def check_expires_at(nodes, key, expires_ms):
     """Check that the first read after a node's clock passes `expires_ms` finds no key."""
+
     def now_ms(node):
         seconds, microseconds = map(int, node.call("TIME"))
         return seconds * 1000 + microseconds // 1000
+
     for node in nodes:
         wait_until(lambda node=node: now_ms(node) > expires_ms, f"TIME passes the expiry time of {key}")
         check_equal(node.call("GET", key), None, f"GET {key} after its expiry time")
@@ -144,9 +201,11 @@ def incr_keeps_the_ttl_and_the_whole_counter_expires(cluster):
         check_equal(shown, [6, 7, 8], "INCR through each node")
         left = nodes[1].call("PTTL", "limited")
         check(0 < left <= 1500, f"PTTL after INCR: {left}")
-        check_equal([node.call("PEXPIRETIME", "limited") for node in nodes], [expires_ms] * 3,
-                    "the expiry time after INCR")
+        check_equal(
+            [node.call("PEXPIRETIME", "limited") for node in nodes], [expires_ms] * 3, "the expiry time after INCR"
+        )
         return expires_ms
+
     check_expires_at(nodes, "limited", in_time(1500, is_counted))
     wait_until(lambda: not any(nodes[0].explain("limited").values()), "nothing is left of it")
     check_equal([node.call("INCR", "limited") for node in nodes], [1, 2, 3], "INCR after that")
@@ -158,8 +217,11 @@ def scan_and_rf_get_show_one_value(cluster):
     for node in nodes:
         node.call("INCRBY", "shown", 5)
     for node in nodes:
-        check_equal(node.call("SCAN", "0", "MATCH", "shown", "COUNT", "10000"), [b"0", [b"shown"]],
-                    "SCAN finds the counter once")
+        check_equal(
+            node.call("SCAN", "0", "MATCH", "shown", "COUNT", "10000"),
+            [b"0", [b"shown"]],
+            "SCAN finds the counter once",
+        )
         siblings = fields(node.call("RF.GET", "shown"))["siblings"]
         check_equal([fields(sibling)["value"] for sibling in siblings], [b"15"], "RF.GET")
     context = fields(nodes[0].call("RF.GET", "shown"))["context"]
@@ -180,17 +242,19 @@ def a_rate_limiter_works(cluster):
         left = nodes[(number + 1) % 3].call("PTTL", "limit")
         check(0 < left <= 1000, f"PTTL of a counter: {left}")
         return expires_ms
+
     for number in range(3):
-        expires_ms = in_time(1000, lambda number=number: window(number),
-                             undo=lambda: nodes[0].call("DEL", "limit"))
+        expires_ms = in_time(1000, lambda number=number: window(number), undo=lambda: nodes[0].call("DEL", "limit"))
         check_expires_at(nodes, "limit", expires_ms)
     wait_until(lambda: not any(nodes[0].explain("limit").values()), "nothing is left of it")
 
     def is_kept():
         check_equal([node.call("INCR", "kept") for node in nodes], [1, 2, 3], "INCR")
-        check_equal([nodes[0].call("PEXPIRE", "kept", 1000), nodes[1].call("PERSIST", "kept")], [1, 1],
-                    "PEXPIRE and PERSIST")
+        check_equal(
+            [nodes[0].call("PEXPIRE", "kept", 1000), nodes[1].call("PERSIST", "kept")], [1, 1], "PEXPIRE and PERSIST"
+        )
         check_equal(nodes[2].call("TTL", "kept"), -1, "TTL after PERSIST")
+
     in_time(1000, is_kept, undo=lambda: nodes[0].call("DEL", "kept"))
     nodes[2].call("SET", "clock", "1", "PX", 1200)
     wait_until(lambda: nodes[2].call("EXISTS", "clock") == 0, "that time has passed")
@@ -204,12 +268,15 @@ def body():
         run_cases([replies_match_redis, a_rate_limiter_works, no_increment_is_lost_or_counted_twice], cluster)
     with Cluster(binary, options={"consistency": "quorum"}) as cluster:  # Convergent counters.
         cluster.wait_all_live()
-        run_cases([
-            incr_keeps_the_ttl_and_the_whole_counter_expires,
-            scan_and_rf_get_show_one_value,
-            a_rate_limiter_works,
-            no_increment_is_lost_or_counted_twice,
-        ], cluster)
+        run_cases(
+            [
+                incr_keeps_the_ttl_and_the_whole_counter_expires,
+                scan_and_rf_get_show_one_value,
+                a_rate_limiter_works,
+                no_increment_is_lost_or_counted_twice,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

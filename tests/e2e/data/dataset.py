@@ -33,14 +33,13 @@ def value_of(word):
 
 
 def batches(words):
-    return [words[i:i + BATCH] for i in range(0, len(words), BATCH)]
+    return [words[i : i + BATCH] for i in range(0, len(words), BATCH)]
 
 
 def every_word_is_accepted(cluster, words):
     connections = [node.connect(30) for node in cluster]
     for i, batch in enumerate(batches(words)):
-        replies = connections[i % len(connections)].pipeline(
-            [("SET", word, value_of(word)) for word in batch])
+        replies = connections[i % len(connections)].pipeline([("SET", word, value_of(word)) for word in batch])
         check_equal(set(replies), {"OK"}, "replies to SET")
     count("dataset_words", len(words))
 
@@ -59,8 +58,10 @@ def every_word_is_read_through_another_node(cluster, words):
 def every_node_counts_every_word(cluster, words):
     for node in cluster:
         with node.connect() as connection:
-            wait_until(lambda connection=connection: connection.call("DBSIZE") == len(words),
-                       f"DBSIZE of {node.name} is {len(words)}")
+            wait_until(
+                lambda connection=connection: connection.call("DBSIZE") == len(words),
+                f"DBSIZE of {node.name} is {len(words)}",
+            )
     seen, cursor = set(), b"0"
     with cluster[1].connect() as connection:
         while True:
@@ -112,14 +113,18 @@ def body():
     given = arguments()
     words = read_words()
     with Cluster(given.ringfort, options={"request-timeout-ms": 10000}) as cluster:
-        run_steps([
-            every_word_is_accepted,
-            every_word_is_read_through_another_node,
-            every_node_counts_every_word,
-            large_values_round_trip,
-            a_value_over_the_limit_is_refused,
-            all_data_survives_a_graceful_restart,
-        ], cluster, words)
+        run_steps(
+            [
+                every_word_is_accepted,
+                every_word_is_read_through_another_node,
+                every_node_counts_every_word,
+                large_values_round_trip,
+                a_value_over_the_limit_is_refused,
+                all_data_survives_a_graceful_restart,
+            ],
+            cluster,
+            words,
+        )
 
 
 if __name__ == "__main__":

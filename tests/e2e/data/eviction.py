@@ -11,8 +11,13 @@ from tests.support.waiting import wait_until
 
 LIMIT = 4 << 20
 CACHE, QUORUM_CACHE = 1, 2
-OPTIONS = {f"db.{CACHE}.maxmemory": "4mb", f"db.{CACHE}.maxmemory-policy": "allkeys-lru", "partitions": 64,
-           f"db.{QUORUM_CACHE}.consistency": "quorum", "request-timeout-ms": 20000}
+OPTIONS = {
+    f"db.{CACHE}.maxmemory": "4mb",
+    f"db.{CACHE}.maxmemory-policy": "allkeys-lru",
+    "partitions": 64,
+    f"db.{QUORUM_CACHE}.consistency": "quorum",
+    "request-timeout-ms": 20000,
+}
 
 
 def size_of(connection, database):
@@ -22,6 +27,7 @@ def size_of(connection, database):
 
 def flood(nodes, database, name):
     """Write three times the limit through pipelines. Return the largest size that any writer has seen."""
+
     def write(node):
         largest = 0
         with node.connect(60) as connection:
@@ -31,14 +37,17 @@ def flood(nodes, database, name):
                 check_equal(set(connection.pipeline(commands)), {"OK"}, "the replies to the writes")
                 largest = max(largest, size_of(connection, database))
         return largest
+
     with ThreadPoolExecutor(len(nodes)) as pool:
         return max(pool.map(write, nodes))
 
 
 def wait_at_limit(node, database):
     with node.connect(60) as connection:
-        wait_until(lambda: 0.9 * LIMIT <= size_of(connection, database) <= LIMIT,
-                   lambda: f"{node.name} finds the database at its limit; it has {size_of(connection, database)} bytes")
+        wait_until(
+            lambda: 0.9 * LIMIT <= size_of(connection, database) <= LIMIT,
+            lambda: f"{node.name} finds the database at its limit; it has {size_of(connection, database)} bytes",
+        )
 
 
 def writers_are_slowed_and_the_queue_is_kept(cluster):
@@ -51,8 +60,10 @@ def writers_are_slowed_and_the_queue_is_kept(cluster):
             wait_at_limit(node, CACHE)
         check_equal(connection.call("LLEN", "jobs"), 100, "the jobs")
         connection.call("SELECT", CACHE)
-        wait_until(lambda: int(connection.info("stats")["evicted_keys"]) + connection.call("DBSIZE") == 24 * 64,
-                   "every key is stored or counted as evicted")
+        wait_until(
+            lambda: int(connection.info("stats")["evicted_keys"]) + connection.call("DBSIZE") == 24 * 64,
+            "every key is stored or counted as evicted",
+        )
 
 
 def records_read(nodes):
@@ -65,6 +76,7 @@ def records_read(nodes):
 
 def check_reads_among_tombstones(nodes):
     """Leave 100 tombstones for each key of a cache. A scan would read several hundred records for each eviction."""
+
     def replace(connection, name):
         connection.pipeline([("SET", f"{{t}}{name}{i}", "x" * 1000) for i in range(200)])
         wait_until(lambda: connection.call("DBSIZE") <= 50, "the keys are evicted")
@@ -86,8 +98,18 @@ def check_reads_among_tombstones(nodes):
 
 def eviction_continues_without_a_node(cluster):
     with cluster[0].connect(60) as connection:
-        check_equal(connection.call("CONFIG", "SET", f"db.{QUORUM_CACHE}.maxmemory", LIMIT,
-                                    f"db.{QUORUM_CACHE}.maxmemory-policy", "ALLKEYS-LFU"), "OK", "CONFIG SET")
+        check_equal(
+            connection.call(
+                "CONFIG",
+                "SET",
+                f"db.{QUORUM_CACHE}.maxmemory",
+                LIMIT,
+                f"db.{QUORUM_CACHE}.maxmemory-policy",
+                "ALLKEYS-LFU",
+            ),
+            "OK",
+            "CONFIG SET",
+        )
     cluster[3].kill()
     wait_until(lambda: all(node.live_count() == 3 for node in list(cluster)[:3]), "the others have noticed")
     for database in (CACHE, QUORUM_CACHE):
@@ -105,15 +127,23 @@ def rare_keys_are_found_with_few_reads(cluster):
     with cluster[0].connect(60) as connection:
         connection.call("SELECT", 3)
         for first in range(0, 10000, 500):
-            check_equal(connection.call("MSET", *[word for i in range(first, first + 500) for word in (i, "")]), "OK", "MSET")
+            check_equal(
+                connection.call("MSET", *[word for i in range(first, first + 500) for word in (i, "")]), "OK", "MSET"
+            )
         for database, policy in ((4, "allkeys-lru"), (3, "volatile-lru")):
             connection.call("SELECT", database)
             connection.pipeline([("SET", f"{{rare}}{i}", "x" * 1000, "EX", 1000) for i in range(50)])
             size = 50 * 1000 + (400000 if database == 3 else 0)
             wait_until(lambda database=database, size=size: size_of(connection, database) > size, "the size is known")
             before, keys = records_read(cluster), connection.call("DBSIZE")
-            connection.call("CONFIG", "SET", f"db.{database}.maxmemory", size_of(connection, database) - 1,
-                            f"db.{database}.maxmemory-policy", policy)
+            connection.call(
+                "CONFIG",
+                "SET",
+                f"db.{database}.maxmemory",
+                size_of(connection, database) - 1,
+                f"db.{database}.maxmemory-policy",
+                policy,
+            )
             wait_until(lambda keys=keys: connection.call("DBSIZE") < keys, "a key is evicted")
             check(records_read(cluster) - before < 2500, f"{policy} has read {records_read(cluster) - before} records")
             count(f"records_read_{database}", records_read(cluster) - before)
@@ -122,7 +152,9 @@ def rare_keys_are_found_with_few_reads(cluster):
 def the_size_is_the_sum_of_the_keys(cluster):
     def is_exact(connection):
         keys = connection.call("KEYS", "*")
-        return size_of(connection, CACHE) == sum(size or 0 for size in connection.pipeline([("MEMORY", "USAGE", key) for key in keys]))
+        return size_of(connection, CACHE) == sum(
+            size or 0 for size in connection.pipeline([("MEMORY", "USAGE", key) for key in keys])
+        )
 
     with cluster[3].connect(60) as connection:
         connection.call("SELECT", CACHE)
@@ -147,9 +179,16 @@ def a_script_uses_the_keys_that_it_reads(cluster):
 def body():
     with Cluster(arguments().ringfort, 4, OPTIONS) as cluster:
         cluster.wait_all_live()
-        run_steps([writers_are_slowed_and_the_queue_is_kept, eviction_continues_without_a_node,
-                    rare_keys_are_found_with_few_reads, the_size_is_the_sum_of_the_keys,
-                    a_script_uses_the_keys_that_it_reads], cluster)
+        run_steps(
+            [
+                writers_are_slowed_and_the_queue_is_kept,
+                eviction_continues_without_a_node,
+                rare_keys_are_found_with_few_reads,
+                the_size_is_the_sum_of_the_keys,
+                a_script_uses_the_keys_that_it_reads,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

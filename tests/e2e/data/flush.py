@@ -21,15 +21,14 @@ def fill(node, keys, database=0):
     with node.connect(60) as connection:
         connection.call("SELECT", database)
         for i in range(0, len(keys), BATCH):
-            args = [word for key in keys[i:i + BATCH] for word in (key, "v")]
+            args = [word for key in keys[i : i + BATCH] for word in (key, "v")]
             check_equal(connection.call("MSET", *args), "OK", "MSET")
 
 
 def own_copies(node, keys):
     """Return how many of the keys this node's own replicas still hold."""
     with node.connect(60) as connection:
-        replies = connection.pipeline([("RF.WITH", "R", "1", "CONSISTENCY", "quorum", "GET", key)
-                                       for key in keys])
+        replies = connection.pipeline([("RF.WITH", "R", "1", "CONSISTENCY", "quorum", "GET", key) for key in keys])
     return sum(reply is not None for reply in replies)
 
 
@@ -82,9 +81,11 @@ def nothing_returns_from_a_node_that_was_down(cluster):
 
 def retried(connection, *command):
     """Repeat a command while it times out, as a scan of many tombstones can on a busy machine."""
+
     def attempt():
         reply = connection.call(*command)
         return None if isinstance(reply, str) and reply.startswith("TRYAGAIN ") else [reply]
+
     return wait_until(attempt, f"{command[0]} completes")[0]
 
 
@@ -112,8 +113,10 @@ def nothing_is_left(cluster):
         connection.call("FLUSHALL")
     for node in cluster:
         with node.connect() as connection:
-            wait_until(lambda connection=connection: connection.info()["log_entries"] == "0",
-                       f"{node.name} has collected its log")
+            wait_until(
+                lambda connection=connection: connection.info()["log_entries"] == "0",
+                f"{node.name} has collected its log",
+            )
             check_equal(connection.call("DBSIZE"), 0, f"DBSIZE of {node.name}")
 
 
@@ -122,13 +125,16 @@ def body():
     # Each GET through the node that was down needs two syncs for its read repair, which can take over a second on a busy machine.
     # The transcript a_returning_node_reads_flushed_keys_at_once measures that latency in virtual time.
     with Cluster(given.ringfort, 3, {"request-timeout-ms": 20000}) as cluster:
-        run_steps([
-            many_keys_are_flushed_at_once,
-            flushdb_leaves_other_databases,
-            nothing_returns_from_a_node_that_was_down,
-            scans_find_all_keys_between_deleted_ranges,
-            nothing_is_left,
-        ], cluster)
+        run_steps(
+            [
+                many_keys_are_flushed_at_once,
+                flushdb_leaves_other_databases,
+                nothing_returns_from_a_node_that_was_down,
+                scans_find_all_keys_between_deleted_ranges,
+                nothing_is_left,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -32,6 +32,7 @@ def write(node, *commands):
 
 # ---- ringfort changes ----
 
+
 def changes_command(node, *words):
     return [node.cluster.binary, "changes", "-p", str(node.port), *words]
 
@@ -44,25 +45,65 @@ def read_changes(node, *words, status=0):
 
 
 def by_key(lines):
-    return {line.get("key") or base64.b64decode(line["key_base64"]): line for line in lines if line["event"] in ("set", "del")}
+    return {
+        line.get("key") or base64.b64decode(line["key_base64"]): line
+        for line in lines
+        if line["event"] in ("set", "del")
+    }
 
 
 def every_type_is_printed(source, _):
     write(source[0], ("SET", "old", 1))
     check_equal(by_key(read_changes(source[0], "--now", "types")), {}, "the keys before the consumer")
-    write(source[0], ("SET", "text", 'a"\n\0é', "PXAT", FAR_MS), ("SET", b"\xff", b"\xfe"), ("SET", "long", WIDE), ("RPUSH", "list", 1, "b"),
-          ("SADD", "set", "a"), ("ZADD", "zset", 0.1, "a", "-inf", "b"), ("HSET", "hash", "f", 1, "g", ""),
-          ("HPEXPIREAT", "hash", FAR_MS, "FIELDS", 1, "g"), ("HSET", "binary", "f", b"\xff"), ("XADD", "stream", "1-2", "f", "v"),
-          ("DEL", "old"), ("SELECT", QUORUM_DATABASE), ("HSET", "convergent", "f", "v"))
+    write(
+        source[0],
+        ("SET", "text", 'a"\n\0é', "PXAT", FAR_MS),
+        ("SET", b"\xff", b"\xfe"),
+        ("SET", "long", WIDE),
+        ("RPUSH", "list", 1, "b"),
+        ("SADD", "set", "a"),
+        ("ZADD", "zset", 0.1, "a", "-inf", "b"),
+        ("HSET", "hash", "f", 1, "g", ""),
+        ("HPEXPIREAT", "hash", FAR_MS, "FIELDS", 1, "g"),
+        ("HSET", "binary", "f", b"\xff"),
+        ("XADD", "stream", "1-2", "f", "v"),
+        ("DEL", "old"),
+        ("SELECT", QUORUM_DATABASE),
+        ("HSET", "convergent", "f", "v"),
+    )
     lines = by_key(read_changes(source[1], "types"))
-    check_equal({key: line.get("value") for key, line in lines.items()},
-                {"text": 'a"\n\0é', b"\xff": None, "long": WIDE, "list": ["1", "b"], "set": ["a"], "zset": {"a": 0.1, "b": "-inf"},
-                 "hash": {"f": "1", "g": ""}, "binary": None, "stream": [{"id": "1-2", "fields": ["f", "v"]}], "old": None,
-                 "convergent": {"f": "v"}}, "the values")
-    check_equal((lines[b"\xff"]["value_base64"], lines["binary"]["value_base64"]), ("/g==", {"Zg==": "/w=="}), "the binary values")
-    check_equal((lines["text"]["expiry_ms"], lines["list"]["expiry_ms"], lines["hash"]["field_expiry_ms"]), (FAR_MS, None, {"g": FAR_MS}),
-                "the expiry times")
-    check_equal((lines["old"]["event"], lines["convergent"]["db"], lines["zset"]["type"]), ("del", QUORUM_DATABASE, "zset"), "the fields")
+    check_equal(
+        {key: line.get("value") for key, line in lines.items()},
+        {
+            "text": 'a"\n\0é',
+            b"\xff": None,
+            "long": WIDE,
+            "list": ["1", "b"],
+            "set": ["a"],
+            "zset": {"a": 0.1, "b": "-inf"},
+            "hash": {"f": "1", "g": ""},
+            "binary": None,
+            "stream": [{"id": "1-2", "fields": ["f", "v"]}],
+            "old": None,
+            "convergent": {"f": "v"},
+        },
+        "the values",
+    )
+    check_equal(
+        (lines[b"\xff"]["value_base64"], lines["binary"]["value_base64"]),
+        ("/g==", {"Zg==": "/w=="}),
+        "the binary values",
+    )
+    check_equal(
+        (lines["text"]["expiry_ms"], lines["list"]["expiry_ms"], lines["hash"]["field_expiry_ms"]),
+        (FAR_MS, None, {"g": FAR_MS}),
+        "the expiry times",
+    )
+    check_equal(
+        (lines["old"]["event"], lines["convergent"]["db"], lines["zset"]["type"]),
+        ("del", QUORUM_DATABASE, "zset"),
+        "the fields",
+    )
     check_equal(read_changes(source[2], "types"), [], "the changes that were acknowledged")
 
 
@@ -77,7 +118,9 @@ def a_value_that_is_too_large_is_reported(source, _):
 def nothing_is_acknowledged_that_was_not_written(source, _):
     write(source[0], ("SET", "precious", 1))
     with open("/dev/full", "wb") as full:
-        result = subprocess.run(changes_command(source[0], "--once", "types"), stdout=full, stderr=subprocess.PIPE, timeout=60)
+        result = subprocess.run(
+            changes_command(source[0], "--once", "types"), stdout=full, stderr=subprocess.PIPE, timeout=60
+        )
     check(result.returncode == 1 and b"No space left" in result.stderr, f"a full disk: {result}")
     check_equal(list(by_key(read_changes(source[0], "types"))), ["precious"], "the next run")
 
@@ -87,16 +130,34 @@ def a_cut_off_line_spoils_no_other(source, _):
     path = os.path.join(source.root, "appended.jsonl")
     with open(path, "ab", buffering=0) as file:
         file.write(b'{"event":"se')
-        subprocess.run(changes_command(source[0], "--once", "types"), stdout=file, stderr=subprocess.DEVNULL, timeout=60, check=True)
-    check_equal([json.loads(line)["key"] for line in read_text(path).splitlines()[1:]], ["repeated"], "the keys after the first line")
+        subprocess.run(
+            changes_command(source[0], "--once", "types"),
+            stdout=file,
+            stderr=subprocess.DEVNULL,
+            timeout=60,
+            check=True,
+        )
+    check_equal(
+        [json.loads(line)["key"] for line in read_text(path).splitlines()[1:]],
+        ["repeated"],
+        "the keys after the first line",
+    )
 
 
 def a_flush_is_a_reset(source, _):
     write(source[0], EVERYWHERE, ("FLUSHDB",), ("SET", "after", 1))
     lines = read_changes(source[0], "types")
-    slots = [slot for line in lines if line["event"] == "reset" and (line["db"], line["reason"]) == (0, "flush")
-             for slot in range(line["first_slot"], line["last_slot"] + 1)]
-    check_equal((len(set(slots)), [key for key, line in by_key(lines).items() if line["event"] == "set"]), (16384, ["after"]), f"the slots and the keys of {lines}")
+    slots = [
+        slot
+        for line in lines
+        if line["event"] == "reset" and (line["db"], line["reason"]) == (0, "flush")
+        for slot in range(line["first_slot"], line["last_slot"] + 1)
+    ]
+    check_equal(
+        (len(set(slots)), [key for key, line in by_key(lines).items() if line["event"] == "set"]),
+        (16384, ["after"]),
+        f"the slots and the keys of {lines}",
+    )
 
 
 def a_consumer_outlives_its_node(source, _):
@@ -114,20 +175,34 @@ def a_consumer_outlives_its_node(source, _):
 
 def a_saved_position_raises_no_false_alarm(source, _):
     write(source[0], ("RF.CHANGES", "DELETE", "types"), ("RF.CHANGES", "CREATE", "types", "NOW"))
-    command, elsewhere = changes_command(source[0], "--once", "types"), {"XDG_STATE_HOME": os.path.join(source.root, "elsewhere")}
+    command, elsewhere = changes_command(source[0], "--once", "types"), {
+        "XDG_STATE_HOME": os.path.join(source.root, "elsewhere")
+    }
     for environment, warns in (({}, False), (elsewhere, True), (elsewhere, False)):
         result = subprocess.run(command, capture_output=True, timeout=60, env=os.environ | environment)
-        check_equal((result.returncode, b"cannot tell" in result.stderr), (0, warns), f"the status and the warning in {result.stderr}")
+        check_equal(
+            (result.returncode, b"cannot tell" in result.stderr),
+            (0, warns),
+            f"the status and the warning in {result.stderr}",
+        )
 
 
 def only_a_named_consumer_stays(source, _):
     check("after" in by_key(read_changes(source[0])), "a new consumer gets the existing keys")
-    with subprocess.Popen(changes_command(source[0]), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
-                          preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL)) as process:
+    with subprocess.Popen(
+        changes_command(source[0]),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),
+    ) as process:
         process.stdout.readline()
         process.send_signal(signal.SIGHUP)
         process.communicate(timeout=60)
-    check_equal([line.split()[0] for line in run(changes_command(source[0], "--list")).splitlines()], ["NAME", "types"], "the list")
+    check_equal(
+        [line.split()[0] for line in run(changes_command(source[0], "--list")).splitlines()],
+        ["NAME", "types"],
+        "the list",
+    )
     run(changes_command(source[0], "--delete", "types"))
     status, output = exit_of(changes_command(source[0], "--delete", "types"))
     check(status == 1 and "no consumer has the name types" in output, output)
@@ -135,14 +210,24 @@ def only_a_named_consumer_stays(source, _):
 
 # ---- ringfort import --follow ----
 
+
 class Follower:
     """An import that follows `source`; a context manager that ends it."""
 
     def __init__(self, source, port, *flags):
         self.source, self.port = source, port
         self.log = os.path.join(source.root, "follow.log")
-        self.command = [source.binary, "import", "--follow", "-p", str(port), "--temp-dir", source.root, *flags,
-                        f"redis://follower:secret@127.0.0.1:{source[0].port}"]
+        self.command = [
+            source.binary,
+            "import",
+            "--follow",
+            "-p",
+            str(port),
+            "--temp-dir",
+            source.root,
+            *flags,
+            f"redis://follower:secret@127.0.0.1:{source[0].port}",
+        ]
 
     def __enter__(self):
         open(self.log, "wb").close()
@@ -159,7 +244,9 @@ class Follower:
 
     def wait_reply(self, expected, *command):
         with Connection(self.port) as client:
-            wait_until(lambda: client.call(*command) == expected, lambda: f"{command} gives {expected}: {read_text(self.log)}")
+            wait_until(
+                lambda: client.call(*command) == expected, lambda: f"{command} gives {expected}: {read_text(self.log)}"
+            )
 
     def finish(self, status=0):
         self.process.send_signal(signal.SIGINT)
@@ -192,15 +279,32 @@ def large_hash(name):
 def a_cluster_with_other_options_gets_every_type(source, target):
     write(source[0], ("FLUSHALL",), ("ACL", "SETUSER", "follower", "on", ">secret", *RULES.split()))
     fill(World(source, source[0].port))
-    write(source[0], large_hash("huge"), ("PEXPIREAT", "huge", FAR_MS), ("HPEXPIREAT", "hash:plain", FAR_MS, "FIELDS", 1, "a" * 100),
-          ("SETBIT", "sparse", 40000000, 1), ("SELECT", QUORUM_DATABASE), ("SADD", "set", 1, 2), ("INCR", "number"))
+    write(
+        source[0],
+        large_hash("huge"),
+        ("PEXPIREAT", "huge", FAR_MS),
+        ("HPEXPIREAT", "hash:plain", FAR_MS, "FIELDS", 1, "a" * 100),
+        ("SETBIT", "sparse", 40000000, 1),
+        ("SELECT", QUORUM_DATABASE),
+        ("SADD", "set", 1, 2),
+        ("INCR", "number"),
+    )
     with Follower(source, target[0].port) as follower:
         follower.wait_for("has caught up")
-        write(source[1], ("DEL", "list:small"), ("RENAME", "set:large", "renamed"), ("PERSIST", "chunks"), ("HDEL", "huge", 1),
-              ("FUNCTION", "DELETE", "one"), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")))
+        write(
+            source[1],
+            ("DEL", "list:small"),
+            ("RENAME", "set:large", "renamed"),
+            ("PERSIST", "chunks"),
+            ("HDEL", "huge", 1),
+            ("FUNCTION", "DELETE", "one"),
+            ("FUNCTION", "LOAD", LIBRARY % ("two", "two")),
+        )
         follower.cut_over()
     with target[0].connect() as client:
-        check(client.call("FCALL", "two", 0) == 7 and isinstance(client.call("FCALL", "one", 0), Error), "the functions")
+        check(
+            client.call("FCALL", "two", 0) == 7 and isinstance(client.call("FCALL", "one", 0), Error), "the functions"
+        )
 
 
 def a_hot_large_key_delays_no_other_and_survives_a_kill(source, target):
@@ -210,6 +314,7 @@ def a_hot_large_key_delays_no_other_and_survives_a_kill(source, target):
         with source[0].connect() as client:
             while not stopped.wait(0.01):
                 client.call("HINCRBY", "huge", "count", 1)
+
     thread = threading.Thread(target=heat)
     thread.start()
     try:
@@ -279,7 +384,11 @@ def a_flush_is_followed(source, target):
 
 def an_unfinished_scan_deletes_the_keys_that_the_source_lacks(source, target):
     write(source[0], ("SET", "kept", 1))
-    write(target[0], ("MSET", *(word for i in range(2500) for word in (f"stale:{i}", i))), ("SADD", "ringfort:work-list:hot", "s"))
+    write(
+        target[0],
+        ("MSET", *(word for i in range(2500) for word in (f"stale:{i}", i))),
+        ("SADD", "ringfort:work-list:hot", "s"),
+    )
     with Follower(source, target[0].port, "--name", "hot", "--overwrite") as follower:
         follower.cut_over()
 
@@ -307,7 +416,10 @@ def consumers_that_are_too_far_behind_get_everything(source, target):
     wait_until(lambda: not any(map(log_size, source.nodes)), "the log is gone")
     configure(source, "log-hold-max-age-s", 1000)
     lines = read_changes(source[0], "late")
-    check("behind" in [line.get("reason") for line in lines] and by_key(lines)["300"]["value"] == "new", f"the lines: {lines[:9]}")
+    check(
+        "behind" in [line.get("reason") for line in lines] and by_key(lines)["300"]["value"] == "new",
+        f"the lines: {lines[:9]}",
+    )
     status, output = exit_of(Follower(source, target[0].port, "--name", "killed").command, 60)
     check(status == 1 and "no longer knows what has changed" in output, output)
     with Follower(source, target[0].port) as follower:  # The target is known to be unchanged.
@@ -315,13 +427,17 @@ def consumers_that_are_too_far_behind_get_everything(source, target):
 
 
 def siblings_are_reported_until_they_are_merged(source, target):
-    write(source[0], *(("RF.SET", key, value) for key in ("cart", "merged") for value in (1, 2)), ("RF.SET", "alone", 1))
+    write(
+        source[0], *(("RF.SET", key, value) for key in ("cart", "merged") for value in (1, 2)), ("RF.SET", "alone", 1)
+    )
     for change in (("SET", "merged", 3), ("PING",)):
         with Follower(source, target[0].port) as follower:
             follower.wait_for("has caught up")
             write(source[0], change)
             follower.finish(3)
-        check_equal(re.findall(r'key "(\w+)"', read_text(follower.log)), ["cart"], f"the keys in: {read_text(follower.log)}")
+        check_equal(
+            re.findall(r'key "(\w+)"', read_text(follower.log)), ["cart"], f"the keys in: {read_text(follower.log)}"
+        )
     with Follower(source, target[0].port) as follower, target[0].connect() as client:
         follower.wait_for("has caught up")
         # A follower of version 2.0 would have left this entry. It must not prevent the cut-over below.
@@ -341,18 +457,29 @@ def expiry_in_the_target_is_no_write(source, target):
 
     def stops_in_time():
         with Follower(source, target[0].port, "--overwrite") as follower:
-            write(source[0], ("RPUSH", "fading", WIDE), ("HSET", "fields", "a", 1), ("PEXPIRE", "fading", next(times)),
-                  ("HPEXPIRE", "fields", next(times), "FIELDS", 1, "a"))
+            write(
+                source[0],
+                ("RPUSH", "fading", WIDE),
+                ("HSET", "fields", "a", 1),
+                ("PEXPIRE", "fading", next(times)),
+                ("HPEXPIRE", "fields", next(times), "FIELDS", 1, "a"),
+            )
             follower.finish()
         read_changes(target[0], "--now", "expiry")
         with target[0].connect() as client:
             return client.call("EXISTS", "fading") == 1 and client.call("HLEN", "fields") == 2
+
     times, expired = itertools.count(3000, 1000), set()
     wait_until(stops_in_time, "the follower stops before the expiry")
-    wait_until(lambda: expired.update(by_key(read_changes(target[0], "expiry"))) or len(expired) == 2, "the target expires both keys")
+    wait_until(
+        lambda: expired.update(by_key(read_changes(target[0], "expiry"))) or len(expired) == 2,
+        "the target expires both keys",
+    )
     # Until the source has deleted the expired field too, its hash has another encoding, which the follower takes for a difference.
     with source[0].connect() as ours, target[0].connect() as theirs:
-        wait_until(lambda: served(ours, "DUMP", "fields") == served(theirs, "DUMP", "fields"), "the source deletes the field")
+        wait_until(
+            lambda: served(ours, "DUMP", "fields") == served(theirs, "DUMP", "fields"), "the source deletes the field"
+        )
     with Follower(source, target[0].port) as follower:
         follower.cut_over()
 
@@ -385,7 +512,12 @@ def redis_is_a_target_while_a_source_node_fails(source, _):
         with Follower(source, port) as follower:
             follower.wait_for("has caught up")
             source[0].kill()
-            write(source[1], large_hash("huge"), ("DEL", "number"), *(("XADD", "events", "*", "f", WIDE) for _ in range(50)))
+            write(
+                source[1],
+                large_hash("huge"),
+                ("DEL", "number"),
+                *(("XADD", "events", "*", "f", WIDE) for _ in range(50)),
+            )
             follower.wait_reply(7, "FCALL", "one", 0)
             follower.cut_over()
     finally:
@@ -401,7 +533,10 @@ def a_restart_of_redis_is_noticed(source, _):
         with Follower(source, port) as follower:
             follower.wait_for("has caught up")
             stop(redis)
-            redis = spawn(["redis-server", "--port", str(port), "--save", "", "--dir", source.root], os.path.join(source.root, "redis.log"))
+            redis = spawn(
+                ["redis-server", "--port", str(port), "--save", "", "--dir", source.root],
+                os.path.join(source.root, "redis.log"),
+            )
             follower.finish(1)
             follower.wait_for("the server has restarted")
     finally:
@@ -434,7 +569,9 @@ def a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged(source, _):
     read_changes(source[0], "--now", "blocked")
     restart_all(source, save)
     write(source[0], ("SET", "brief", "x" * (2 << 20)))
-    with subprocess.Popen(changes_command(source[0], "--once", "blocked"), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen(
+        changes_command(source[0], "--once", "blocked"), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+    ) as process:
         first = process.stdout.read(1)
         restart_all(source, restore)
         last = by_key(map(json.loads, (first + process.stdout.read()).splitlines()))["brief"]
@@ -455,7 +592,9 @@ def consumers_notice_that_all_volumes_have_gone_back(source, target):
             for key in ("lost", "lost too"):  # The second key follows the acknowledgement of the first.
                 write(source[0], ("SET", key, 1))
                 follower.wait_reply(b"1", "GET", key)
-                wait_until(lambda key=key: f'"key":"{key}"' in read_text(path), lambda: f"the key is in: {read_text(path)}")
+                wait_until(
+                    lambda key=key: f'"key":"{key}"' in read_text(path), lambda: f"the key is in: {read_text(path)}"
+                )
             read_changes(source[0], "later")
             restart_all(source, restore)
             check_equal(follower.process.wait(60), 1, "the status of the follower")
@@ -498,22 +637,40 @@ def a_consumer_outlives_all_nodes_that_it_began_with(binary):
 
 def body():
     binary = arguments().ringfort
-    with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"},
-                 long_timeout=True) as source, \
-            Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}, long_timeout=True) as target:
-        run_steps([every_type_is_printed, a_value_that_is_too_large_is_reported,
-                    nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
-                    a_flush_is_a_reset, a_consumer_outlives_its_node, a_saved_position_raises_no_false_alarm,
-                    only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
-                    a_hot_large_key_delays_no_other_and_survives_a_kill, a_restart_destroys_nothing_unasked,
-                    a_flush_is_followed,
-                    an_unfinished_scan_deletes_the_keys_that_the_source_lacks, consumers_that_are_too_far_behind_get_everything,
-                    siblings_are_reported_until_they_are_merged, expiry_in_the_target_is_no_write,
-                    an_emptied_target_gets_everything_again,
-                    a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
-                    redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed,
-                    a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged,
-                    consumers_notice_that_all_volumes_have_gone_back], source, target)
+    with Cluster(
+        binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}, long_timeout=True
+    ) as source, Cluster(
+        binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}, long_timeout=True
+    ) as target:
+        run_steps(
+            [
+                every_type_is_printed,
+                a_value_that_is_too_large_is_reported,
+                nothing_is_acknowledged_that_was_not_written,
+                a_cut_off_line_spoils_no_other,
+                a_flush_is_a_reset,
+                a_consumer_outlives_its_node,
+                a_saved_position_raises_no_false_alarm,
+                only_a_named_consumer_stays,
+                a_cluster_with_other_options_gets_every_type,
+                a_hot_large_key_delays_no_other_and_survives_a_kill,
+                a_restart_destroys_nothing_unasked,
+                a_flush_is_followed,
+                an_unfinished_scan_deletes_the_keys_that_the_source_lacks,
+                consumers_that_are_too_far_behind_get_everything,
+                siblings_are_reported_until_they_are_merged,
+                expiry_in_the_target_is_no_write,
+                an_emptied_target_gets_everything_again,
+                a_key_that_the_target_refuses_is_never_forgotten,
+                a_cluster_does_not_follow_itself,
+                redis_is_a_target_while_a_source_node_fails,
+                a_restart_of_redis_is_noticed,
+                a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged,
+                consumers_notice_that_all_volumes_have_gone_back,
+            ],
+            source,
+            target,
+        )
     run_cases([a_consumer_outlives_all_nodes_that_it_began_with], binary)
 
 

@@ -27,7 +27,11 @@ def start(node, *options):
 
 def consumers_report_a_readable_key_that_no_log_has(binary):
     with Cluster(binary, 3, OPTIONS) as source, Cluster(binary, 1, OPTIONS) as target:
-        write(source[0], ("ACL", "SETUSER", "follower", "on", ">secret", *RULES.split()), ("RF.CHANGES", "CREATE", "copy", "NOW"))
+        write(
+            source[0],
+            ("ACL", "SETUSER", "follower", "on", ">secret", *RULES.split()),
+            ("RF.CHANGES", "CREATE", "copy", "NOW"),
+        )
         source[0].terminate()
         source[1].terminate()
         write(source[2], ("RF.WITH", "W", 1, "CONSISTENCY", "quorum", "SET", "key", "v"))
@@ -65,8 +69,14 @@ def an_undo_reports_a_restore_that_had_not_finished(binary):
 
 
 def body():
-    run_cases([consumers_report_a_readable_key_that_no_log_has, an_undo_reports_a_flush_that_a_write_has_overtaken,
-                an_undo_reports_a_restore_that_had_not_finished], arguments().ringfort)
+    run_cases(
+        [
+            consumers_report_a_readable_key_that_no_log_has,
+            an_undo_reports_a_flush_that_a_write_has_overtaken,
+            an_undo_reports_a_restore_that_had_not_finished,
+        ],
+        arguments().ringfort,
+    )
 
 
 if __name__ == "__main__":

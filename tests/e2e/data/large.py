@@ -14,9 +14,9 @@ from tests.support.processes import read_text, run
 from tests.support.resp import Connection, Error, encode, fields, served
 from tests.support.waiting import wait_until
 
-LARGE = 256 * 1024       # large-value-bytes
+LARGE = 256 * 1024  # large-value-bytes
 SEPARATE_MIN, SEPARATE_MAX = 64 * 1024, 4 * 1024 * 1024
-MAX = 8 * 1024 * 1024    # max-value-bytes, half of client-output-max-bytes
+MAX = 8 * 1024 * 1024  # max-value-bytes, half of client-output-max-bytes
 PAGE = 32 * 1024
 MARK = b"gone-without-trace"
 
@@ -36,8 +36,9 @@ def sizes_around_the_limits_round_trip(cluster):
             check(two.call("GET", "sized") == value, f"GET of {size} bytes on another node")
             check_equal(two.call("STRLEN", "sized"), size, "STRLEN")
         count("large_sizes", len(sizes))
-        check_equal(one.call("RESTORE", "again", 0, two.call("DUMP", "sized"), "REPLACE"), "OK",
-                    "RESTORE of the longest value")
+        check_equal(
+            one.call("RESTORE", "again", 0, two.call("DUMP", "sized"), "REPLACE"), "OK", "RESTORE of the longest value"
+        )
         check(two.call("GET", "again") == value, "what was restored")
         two.call("DEL", "again")
         reply = one.call("SET", "sized", value_of(MAX + 1))
@@ -100,6 +101,7 @@ def reads_without_transactions_fetch_one_large_value_at_a_time(binary):
     with Cluster(binary, 1, options) as cluster:
         for node in cluster[0], cluster.add_router():
             with node.connect(60) as client:
+
                 def each(*words, last=()):
                     return client.pipeline([(*words, key, *last) for key in keys])
 
@@ -137,10 +139,12 @@ def an_oversized_reply_is_an_error(cluster):
 
 def an_incomplete_request_has_no_effect(cluster):
     with cluster[0].connect(60) as client:
+
         def buffered():
             return int(client.info("everything")["client_memory_buffers"])
+
         with Connection(cluster[0].port) as half:
-            half.send(encode("SET", "half", value_of(MAX))[:MAX // 2])
+            half.send(encode("SET", "half", value_of(MAX))[: MAX // 2])
             wait_until(lambda: buffered() >= MAX // 4, "the request counts toward the memory budget")
         wait_until(lambda: buffered() < MAX // 4, "its memory is returned")
         check_equal(client.call("GET", "half"), None, "an incomplete value")
@@ -155,6 +159,7 @@ def acknowledged_values_survive_kill_9(cluster):
                 key, value = f"kill:{len(done)}", value_of(600011)
                 if client.call("SET", key, value) == "OK":
                     done[key] = value
+
     writer = threading.Thread(target=write)
     writer.start()
     wait_until(lambda: len(done) > 3, "values are written")
@@ -187,17 +192,21 @@ def a_stalled_reader_does_not_delay_shutdown(cluster):
 
 
 def a_deleted_value_leaves_no_record(given):
-    value = (MARK * LARGE)[:4 * LARGE]
+    value = (MARK * LARGE)[: 4 * LARGE]
     with Cluster(given.ringfort, 1, {"separate-value-max-bytes": LARGE}) as cluster:
         with cluster[0].connect(60) as client:
             check_equal(client.call("SET", "gone", value[:LARGE]), "OK", "SET of a separate value")
             check_equal(client.call("SET", "gone", value), "OK", "SET")
             check_equal(client.call("SET", "ends", value, "PX", 500), "OK", "SET PX")
             check_equal(client.call("DEL", "gone"), 1, "DEL")
-            wait_until(lambda: int(client.info()["page_gc_pages_deleted"]) >= 2 * len(value) // PAGE, "the pages are deleted")
+            wait_until(
+                lambda: int(client.info()["page_gc_pages_deleted"]) >= 2 * len(value) // PAGE, "the pages are deleted"
+            )
         cluster.stop()
         output = run([given.store_dump, os.path.join(cluster[0].directory, "store"), MARK.decode()])
-        check(all(line.endswith(" 0") for line in output.splitlines()), f"no record holds a part of the values:\n{output}")
+        check(
+            all(line.endswith(" 0") for line in output.splitlines()), f"no record holds a part of the values:\n{output}"
+        )
 
 
 def restored_and_imported_strings_are_ordinary_strings(binary):
@@ -206,8 +215,11 @@ def restored_and_imported_strings_are_ordinary_strings(binary):
     with Cluster(binary, 1, {"max-value-bytes": LARGE}) as cluster, cluster[0].connect(60) as client:
         port, directory = str(cluster[0].port), os.path.join(cluster.root, "backup")
         data = os.path.join(cluster.root, "dump.rdb")
-        client.pipeline([("SETBIT", "bits", bit, 1) for bit in bits] + [("SETRANGE", "log", len(log) - 1, "x")] +
-                        [("SETRANGE", "log", at, log[at:at + LARGE]) for at in range(0, len(log), LARGE)])
+        client.pipeline(
+            [("SETBIT", "bits", bit, 1) for bit in bits]
+            + [("SETRANGE", "log", len(log) - 1, "x")]
+            + [("SETRANGE", "log", at, log[at : at + LARGE]) for at in range(0, len(log), LARGE)]
+        )
         client.call("BITFIELD", "bits", "SET", "u2", bits[-1], 3)  # The field ends in one more byte.
         run([binary, "backup", "-p", port, directory], 120)
         size = sum(entry.stat().st_size for entry in os.scandir(directory))
@@ -218,16 +230,25 @@ def restored_and_imported_strings_are_ordinary_strings(binary):
             check_equal(client.call("FLUSHALL"), "OK", "FLUSHALL")
             run([binary, *command], 120)
             check(client.call("GET", "log") == log, f"the log after the {command[0]}")
-            check_equal(client.pipeline([("STRLEN", "bits"), ("BITCOUNT", "bits"), ("SETRANGE", "log", 9, "x")] +
-                                        [("SETBIT", "bits", bit, 0) for bit in bits]),
-                        [(1 << 29) + 1, len(bits) + 1, len(log)] + [1] * len(bits), f"the replies after the {command[0]}")
+            check_equal(
+                client.pipeline(
+                    [("STRLEN", "bits"), ("BITCOUNT", "bits"), ("SETRANGE", "log", 9, "x")]
+                    + [("SETBIT", "bits", bit, 0) for bit in bits]
+                ),
+                [(1 << 29) + 1, len(bits) + 1, len(log)] + [1] * len(bits),
+                f"the replies after the {command[0]}",
+            )
             check(client.call("MEMORY", "USAGE", "bits") < LARGE, "the bitmap is still sparse")
 
 
 def records_of_any_size_reach_a_replica_that_was_down(binary):
     """Concurrent siblings together can exceed the limit of one write, max-value-bytes and the send queue."""
-    options = {"consistency": "quorum", "max-value-bytes": MAX + 1, "peer-queue-max-bytes": "1mb",
-               "request-timeout-ms": 20000}
+    options = {
+        "consistency": "quorum",
+        "max-value-bytes": MAX + 1,
+        "peer-queue-max-bytes": "1mb",
+        "request-timeout-ms": 20000,
+    }
     values = [value_of(MAX), value_of(MAX)]
     with Cluster(binary, options=options) as cluster:
         with cluster[0].connect(60) as client:
@@ -245,25 +266,38 @@ def records_of_any_size_reach_a_replica_that_was_down(binary):
             wait_until(lambda: int(client.info()["storage_commit_bytes"]) >= 2 * MAX, "n3 stores both values")
             shown = [fields(sibling)["value"] for sibling in fields(served(client, "RF.GET", "k"))["siblings"]]
             check(shown == values[::-1], f"the siblings: {len(shown)}")
-        check(not any("peer-queue-max-bytes unsent" in read_text(node.log) for node in cluster), "no connection was closed")
+        check(
+            not any("peer-queue-max-bytes unsent" in read_text(node.log) for node in cluster),
+            "no connection was closed",
+        )
 
 
 def body():
     given = arguments("store_dump")
     options = {"max-value-bytes": MAX, "client-output-max-bytes": 2 * MAX, "request-timeout-ms": 5000}
     with Cluster(given.ringfort, options=options) as cluster:
-        run_steps([
-            sizes_around_the_limits_round_trip,
-            string_commands_work_on_large_values,
-            an_oversized_reply_is_an_error,
-            an_incomplete_request_has_no_effect,
-            acknowledged_values_survive_kill_9,
-            a_stalled_reader_does_not_delay_shutdown,
-        ], cluster)
+        run_steps(
+            [
+                sizes_around_the_limits_round_trip,
+                string_commands_work_on_large_values,
+                an_oversized_reply_is_an_error,
+                an_incomplete_request_has_no_effect,
+                acknowledged_values_survive_kill_9,
+                a_stalled_reader_does_not_delay_shutdown,
+            ],
+            cluster,
+        )
     run_cases([a_deleted_value_leaves_no_record], given)
-    run_cases([a_pipeline_reads_more_than_the_output_limit, a_client_that_does_not_read_holds_few_values,
-                reads_without_transactions_fetch_one_large_value_at_a_time, restored_and_imported_strings_are_ordinary_strings,
-                records_of_any_size_reach_a_replica_that_was_down], given.ringfort)
+    run_cases(
+        [
+            a_pipeline_reads_more_than_the_output_limit,
+            a_client_that_does_not_read_holds_few_values,
+            reads_without_transactions_fetch_one_large_value_at_a_time,
+            restored_and_imported_strings_are_ordinary_strings,
+            records_of_any_size_reach_a_replica_that_was_down,
+        ],
+        given.ringfort,
+    )
 
 
 if __name__ == "__main__":

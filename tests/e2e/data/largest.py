@@ -33,19 +33,34 @@ def several_clients_write_large_elements_at_once(cluster):
             check(not isinstance(reply := client.call(*write), Error), f"{write[0]}: {reply}")
             replies = client.pipeline([read, ("PING",), ("MULTI",), read, ("EXEC",)])
             check(replies == [expected, "PONG", "OK", "QUEUED", [expected]], f"the replies of {read[0]}")
+
     with ThreadPoolExecutor(3) as pool:
-        list(pool.map(lambda case: write_and_read(*case), [
-            (cluster[0], ("RPUSH", "l", "a", value, "b"), ("LRANGE", "l", 0, -1), [b"a", value, b"b"]),
-            (cluster[0], ("SADD", "s", value), ("SMEMBERS", "s"), [value]),
-            (cluster[1], ("XADD", "x", "1-1", "f", value), ("XRANGE", "x", "-", "+"), [[b"1-1", [b"f", value]]])]))
+        list(
+            pool.map(
+                lambda case: write_and_read(*case),
+                [
+                    (cluster[0], ("RPUSH", "l", "a", value, "b"), ("LRANGE", "l", 0, -1), [b"a", value, b"b"]),
+                    (cluster[0], ("SADD", "s", value), ("SMEMBERS", "s"), [value]),
+                    (
+                        cluster[1],
+                        ("XADD", "x", "1-1", "f", value),
+                        ("XRANGE", "x", "-", "+"),
+                        [[b"1-1", [b"f", value]]],
+                    ),
+                ],
+            )
+        )
 
 
 def large_replies_wait_for_memory_and_for_their_client(cluster):
     """Together, the reads exceed both the memory budget and client-output-max-bytes."""
     with cluster[0].connect(120) as client:
         value = client.call("LINDEX", "l", 1)
-        check_equal(client.call("CONFIG", "SET", "client-output-max-bytes", "12mb", "maxmemory-clients", "100mb"),
-                    "OK", "CONFIG SET")
+        check_equal(
+            client.call("CONFIG", "SET", "client-output-max-bytes", "12mb", "maxmemory-clients", "100mb"),
+            "OK",
+            "CONFIG SET",
+        )
     with cluster[0].connect(120) as client:
         replies = client.pipeline([("LINDEX", "l", 1), ("SRANDMEMBER", "s"), ("LINDEX", "l", 0)])
         check(replies == [value, value, b"a"], f"the replies: {[reply[:99] for reply in replies]}")
@@ -53,11 +68,14 @@ def large_replies_wait_for_memory_and_for_their_client(cluster):
 
 def body():
     with Cluster(arguments().ringfort, long_timeout=True) as cluster:
-        run_steps([
-            the_largest_value_passes_through_multi_and_a_script,
-            several_clients_write_large_elements_at_once,
-            large_replies_wait_for_memory_and_for_their_client,
-        ], cluster)
+        run_steps(
+            [
+                the_largest_value_passes_through_multi_and_a_script,
+                several_clients_write_large_elements_at_once,
+                large_replies_wait_for_memory_and_for_their_client,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

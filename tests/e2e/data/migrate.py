@@ -22,7 +22,9 @@ READERS = {
     "string": lambda call, key: call("GET", key),
     "list": lambda call, key: call("LRANGE", key, 0, -1),
     "set": lambda call, key: sorted(call("SMEMBERS", key)),
-    "zset": lambda call, key: [(member, float(score)) for member, score in pairs(call("ZRANGE", key, 0, -1, "WITHSCORES"))],
+    "zset": lambda call, key: [
+        (member, float(score)) for member, score in pairs(call("ZRANGE", key, 0, -1, "WITHSCORES"))
+    ],
     "hash": lambda call, key: read_hash(call, key),
     "stream": lambda call, key: read_stream(call, key),
 }
@@ -42,22 +44,30 @@ def read_hash(call, key):
 def read_stream(call, key):
     info = dict(pairs(call("XINFO", "STREAM", key)))
     groups = [dict(pairs(group)) for group in call("XINFO", "GROUPS", key)]
-    pending = [[(entry[0], entry[1], entry[3]) for entry in call("XPENDING", key, group[b"name"], "-", "+", 100)]
-               for group in groups]
-    return (call("XRANGE", key, "-", "+"), pending,
-            [info[name] for name in (b"last-generated-id", b"entries-added", b"max-deleted-entry-id")],
-            [[group[name] for name in (b"name", b"consumers", b"last-delivered-id")] for group in groups])
+    pending = [
+        [(entry[0], entry[1], entry[3]) for entry in call("XPENDING", key, group[b"name"], "-", "+", 100)]
+        for group in groups
+    ]
+    return (
+        call("XRANGE", key, "-", "+"),
+        pending,
+        [info[name] for name in (b"last-generated-id", b"entries-added", b"max-deleted-entry-id")],
+        [[group[name] for name in (b"name", b"consumers", b"last-delivered-id")] for group in groups],
+    )
 
 
 def contents(port):
     """Return the type, expiry time and value of every key in the databases that the tests use."""
     found = {}
     with Connection(port, 60) as client:
+
         def call(*words):
             def attempt():
                 reply = client.call(*words)
                 return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
+
             return wait_until(attempt, f"{words} is served")[0]
+
         for database in (0, 5):
             call("SELECT", database)
             for key in call("KEYS", "*"):
@@ -84,8 +94,10 @@ class World:
 
     def expect(self, status, texts, *words):
         got, output = exit_of(self.command(*words), 200)
-        check(got == status and all(text in output for text in texts) and "Sanitizer" not in output,
-              f"import {words}: status {got}: {output}")
+        check(
+            got == status and all(text in output for text in texts) and "Sanitizer" not in output,
+            f"import {words}: status {got}: {output}",
+        )
 
     def file(self, data):
         path = os.path.join(self.cluster.root, "test.rdb")
@@ -121,15 +133,26 @@ def fill(world):
     """Write every type in its compact and its plain encoding, and large enough to be sent in parts."""
     wide = [b"%03d" % i + b"x" * 8000 for i in range(70)]
     for name, members in (("small", [1, 2, 3]), ("plain", ["a" * 100, b"\x00\xff"]), ("large", wide)):
-        world.write(("RPUSH", f"list:{name}", *members), ("SADD", f"set:{name}", *members),
-                    ("HSET", f"hash:{name}", *(word for member in members for word in (member, 1))),
-                    ("ZADD", f"zset:{name}", "-inf", "low", *(word for member in members for word in (0.1, member))),
-                    *(("XADD", f"stream:{name}", f"{i + 1}-0", "f", member) for i, member in enumerate(members)),
-                    ("XGROUP", "CREATE", f"stream:{name}", "g", 0),
-                    ("XREADGROUP", "GROUP", "g", "c", "COUNT", 2, "STREAMS", f"stream:{name}", ">"),
-                    ("XDEL", f"stream:{name}", "1-0"), ("PEXPIREAT", f"list:{name}", FAR_MS))
-    world.write(("SET", "number", 12), ("SET", b"\r\n\x00", ""), ("SET", "chunks", "v" * 300000, "PXAT", FAR_MS),
-                ("SELECT", 5), ("SET", "number", 5), ("SELECT", 0), ("FUNCTION", "LOAD", LIBRARY % ("one", "one")))
+        world.write(
+            ("RPUSH", f"list:{name}", *members),
+            ("SADD", f"set:{name}", *members),
+            ("HSET", f"hash:{name}", *(word for member in members for word in (member, 1))),
+            ("ZADD", f"zset:{name}", "-inf", "low", *(word for member in members for word in (0.1, member))),
+            *(("XADD", f"stream:{name}", f"{i + 1}-0", "f", member) for i, member in enumerate(members)),
+            ("XGROUP", "CREATE", f"stream:{name}", "g", 0),
+            ("XREADGROUP", "GROUP", "g", "c", "COUNT", 2, "STREAMS", f"stream:{name}", ">"),
+            ("XDEL", f"stream:{name}", "1-0"),
+            ("PEXPIREAT", f"list:{name}", FAR_MS),
+        )
+    world.write(
+        ("SET", "number", 12),
+        ("SET", b"\r\n\x00", ""),
+        ("SET", "chunks", "v" * 300000, "PXAT", FAR_MS),
+        ("SELECT", 5),
+        ("SET", "number", 5),
+        ("SELECT", 0),
+        ("FUNCTION", "LOAD", LIBRARY % ("one", "one")),
+    )
 
 
 def verified(client):
@@ -169,8 +192,16 @@ def an_export_of_the_imported_keys_equals_the_source(world):
 
 def unsupported_keys_are_reported_by_name(world):
     world.clear()
-    world.expect(3, ['key "module": the module type', 'key "array": arrays are not supported',
-                     'database 16, key "far"', "skipped 1 expired"], world.file(rdb.UNSUPPORTED_FILE))
+    world.expect(
+        3,
+        [
+            'key "module": the module type',
+            'key "array": arrays are not supported',
+            'database 16, key "far"',
+            "skipped 1 expired",
+        ],
+        world.file(rdb.UNSUPPORTED_FILE),
+    )
     check_equal(contents(world.cluster[1].port), {(0, b"kept"): ("string", -1, b"1")}, "the other keys")
 
 
@@ -192,8 +223,11 @@ def a_node_that_is_killed_between_batches_catches_up(world):
         wait_until(lambda: verified(client), "the replicas agree", 120)
     with cluster[2].connect(60) as client:
         check_equal(served(client, "DBSIZE"), count, "the number of keys")
-        check_equal(served(client, "RF.WITH", "R", 1, "MGET", *(f"key:{i}" for i in range(count))),
-                    [b"%d" % i for i in range(count)], "the values on the killed node")
+        check_equal(
+            served(client, "RF.WITH", "R", 1, "MGET", *(f"key:{i}" for i in range(count))),
+            [b"%d" % i for i in range(count)],
+            "the values on the killed node",
+        )
 
 
 def keys_are_imported_while_too_few_replicas_are_up_for_a_batch(world):
@@ -229,9 +263,11 @@ def a_library_is_not_sent_to_a_second_node(world):
     with world.cluster[0].connect(60) as client:
         client.call("CLIENT", "PAUSE", 600000, "WRITE")
         process = spawn(world.command(world.file(data)), world.log)
-        line = wait_until(lambda: [line for line in client.call("CLIENT", "LIST").splitlines() if b"function|load" in line],
-                          "the import sends the library")[0]
-        client.call("CLIENT", "KILL", "ID", line.split()[0][len("id="):])
+        line = wait_until(
+            lambda: [line for line in client.call("CLIENT", "LIST").splitlines() if b"function|load" in line],
+            "the import sends the library",
+        )[0]
+        client.call("CLIENT", "KILL", "ID", line.split()[0][len("id=") :])
         check_equal(process.wait(120), 1, f"the exit status: {read_text(world.log)}")
         client.call("CLIENT", "UNPAUSE")
     world.wait_for("not sent to another node")
@@ -239,8 +275,11 @@ def a_library_is_not_sent_to_a_second_node(world):
 
 def a_server_is_imported_with_a_password_from_disk(world):
     world.clear()
-    world.write(("CONFIG", "SET", "repl-diskless-sync", "no"), ("SET", "a", 1),
-                ("ACL", "SETUSER", "copier", "on", ">p@ss", "+psync", "+replconf"))
+    world.write(
+        ("CONFIG", "SET", "repl-diskless-sync", "no"),
+        ("SET", "a", 1),
+        ("ACL", "SETUSER", "copier", "on", ">p@ss", "+psync", "+replconf"),
+    )
     world.expect(1, ["WRONGPASS"], world.url.replace("//", "//copier:wrong@"))
     world.expect(0, ["Imported 1 keys"], world.url.replace("//", "//copier:p%40ss@"))
     world.compare()
@@ -250,15 +289,28 @@ def a_server_is_imported_with_a_password_from_disk(world):
 def the_stream_is_applied_once_across_faults(world):
     def burst(number):
         for i in range(30):
-            world.write(("INCR", "counter"), ("MULTI",), ("RPUSH", "log", f"{number}.{i}"), ("SELECT", 5),
-                        ("APPEND", "text", i), ("SELECT", 0), ("EXEC",),
-                        ("XADD", "events", "MAXLEN", "~", 5, "LIMIT", 100, "*", "n", i))
+            world.write(
+                ("INCR", "counter"),
+                ("MULTI",),
+                ("RPUSH", "log", f"{number}.{i}"),
+                ("SELECT", 5),
+                ("APPEND", "text", i),
+                ("SELECT", 0),
+                ("EXEC",),
+                ("XADD", "events", "MAXLEN", "~", 5, "LIMIT", 100, "*", "n", i),
+            )
+
     world.expect(1, ["has keys", "`--overwrite`"], "--follow", world.url)
     process = world.follow("--overwrite")
     world.write(("SET", "flushed", 1), ("FLUSHDB",), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")))
     world.wait_acknowledged()
-    world.write(("SET", "ttl", 1, "EX", 100000), ("EVAL", "redis.call('SADD', KEYS[1], 1, 2, 3)", 1, "s"),
-                ("SPOP", "s"), ("SET", "chunks", "w" * 300000), ("PUBLISH", "channel", "message"))
+    world.write(
+        ("SET", "ttl", 1, "EX", 100000),
+        ("EVAL", "redis.call('SADD', KEYS[1], 1, 2, 3)", 1, "s"),
+        ("SPOP", "s"),
+        ("SET", "chunks", "w" * 300000),
+        ("PUBLISH", "channel", "message"),
+    )
     burst(1)
     world.cluster[0].kill()
     burst(2)
@@ -273,8 +325,15 @@ def the_stream_is_applied_once_across_faults(world):
     world.write(("HSET", "session", "a", 1), ("PEXPIRE", "session", 100000))
     world.wait_acknowledged()
     process.send_signal(signal.SIGSTOP)
-    world.write(("MULTI",), ("PEXPIRE", "session", 200), ("HSET", "session", "b", 2), ("PERSIST", "session"),
-                ("COPY", "session", "copy", "DB", 5), ("EXEC",), ("SET", "clock", 1, "PX", 400))
+    world.write(
+        ("MULTI",),
+        ("PEXPIRE", "session", 200),
+        ("HSET", "session", "b", 2),
+        ("PERSIST", "session"),
+        ("COPY", "session", "copy", "DB", 5),
+        ("EXEC",),
+        ("SET", "clock", 1, "PX", 400),
+    )
     wait_until(lambda: world.redis.call("EXISTS", "clock") == 0, "the TTL has passed")
     process.send_signal(signal.SIGCONT)
     world.wait_acknowledged()
@@ -288,8 +347,10 @@ def the_stream_is_applied_once_across_faults(world):
 
 def a_stream_that_cannot_be_followed_stops_the_import(world):
     world.clear()
-    for text, commands in (("SWAPDB", [("SWAPDB", 0, 1)]),
-                           ("full resynchronization", [("DEBUG", "CHANGE-REPL-ID"), ("CLIENT", "KILL", "TYPE", "replica")])):
+    for text, commands in (
+        ("SWAPDB", [("SWAPDB", 0, 1)]),
+        ("full resynchronization", [("DEBUG", "CHANGE-REPL-ID"), ("CLIENT", "KILL", "TYPE", "replica")]),
+    ):
         process = world.follow()
         world.write(*commands)
         check_equal(process.wait(120), 1, f"the exit status after {text}")
@@ -351,19 +412,31 @@ def hashes_with_templates_are_imported(world):
     """The encodings of Redis 8.10, which also sends RESTORE without a checksum."""
     many = [b"%d" % i for i in range(9000)]
     names, values = [b"age", b"name"], [b"7", b"x"]
-    snapshot = rdb.file(b"\xf2" + rdb.length(5, 2) + rdb.string(*names) + b"\xf2" + rdb.length(0, len(many)) + rdb.string(*many) +
-                        rdb.keyed(b"packed", b"\x1e" + rdb.listpack([5, 7, b"x"])) +
-                        rdb.keyed(b"plain", b"\x20" + rdb.length(5) + rdb.string(*values)) +
-                        rdb.keyed(b"large", b"\x20" + rdb.length(0) + rdb.string(*many)), b"REDIS0015")
-    bodies = {b"sent packed": b"\x1d\x00" + rdb.listpack(names) + rdb.listpack([5, 7, b"x"]),
-              b"sent plain": b"\x1f\x00" + rdb.listpack(names) + rdb.string(*values)}
+    snapshot = rdb.file(
+        b"\xf2"
+        + rdb.length(5, 2)
+        + rdb.string(*names)
+        + b"\xf2"
+        + rdb.length(0, len(many))
+        + rdb.string(*many)
+        + rdb.keyed(b"packed", b"\x1e" + rdb.listpack([5, 7, b"x"]))
+        + rdb.keyed(b"plain", b"\x20" + rdb.length(5) + rdb.string(*values))
+        + rdb.keyed(b"large", b"\x20" + rdb.length(0) + rdb.string(*many)),
+        b"REDIS0015",
+    )
+    bodies = {
+        b"sent packed": b"\x1d\x00" + rdb.listpack(names) + rdb.listpack([5, 7, b"x"]),
+        b"sent plain": b"\x1f\x00" + rdb.listpack(names) + rdb.string(*values),
+    }
     world.clear()
     commands = [("RESTORE", key, 0, body + b"\x0f\x00" + bytes(8), "REPLACE") for key, body in bodies.items()]
     check_equal(acknowledged_by_import(world, snapshot, commands), (0, True), f"the import: {read_text(world.log)}")
     with world.cluster[1].connect(60) as client:
         for key in b"packed", b"plain", *bodies:
             check_equal(pairs(served(client, "HGETALL", key)), list(zip(names, values)), key)
-        check_equal((served(client, "HLEN", "large"), served(client, "HGET", "large", 8999)), (9000, b"8999"), "the large hash")
+        check_equal(
+            (served(client, "HLEN", "large"), served(client, "HGET", "large", 8999)), (9000, b"8999"), "the large hash"
+        )
     for damaged in rdb.listpack([6, 7, b"x"]), rdb.listpack([5, 7]), rdb.listpack([5, 7, b"x", b"y"]):
         world.expect(1, ['key "packed"'], world.file(snapshot.replace(rdb.listpack([5, 7, b"x"]), damaged)))
 
@@ -371,11 +444,16 @@ def hashes_with_templates_are_imported(world):
 def the_hints_of_a_tiered_database_are_skipped(world):
     """Redis Enterprise writes the opcode 107 and a length before the keys of a database that keeps data on flash."""
     expiry = b"\xfc" + FAR_MS.to_bytes(8, "little")
-    items = [expiry + b"\x6b" + rdb.length(hint) + rdb.keyed(b"%d" % hint, b"\x00" + rdb.string(b"v")) for hint in (1, 200, 2**40)]
+    items = [
+        expiry + b"\x6b" + rdb.length(hint) + rdb.keyed(b"%d" % hint, b"\x00" + rdb.string(b"v"))
+        for hint in (1, 200, 2**40)
+    ]
     world.clear()
     world.expect(0, ["Imported 3 keys"], world.file(rdb.file(b"".join(items))))
     with world.cluster[1].connect(60) as client:
-        check_equal((served(client, "GET", 200), served(client, "PEXPIRETIME", 200)), (b"v", FAR_MS), "a key after a hint")
+        check_equal(
+            (served(client, "GET", 200), served(client, "PEXPIRETIME", 200)), (b"v", FAR_MS), "a key after a hint"
+        )
 
 
 def a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged(world):
@@ -407,7 +485,9 @@ def an_export_keeps_field_ttls_in_either_format(world):
                 served(client, "HPEXPIREAT", key, FAR_MS + i, "FIELDS", 20, *range(20 * i, 20 * i + 20))
         served(client, "RESTORE", "copy", 0, served(client, "DUMP", "small"))
     before = contents(world.cluster[1].port)
-    check_equal((before[0, b"copy"], before[0, b"small"][2][0]), (before[0, b"small"], (b"0", b"v", FAR_MS)), "the copy")
+    check_equal(
+        (before[0, b"copy"], before[0, b"small"][2][0]), (before[0, b"small"], (b"0", b"v", FAR_MS)), "the copy"
+    )
     for options, header in (((), b"REDIS0012"), (("--format", "valkey"), b"VALKEY080")):
         run([world.cluster.binary, "export", "-p", str(world.cluster[2].port), *options, path], 200)
         with open(path, "rb") as file:
@@ -420,17 +500,21 @@ def an_export_keeps_field_ttls_in_either_format(world):
 def nothing_is_acknowledged_after_a_loss(world):
     empty = b"REDIS0010\xff" + bytes(8)
     world.clear()
-    for snapshot, commands in ((rdb.UNSUPPORTED_FILE, []),
-                               (empty, [("ARSET", "array", 0, 1)]),
-                               (empty, [("MOVE", "h", 16)]),
-                               (empty, [("FUNCTION", "LOAD", "no library")])):
+    for snapshot, commands in (
+        (rdb.UNSUPPORTED_FILE, []),
+        (empty, [("ARSET", "array", 0, 1)]),
+        (empty, [("MOVE", "h", 16)]),
+        (empty, [("FUNCTION", "LOAD", "no library")]),
+    ):
         check_equal(acknowledged_by_import(world, snapshot, commands), (3, False), f"the result of {commands}")
 
 
 def has_batch(client, node):
     """CLIENT LIST shows the connections of all nodes."""
-    return any(f"laddr=127.0.0.1:{node.port} " in line and "cmd=rf.bulkwrite" in line
-               for line in client.call("CLIENT", "LIST").decode().splitlines())
+    return any(
+        f"laddr=127.0.0.1:{node.port} " in line and "cmd=rf.bulkwrite" in line
+        for line in client.call("CLIENT", "LIST").decode().splitlines()
+    )
 
 
 def late_replies_of_a_suspended_node_stop_the_import(world):
@@ -465,24 +549,38 @@ def late_replies_of_a_suspended_node_stop_the_import(world):
 
 def body():
     is_long = "--long" in sys.argv and not sys.argv.remove("--long")
-    with Cluster(arguments().ringfort, options={"partitions": 16, "db.9.consistency": "quorum", "db.9.r": 1, "db.9.w": 1},
-                 long_timeout=True) as cluster:
-        redis, port = start_redis(os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0",
-                                  "--enable-debug-command", "yes")
+    with Cluster(
+        arguments().ringfort,
+        options={"partitions": 16, "db.9.consistency": "quorum", "db.9.r": 1, "db.9.w": 1},
+        long_timeout=True,
+    ) as cluster:
+        redis, port = start_redis(
+            os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0", "--enable-debug-command", "yes"
+        )
         try:
-            run_steps([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
-                        unsupported_keys_are_reported_by_name, a_node_that_is_killed_between_batches_catches_up,
-                        keys_are_imported_while_too_few_replicas_are_up_for_a_batch,
-                        a_batch_writes_only_the_keys_of_its_user, a_server_is_imported_with_a_password_from_disk,
-                        the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
-                        the_snapshots_and_streams_of_newer_servers_are_imported, hashes_with_templates_are_imported,
-                        the_hints_of_a_tiered_database_are_skipped,
-                        a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged,
-                        a_hash_that_the_source_has_left_without_fields_is_absent,
-                        an_export_keeps_field_ttls_in_either_format,
-                        nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
-                       + [late_replies_of_a_suspended_node_stop_the_import] * is_long,
-                       World(cluster, port))
+            run_steps(
+                [
+                    a_file_is_imported_only_if_it_is_intact,
+                    an_export_of_the_imported_keys_equals_the_source,
+                    unsupported_keys_are_reported_by_name,
+                    a_node_that_is_killed_between_batches_catches_up,
+                    keys_are_imported_while_too_few_replicas_are_up_for_a_batch,
+                    a_batch_writes_only_the_keys_of_its_user,
+                    a_server_is_imported_with_a_password_from_disk,
+                    the_stream_is_applied_once_across_faults,
+                    a_stream_that_cannot_be_followed_stops_the_import,
+                    the_snapshots_and_streams_of_newer_servers_are_imported,
+                    hashes_with_templates_are_imported,
+                    the_hints_of_a_tiered_database_are_skipped,
+                    a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged,
+                    a_hash_that_the_source_has_left_without_fields_is_absent,
+                    an_export_keeps_field_ttls_in_either_format,
+                    nothing_is_acknowledged_after_a_loss,
+                    a_library_is_not_sent_to_a_second_node,
+                ]
+                + [late_replies_of_a_suspended_node_stop_the_import] * is_long,
+                World(cluster, port),
+            )
         finally:
             stop(redis)
 

@@ -28,7 +28,9 @@ def await_subscriptions(cluster):
         probe.call("SUBSCRIBE", "probe")
     for node in cluster:
         with node.connect() as publisher:
-            wait_until(lambda: publisher.call("PUBLISH", "probe", "") == len(probes), f"{node.name} knows all subscribers")
+            wait_until(
+                lambda: publisher.call("PUBLISH", "probe", "") == len(probes), f"{node.name} knows all subscribers"
+            )
     for probe in probes:
         probe.close()
 
@@ -58,8 +60,10 @@ def messages_reach_all_nodes_in_order(cluster):
             got[kind].setdefault(publisher, []).append(int(number))
         for kind in got.values():
             check_equal(sorted(kind), [b"0", b"1", b"2"], "messages received per publisher")
-            check(all(numbers == list(range(MESSAGES)) for numbers in kind.values()),
-                  "every message once and in its publisher's order")
+            check(
+                all(numbers == list(range(MESSAGES)) for numbers in kind.values()),
+                "every message once and in its publisher's order",
+            )
         listener.close()
     count("pubsub_messages", 2 * MESSAGES * len(listeners) ** 2)
 
@@ -68,8 +72,11 @@ def pipelines_mix_messages_with_other_commands(cluster):
     channels = [f"mixed:{i}" for i in range(MANY)]
     writes = [("SET", "v"), ("INCR",), ("HSET", "f", "v")]
     with cluster[1].connect() as listener, cluster[0].connect() as publisher:
-        check_equal(listener.pipeline([("SUBSCRIBE", channel) for channel in channels]),
-                    [[b"subscribe", channel.encode(), i + 1] for i, channel in enumerate(channels)], "confirmations")
+        check_equal(
+            listener.pipeline([("SUBSCRIBE", channel) for channel in channels]),
+            [[b"subscribe", channel.encode(), i + 1] for i, channel in enumerate(channels)],
+            "confirmations",
+        )
         pipeline = []
         for i, channel in enumerate(channels[:MESSAGES]):
             name, *rest = writes[i % len(writes)]
@@ -137,12 +144,18 @@ def python_redis_listens(cluster):
     listener = one.pubsub()
     listener.subscribe("a")
     listener.psubscribe("b*")
-    check_equal([listener.get_message(timeout=TIMEOUT_S)["type"] for _ in range(2)],
-                ["subscribe", "psubscribe"], "what is confirmed")
+    check_equal(
+        [listener.get_message(timeout=TIMEOUT_S)["type"] for _ in range(2)],
+        ["subscribe", "psubscribe"],
+        "what is confirmed",
+    )
     other.publish("a", b"\x00\r\n")
     other.publish("bc", "x" * 100000)
-    check_equal(listener.get_message(timeout=TIMEOUT_S),
-                {"type": "message", "pattern": None, "channel": b"a", "data": b"\x00\r\n"}, "a message")
+    check_equal(
+        listener.get_message(timeout=TIMEOUT_S),
+        {"type": "message", "pattern": None, "channel": b"a", "data": b"\x00\r\n"},
+        "a message",
+    )
     check_equal(listener.get_message(timeout=TIMEOUT_S)["data"], b"x" * 100000, "a long one")
     listener.ping("still there")
     check_equal(listener.get_message(timeout=TIMEOUT_S)["data"], b"still there", "PING")
@@ -156,14 +169,14 @@ def python_redis_listens(cluster):
 
 
 def a_stalled_subscriber_is_disconnected(cluster):
-    with cluster[0].connect() as slow, cluster[1].connect() as publisher, \
-            cluster[0].connect() as watcher:
+    with cluster[0].connect() as slow, cluster[1].connect() as publisher, cluster[0].connect() as watcher:
         slow.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         slow.call("SUBSCRIBE", "flood")
 
         def is_closed():
             publisher.pipeline([("PUBLISH", "flood", b"x" * 10000)] * 50)
             return watcher.call("PUBSUB", "NUMSUB", "flood") == [b"flood", 0]
+
         wait_until(is_closed, "the slow subscriber is closed")
         check_equal(publisher.call("SET", "k", "v"), "OK", "the rest continues")
         clients = watcher.call("CLIENT", "LIST", "TYPE", "pubsub")
@@ -179,6 +192,7 @@ def keyspace_events_are_published_once(cluster):
         def is_told():
             writer.call("SET", "k", "v")
             return select.select([listener.socket], [], [], 0.1)[0]
+
         check_equal(operator.call("CONFIG", "SET", "notify-keyspace-events", "EA"), "OK", "CONFIG")
         wait_until(is_told, "the writer's node has enabled notifications")
         keys = [f"brief:{i}".encode() for i in range(20)]
@@ -192,10 +206,17 @@ def keyspace_events_are_published_once(cluster):
             _, _, channel, key = listener.read()
             if channel != b"__keyevent@0__:set" or key != b"k":
                 got.setdefault(channel.decode().split(":")[1], []).append(key)
-        check_equal({event: sorted(names) for event, names in got.items()},
-                    {"set": sorted(keys), "incrby": sorted(counts), "expire": sorted(keys + counts), "del": [b"k"],
-                     "expired": sorted(keys + counts)},
-                    "events")
+        check_equal(
+            {event: sorted(names) for event, names in got.items()},
+            {
+                "set": sorted(keys),
+                "incrby": sorted(counts),
+                "expire": sorted(keys + counts),
+                "del": [b"k"],
+                "expired": sorted(keys + counts),
+            },
+            "events",
+        )
         operator.call("CONFIG", "SET", "notify-keyspace-events", "")
         wait_until(lambda: not is_told() or not listener.read(), "no further event arrives")
 
@@ -210,6 +231,7 @@ def mass_expiry_completes_promptly(cluster):
             client.pipeline([("SET", f"many:{i}", "v", "PXAT", int(1000 * end)) for i in range(MANY)])
             wait_until(lambda: time.time() > end and client.call("DBSIZE") <= before, "nothing is left")
             return time.time() - end
+
         check(any(took() < MANY_S for _ in range(4)), f"{MANY} keys are gone within {MANY_S} s")
 
 
@@ -268,13 +290,22 @@ def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
         limit_output(cluster, OUTPUT_MAX)
-        run_cases([messages_reach_all_nodes_in_order, pipelines_mix_messages_with_other_commands,
-                    a_burst_reaches_all_nodes,
-                    an_idle_subscriber_receives_a_message_of_any_size, python_redis_listens,
-                    a_stalled_subscriber_is_disconnected, keyspace_events_are_published_once,
-                    mass_expiry_completes_promptly,
-                    a_paused_publisher_misses_no_subscription, a_paused_node_blocks_no_publisher,
-                    a_message_that_cannot_be_sent_is_counted], cluster)
+        run_cases(
+            [
+                messages_reach_all_nodes_in_order,
+                pipelines_mix_messages_with_other_commands,
+                a_burst_reaches_all_nodes,
+                an_idle_subscriber_receives_a_message_of_any_size,
+                python_redis_listens,
+                a_stalled_subscriber_is_disconnected,
+                keyspace_events_are_published_once,
+                mass_expiry_completes_promptly,
+                a_paused_publisher_misses_no_subscription,
+                a_paused_node_blocks_no_publisher,
+                a_message_that_cannot_be_sent_is_counted,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

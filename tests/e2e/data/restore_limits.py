@@ -9,8 +9,15 @@ from tests.support.processes import exit_of, run
 from tests.support.resp import fields, served
 
 VALUE_MAX, SIBLINGS_MAX = 16384, 2
-OPTIONS = {"partitions": 8, "max-value-bytes": VALUE_MAX, "max-request-bytes": VALUE_MAX, "txn-max-bytes": "1mb",
-           "txn-max-keys": 64, "siblings-max": SIBLINGS_MAX, "request-timeout-ms": 8000}
+OPTIONS = {
+    "partitions": 8,
+    "max-value-bytes": VALUE_MAX,
+    "max-request-bytes": VALUE_MAX,
+    "txn-max-bytes": "1mb",
+    "txn-max-keys": 64,
+    "siblings-max": SIBLINGS_MAX,
+    "request-timeout-ms": 8000,
+}
 LONG_NAME = "c" * 2000
 STREAMS = ["pending", "groups", "long names", "empty"]
 
@@ -25,7 +32,8 @@ WRITES = [
     ["XGROUP", "CREATE", "pending", "g", 0, "MKSTREAM"],
     loop(600, "'XADD'", "'pending'", "i", "'f'", "i"),
     *(["XREADGROUP", "GROUP", "g", f"c{i % 2}", "COUNT", 100, "STREAMS", "pending", ">"] for i in range(6)),
-    ["XDEL", "pending", 600], ["XSETID", "pending", "599-5", "ENTRIESADDED", 600],
+    ["XDEL", "pending", 600],
+    ["XSETID", "pending", "599-5", "ENTRIESADDED", 600],
     loop(300, "'XGROUP'", "'CREATE'", "'groups'", "string.rep('g', 60) .. i", "i", "'MKSTREAM'"),
     loop(300, "'XGROUP'", "'CREATECONSUMER'", "'groups'", "string.rep('g', 60) .. 1", "string.rep('c', 60) .. i"),
     # The payload is small, but each pending entry is stored with the name of its consumer.
@@ -35,7 +43,8 @@ WRITES = [
     ["XADD", "empty", "MAXLEN", 0, "7-7", "f", 1],
     ["RF.SET", "document", "d" * (VALUE_MAX - 100)],
     # No ordinary request could carry these.
-    ["SETRANGE", "string", 100_000, "x"], *(["SETRANGE", "string", i * 9000, f"{i}" * 8000] for i in range(9, 0, -1)),
+    ["SETRANGE", "string", 100_000, "x"],
+    *(["SETRANGE", "string", i * 9000, f"{i}" * 8000] for i in range(9, 0, -1)),
     ["PEXPIREAT", "string", 4_000_000_000_000],
     loop(1, "'RPUSH'", "'list'", "string.rep('e', 100000)"),
     # One command with all fields would write more than txn-max-keys pages.
@@ -54,16 +63,27 @@ def without_active_times(reply):
 
 
 def read_keys(connection):
-    return ([without_active_times(served(connection, "XINFO", "STREAM", key, "FULL", "COUNT", 0))
-             for key in STREAMS if key != "long names"],
-            [served(connection, "XPENDING", "long names", "g"), served(connection, "GET", "string"),
-             served(connection, "PEXPIRETIME", "string"), served(connection, "LINDEX", "list", 0)],
-            [served(connection, "HGET", "hash", i) for i in range(70)])
+    return (
+        [
+            without_active_times(served(connection, "XINFO", "STREAM", key, "FULL", "COUNT", 0))
+            for key in STREAMS
+            if key != "long names"
+        ],
+        [
+            served(connection, "XPENDING", "long names", "g"),
+            served(connection, "GET", "string"),
+            served(connection, "PEXPIRETIME", "string"),
+            served(connection, "LINDEX", "list", 0),
+        ],
+        [served(connection, "HGET", "hash", i) for i in range(70)],
+    )
 
 
 def read_rest(connection):
-    return (sorted(fields(sibling)["value"] for sibling in fields(served(connection, "RF.GET", "cart"))["siblings"]),
-            served(connection, "ACL", "LIST"))
+    return (
+        sorted(fields(sibling)["value"] for sibling in fields(served(connection, "RF.GET", "cart"))["siblings"]),
+        served(connection, "ACL", "LIST"),
+    )
 
 
 def fill(cluster):
@@ -89,7 +109,11 @@ def a_backup_is_restored(cluster, connection, directory):
 def its_export_is_imported(cluster, connection, directory):
     expected = read_keys(connection)
     served(connection, "FLUSHALL")
-    check_equal(exit_of([cluster.binary, "export", "--from", directory, directory + ".rdb"], 200)[0], 3, "an export with siblings")
+    check_equal(
+        exit_of([cluster.binary, "export", "--from", directory, directory + ".rdb"], 200)[0],
+        3,
+        "an export with siblings",
+    )
     run([cluster.binary, "import", "-p", str(cluster[0].port), directory + ".rdb"], 200)
     check_equal(read_keys(connection), expected, "the imported data")
 
@@ -98,14 +122,21 @@ def a_smaller_limit_is_named(cluster, connection, directory):
     served(connection, "FLUSHALL")
     served(connection, "CONFIG", "SET", "max-value-bytes", VALUE_MAX // 2)
     status, output = exit_of([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
-    check(status == 3 and any('key "document"' in line and "max-value-bytes" in line for line in output.splitlines()), output)
+    check(
+        status == 3 and any('key "document"' in line and "max-value-bytes" in line for line in output.splitlines()),
+        output,
+    )
 
 
 def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster, cluster[0].connect(60) as connection:
         fill(cluster)
-        run_steps([a_backup_is_restored, its_export_is_imported, a_smaller_limit_is_named],
-                   cluster, connection, os.path.join(cluster.root, "backup"))
+        run_steps(
+            [a_backup_is_restored, its_export_is_imported, a_smaller_limit_is_named],
+            cluster,
+            connection,
+            os.path.join(cluster.root, "backup"),
+        )
 
 
 if __name__ == "__main__":

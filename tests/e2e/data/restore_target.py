@@ -16,8 +16,15 @@ from tests.support.waiting import wait_until
 OPTIONS = {"partitions": 8, "request-timeout-ms": 8000}
 JOBS = 200
 LIBRARY = "#!lua name=shop\nredis.register_function('price', function() return %d end)"
-VALUES = [["HSET", "hash", "a", 1, "b", 2], ["RPUSH", "list", 1, 2], ["ZADD", "zset", 0.1, "a"], ["SADD", "set", 3, 1],
-          ["XADD", "stream", "1-1", "a", 1], ["RF.SET", "causal", "a"], ["SET", "text", "old", "EX", 7200]]
+VALUES = [
+    ["HSET", "hash", "a", 1, "b", 2],
+    ["RPUSH", "list", 1, 2],
+    ["ZADD", "zset", 0.1, "a"],
+    ["SADD", "set", 3, 1],
+    ["XADD", "stream", "1-1", "a", 1],
+    ["RF.SET", "causal", "a"],
+    ["SET", "text", "old", "EX", 7200],
+]
 
 
 class World:
@@ -28,21 +35,41 @@ class World:
         self.source_port, self.port = source[0].port, target[0].port
         self.source, self.target = source[0].connect(60), target[0].connect(60)
         self.backup, self.rdb = os.path.join(self.root, "backup"), os.path.join(self.root, "dump.rdb")
-        send(self.source, *VALUES, ["FUNCTION", "LOAD", LIBRARY % 1], ["SELECT", 1],
-             *(["SET", f"job:{i}", "j" * 2000] for i in range(JOBS)), ["SELECT", 0],
-             *(["ACL", "SETUSER", name, "on", ">leaked", "~*", "+@all"] for name in ("shop", "guest", "steady")),
-             ["CONFIG", "SET", "db.1.maxmemory-policy", "noeviction"])
+        send(
+            self.source,
+            *VALUES,
+            ["FUNCTION", "LOAD", LIBRARY % 1],
+            ["SELECT", 1],
+            *(["SET", f"job:{i}", "j" * 2000] for i in range(JOBS)),
+            ["SELECT", 0],
+            *(["ACL", "SETUSER", name, "on", ">leaked", "~*", "+@all"] for name in ("shop", "guest", "steady")),
+            ["CONFIG", "SET", "db.1.maxmemory-policy", "noeviction"],
+        )
         self.expect(0, "backup", "--export", self.rdb, self.backup, port=self.source_port)
 
     def expect(self, status, *words, has=(), port=None, prefix=()):
         got, output = exit_of([*prefix, self.binary, words[0], "-p", str(port or self.port), *words[1:]], 200)
-        check(got == status and all(text in output for text in has) and "Sanitizer" not in output, f"{words}: status {got}: {output}")
+        check(
+            got == status and all(text in output for text in has) and "Sanitizer" not in output,
+            f"{words}: status {got}: {output}",
+        )
         return output
 
     def reset(self, *settings):
-        send(self.target, ["FLUSHALL"], ["FUNCTION", "FLUSH"], ["ACL", "DELUSER", "shop", "guest", "steady"],
-             ["RF.CONFIG", "RESET", "maxmemory", "maxmemory-policy", *(f"db.{i}.maxmemory{end}" for i in (1, 2) for end in ("", "-policy"))],
-             *[["CONFIG", "SET", *settings]] * bool(settings))
+        send(
+            self.target,
+            ["FLUSHALL"],
+            ["FUNCTION", "FLUSH"],
+            ["ACL", "DELUSER", "shop", "guest", "steady"],
+            [
+                "RF.CONFIG",
+                "RESET",
+                "maxmemory",
+                "maxmemory-policy",
+                *(f"db.{i}.maxmemory{end}" for i in (1, 2) for end in ("", "-policy")),
+            ],
+            *[["CONFIG", "SET", *settings]] * bool(settings),
+        )
 
     def jobs(self):
         return send(self.target, ["SELECT", 1], ["DBSIZE"], ["SELECT", 0])[1]
@@ -70,8 +97,11 @@ def can_log_in(port, *credentials):
 
 
 def eviction_is_reported_and_the_advice_works(world):
-    for limit, words in (("maxmemory", ("restore", world.backup)), ("db.1.maxmemory", ("import", world.rdb)),
-                         ("db.1.maxmemory", ("restore", "--db", "1", world.backup))):
+    for limit, words in (
+        ("maxmemory", ("restore", world.backup)),
+        ("db.1.maxmemory", ("import", world.rdb)),
+        ("db.1.maxmemory", ("restore", "--db", "1", world.backup)),
+    ):
         world.reset(limit, "200kb", "maxmemory-policy", "allkeys-lru")
         world.expect(3, *words, has=["has evicted", f" {limit} is 204800"])
         send(world.target, ["CONFIG", "SET", limit, "1mb"])
@@ -104,17 +134,32 @@ def a_cache_may_evict_other_keys(world):
 
     def evict_others():
         send(world.target, ["SELECT", 1], ["SET", "cached", "c" * 700000], ["SELECT", 0])
-        wait_until(lambda: world.target.info("stats")["evicted_keys"] != before and world.jobs() == 0, "the cache evicts")
+        wait_until(
+            lambda: world.target.info("stats")["evicted_keys"] != before and world.jobs() == 0, "the cache evicts"
+        )
 
-    world.expect(0, "restore", "--match", "job:1", world.backup, has=["other keys"], port=proxy(world.port, {1: evict_others}, b"SET"))
+    world.expect(
+        0,
+        "restore",
+        "--match",
+        "job:1",
+        world.backup,
+        has=["other keys"],
+        port=proxy(world.port, {1: evict_others}, b"SET"),
+    )
 
 
 def clients_may_change_and_delete_what_was_loaded(world):
-    for command, words in ((["SET", "text", "new"], ["import", world.rdb]), (["DEL", "text"], ["import", world.rdb]),
-                           (["DEL", "text"], ["restore", "--match", "text", world.backup])):
+    for command, words in (
+        (["SET", "text", "new"], ["import", world.rdb]),
+        (["DEL", "text"], ["import", world.rdb]),
+        (["DEL", "text"], ["restore", "--match", "text", world.backup]),
+    ):
         world.reset()
         send(world.target, ["SET", "other", 1])
-        world.expect(0, *words, has=["have already deleted 1 of"] * (command[0] == "DEL"), port=world.after_the_load(*command))
+        world.expect(
+            0, *words, has=["have already deleted 1 of"] * (command[0] == "DEL"), port=world.after_the_load(*command)
+        )
 
 
 def keys_that_the_options_leave_out_are_named(world):
@@ -122,7 +167,14 @@ def keys_that_the_options_leave_out_are_named(world):
     world.expect(0, "restore", "--keep", world.backup)
     check("other value" not in world.expect(0, "restore", "--keep", world.backup), "equal keys are not named")
     send(world.target, ["SET", "text", "new"], ["HSET", "hash", "a", 9], ["XADD", "stream", "MAXLEN", 1, "2-1", "a", 2])
-    world.expect(0, "restore", "--db", "0", world.backup, has=['key "text"', 'key "hash"', 'key "stream"', "3 keys exist", "`--replace`"])
+    world.expect(
+        0,
+        "restore",
+        "--db",
+        "0",
+        world.backup,
+        has=['key "text"', 'key "hash"', 'key "stream"', "3 keys exist", "`--replace`"],
+    )
     for words in ["--match", "txet"], ["--db", "7"], ["--plan", "--db", "7"]:
         world.expect(0, "restore", *words, world.backup, has=["no key of the snapshot is selected"])
     world.expect(2, "restore", "--no-keys", world.backup, has=["--no-keys needs"])
@@ -130,21 +182,33 @@ def keys_that_the_options_leave_out_are_named(world):
 
 def an_edit_that_keeps_the_length_of_a_large_value_is_found(world):
     location = world.backup + ".large"
-    send(world.source, ["SET", "large:page", "p" * 300000], ["SETBIT", "large:bits", 8000000, 1],
-         ["ZADD", "large:scores", *(word for i in range(900) for word in (i, f"{i:0100}"))])
+    send(
+        world.source,
+        ["SET", "large:page", "p" * 300000],
+        ["SETBIT", "large:bits", 8000000, 1],
+        ["ZADD", "large:scores", *(word for i in range(900) for word in (i, f"{i:0100}"))],
+    )
     world.expect(0, "backup", "--last", location, port=world.source_port)
     send(world.source, ["DEL", "large:page", "large:bits", "large:scores"])
     world.reset()
     words = "restore", "--match", "large:*", location
     world.expect(0, *words)
     check("other value" not in world.expect(0, *words), "equal keys are not named")
-    send(world.target, ["SETRANGE", "large:page", 7, "q"], ["SETBIT", "large:bits", 7, 1], ["ZINCRBY", "large:scores", 1, f"{7:0100}"])
+    send(
+        world.target,
+        ["SETRANGE", "large:page", 7, "q"],
+        ["SETBIT", "large:bits", 7, 1],
+        ["ZINCRBY", "large:scores", 1, f"{7:0100}"],
+    )
     world.expect(0, *words, has=["3 keys exist"])
 
 
 def a_flush_during_the_load_is_reported(world):
-    for command, words in ((["FLUSHALL"], ["import", world.rdb]), (["FLUSHALL"], ["restore", "--keep", world.backup]),
-                           (["FLUSHALL"], ["restore", world.backup])):
+    for command, words in (
+        (["FLUSHALL"], ["import", world.rdb]),
+        (["FLUSHALL"], ["restore", "--keep", world.backup]),
+        (["FLUSHALL"], ["restore", world.backup]),
+    ):
         world.reset()
         world.expect(3, *words, has=["are lost"], port=world.after_the_load(*command))
 
@@ -152,7 +216,12 @@ def a_flush_during_the_load_is_reported(world):
 def copies_of_an_unfinished_restore_are_incomplete(world):
     """The preceding claim has left the marker."""
     other = os.path.join(world.root, "other")
-    for words in ["backup", other], ["backup", other], ["export", other + ".rdb"], ["export", "--from", other, other + ".rdb"]:
+    for words in (
+        ["backup", other],
+        ["backup", other],
+        ["export", other + ".rdb"],
+        ["export", "--from", other, other + ".rdb"],
+    ):
         world.expect(3, *words, has=["had not finished"])
     world.expect(3, "restore", "--keep", other, has=["had not finished"])
     world.expect(3, "import", f"redis://127.0.0.1:{world.port}", has=["had not finished"])
@@ -164,7 +233,11 @@ def a_repeated_restore_spares_the_writes_of_clients(world):
     send(world.target, ["SET", "text", "new"], ["HSET", "hash", "a", 9])
     world.expect(1, "restore", world.backup, has=['key "text"', 'key "hash"', "written 2 keys", "`--keep`"])
     world.expect(0, "restore", "--keep", world.backup)
-    check_equal(send(world.target, ["GET", "text"], ["SCARD", "set"], ["EXISTS", MARKER]), [b"new", 2, 0], "the finished restore")
+    check_equal(
+        send(world.target, ["GET", "text"], ["SCARD", "set"], ["EXISTS", MARKER]),
+        [b"new", 2, 0],
+        "the finished restore",
+    )
 
 
 def a_volatile_policy_spares_keys_without_a_ttl(world):
@@ -190,7 +263,14 @@ def a_wrong_clock_loses_no_key_silently(world):
     world.expect(0, "restore", world.backup, prefix=prefix)
     check_equal(served(world.target, "GET", "text"), b"old", "the key with a TTL")
     with open(brief, "wb") as file:
-        file.write(rdb.file(b"\xfc" + struct.pack("<q", int(served(world.target, "TIME")[0]) * 1000) + b"\x00" + rdb.string(b"k", b"v")))
+        file.write(
+            rdb.file(
+                b"\xfc"
+                + struct.pack("<q", int(served(world.target, "TIME")[0]) * 1000)
+                + b"\x00"
+                + rdb.string(b"k", b"v")
+            )
+        )
     set_clock(-1)
     world.expect(3, "import", brief, prefix=prefix, has=["only by the target's clock"])
 
@@ -200,10 +280,19 @@ def siblings_and_parts_are_not_lost_silently(world):
     world.reset()
     send(world.target, ["RF.SET", "cart", "a"], ["RF.SET", "cart", "b"], ["RPUSH", "queue", *["q" * 50000] * 60])
     world.expect(3, "backup", "--export", other + ".rdb", other, has=['key "cart"'])
-    world.expect(3, "import", "--keep", f"redis://127.0.0.1:{world.port}", has=['key "cart": only the newest sibling', "Kept 2"])
+    world.expect(
+        3, "import", "--keep", f"redis://127.0.0.1:{world.port}", has=['key "cart": only the newest sibling', "Kept 2"]
+    )
     world.reset()
-    world.expect(3, "restore", "--match", "queue", other, has=["while its parts were written"],
-                 port=proxy(world.port, {2: lambda: send(world.target, ["FLUSHALL"])}, b"RPUSH"))
+    world.expect(
+        3,
+        "restore",
+        "--match",
+        "queue",
+        other,
+        has=["while its parts were written"],
+        port=proxy(world.port, {2: lambda: send(world.target, ["FLUSHALL"])}, b"RPUSH"),
+    )
     check_equal(served(world.target, "KEYS", "*"), [], "no part of the value")
 
 
@@ -217,11 +306,16 @@ def keep_finishes_the_key_at_which_a_run_was_killed(world):
             raise OSError
 
         world.reset()
-        process = spawn([world.binary, words[0], "-p", str(proxy(world.port, {2: kill}, command)), *words[1:]], os.devnull)
+        process = spawn(
+            [world.binary, words[0], "-p", str(proxy(world.port, {2: kill}, command)), *words[1:]], os.devnull
+        )
         check_equal(process.wait(200), -9, "the status of the killed run")
 
     def state():
-        return [sorted(sibling[1] for sibling in served(world.target, "RF.GET", "cart")[3]), *send(world.target, ["LLEN", "queue"], ["DBSIZE"])]
+        return [
+            sorted(sibling[1] for sibling in served(world.target, "RF.GET", "cart")[3]),
+            *send(world.target, ["LLEN", "queue"], ["DBSIZE"]),
+        ]
 
     for words in [], ["--keep"]:
         kill_at(b"RF.SET", "restore", *words, other)
@@ -242,15 +336,33 @@ def a_plan_changes_nothing(world):
     world.reset("maxmemory", "200kb")
     flags = world.login("+@read", "+select", "+info")
     before = state()
-    world.expect(3, "restore", "--plan", "--settings", world.backup,
-                 has=[f"Database 1: {JOBS} keys; {JOBS} would be created", "user shop would be created", "library shop would be created",
-                      "CONFIG SET db.1.maxmemory-policy noeviction", "`CONFIG SET maxmemory "])
+    world.expect(
+        3,
+        "restore",
+        "--plan",
+        "--settings",
+        world.backup,
+        has=[
+            f"Database 1: {JOBS} keys; {JOBS} would be created",
+            "user shop would be created",
+            "library shop would be created",
+            "CONFIG SET db.1.maxmemory-policy noeviction",
+            "`CONFIG SET maxmemory ",
+        ],
+    )
     world.expect(3, "restore", "--plan", "--db", "1", *flags, world.backup, has=["maxmemory is 204800"])
     check_equal(state(), before, "the cluster after a plan")
     world.reset()
     send(world.target, ["SET", "text", "new"])
     world.expect(1, "restore", "--plan", world.backup, has=["not empty"])
-    world.expect(0, "restore", "--plan", "--replace", world.backup, has=["0 kept and 1 replaced", "user shop is left out", "library shop is left out"])
+    world.expect(
+        0,
+        "restore",
+        "--plan",
+        "--replace",
+        world.backup,
+        has=["0 kept and 1 replaced", "user shop is left out", "library shop is left out"],
+    )
     check_equal(send(world.target, ["KEYS", "*"], ["GET", "text"]), [[b"text"], b"new"], "the keys after a plan")
 
 
@@ -281,12 +393,18 @@ def an_export_replaces_only_an_rdb_file(world):
 
 def a_follower_notices_eviction_and_a_flush_in_redis(world):
     log = os.path.join(world.root, "follow.log")
-    eviction = ["CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "allkeys-lru"], ["PING"], ["CONFIG", "SET", "maxmemory", 0]
+    eviction = (
+        ["CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "allkeys-lru"],
+        ["PING"],
+        ["CONFIG", "SET", "maxmemory", 0],
+    )
     for commands, text in ([["FLUSHDB"]], "are lost"), (eviction, "has evicted"):
         redis, port = start_redis(os.path.join(world.root, "redis"))
         try:
             open(log, "wb").close()
-            process = spawn([world.binary, "import", "--follow", "-p", str(port), f"redis://127.0.0.1:{world.source_port}"], log)
+            process = spawn(
+                [world.binary, "import", "--follow", "-p", str(port), f"redis://127.0.0.1:{world.source_port}"], log
+            )
             wait_until(lambda: "has caught up" in read_text(log), lambda: read_text(log))
             with Connection(port, 60) as connection:
                 send(connection, *commands)
@@ -299,9 +417,20 @@ def a_follower_notices_eviction_and_a_flush_in_redis(world):
 def revoked_users_and_old_code_stay_away(world):
     port, first = world.source_port, world.expect(0, "backup", "--list", world.backup).split()
     first = next(word for word in first if word.endswith("Z"))
-    send(world.source, ["FLUSHALL"], ["ACL", "SETUSER", "shop", "resetpass", ">fresh"], ["ACL", "DELUSER", "guest"],
-         ["FUNCTION", "LOAD", "REPLACE", LIBRARY % 2])
-    world.expect(0, "restore", world.backup, port=port, has=["user shop keeps", "user guest is not created", "library shop keeps"])
+    send(
+        world.source,
+        ["FLUSHALL"],
+        ["ACL", "SETUSER", "shop", "resetpass", ">fresh"],
+        ["ACL", "DELUSER", "guest"],
+        ["FUNCTION", "LOAD", "REPLACE", LIBRARY % 2],
+    )
+    world.expect(
+        0,
+        "restore",
+        world.backup,
+        port=port,
+        has=["user shop keeps", "user guest is not created", "library shop keeps"],
+    )
     logins = ("shop", "fresh"), ("shop", "leaked"), ("guest", "leaked"), ("steady", "leaked")
     check_equal([can_log_in(port, *login) for login in logins], [True, False, False, True], "the logins")
     check_equal(served(world.source, "FCALL", "price", 0), 2, "the function")
@@ -309,24 +438,58 @@ def revoked_users_and_old_code_stay_away(world):
     world.expect(0, "backup", world.backup, port=port)
     world.reset()
     world.expect(0, "restore", "--at", first, world.backup, has=["user steady was created", "user shop is not created"])
-    check_equal([can_log_in(world.port, *login) for login in logins], [False, False, False, True], "the logins in a new cluster")
+    check_equal(
+        [can_log_in(world.port, *login) for login in logins], [False, False, False, True], "the logins in a new cluster"
+    )
 
-    world.expect(0, "restore", "--at", first, "--no-keys", "--users", "replace", "--functions", "replace", world.backup, port=port)
-    check_equal([can_log_in(port, *login) for login in logins], [False, True, True, True], "the logins that were asked for")
+    world.expect(
+        0,
+        "restore",
+        "--at",
+        first,
+        "--no-keys",
+        "--users",
+        "replace",
+        "--functions",
+        "replace",
+        world.backup,
+        port=port,
+    )
+    check_equal(
+        [can_log_in(port, *login) for login in logins], [False, True, True, True], "the logins that were asked for"
+    )
     check_equal(served(world.source, "FCALL", "price", 0), 1, "the function that was asked for")
 
 
 def body():
-    with Cluster(arguments("skew").ringfort, 1, OPTIONS) as source, Cluster(arguments("skew").ringfort, 1, OPTIONS) as target:
-        run_steps([eviction_is_reported_and_the_advice_works, eviction_is_found_without_info, eviction_in_another_database_is_no_loss,
-                    a_cache_may_evict_other_keys, clients_may_change_and_delete_what_was_loaded, keys_that_the_options_leave_out_are_named,
-                    an_edit_that_keeps_the_length_of_a_large_value_is_found,
-                    a_flush_during_the_load_is_reported, copies_of_an_unfinished_restore_are_incomplete,
-                    a_repeated_restore_spares_the_writes_of_clients, a_volatile_policy_spares_keys_without_a_ttl,
-                    a_wrong_clock_loses_no_key_silently, siblings_and_parts_are_not_lost_silently,
-                    keep_finishes_the_key_at_which_a_run_was_killed, a_plan_changes_nothing,
-                    a_full_disk_is_foreseen_and_reported, settings_are_shown_and_applied_only_if_asked, an_export_replaces_only_an_rdb_file,
-                    a_follower_notices_eviction_and_a_flush_in_redis, revoked_users_and_old_code_stay_away], World(source, target))
+    with Cluster(arguments("skew").ringfort, 1, OPTIONS) as source, Cluster(
+        arguments("skew").ringfort, 1, OPTIONS
+    ) as target:
+        run_steps(
+            [
+                eviction_is_reported_and_the_advice_works,
+                eviction_is_found_without_info,
+                eviction_in_another_database_is_no_loss,
+                a_cache_may_evict_other_keys,
+                clients_may_change_and_delete_what_was_loaded,
+                keys_that_the_options_leave_out_are_named,
+                an_edit_that_keeps_the_length_of_a_large_value_is_found,
+                a_flush_during_the_load_is_reported,
+                copies_of_an_unfinished_restore_are_incomplete,
+                a_repeated_restore_spares_the_writes_of_clients,
+                a_volatile_policy_spares_keys_without_a_ttl,
+                a_wrong_clock_loses_no_key_silently,
+                siblings_and_parts_are_not_lost_silently,
+                keep_finishes_the_key_at_which_a_run_was_killed,
+                a_plan_changes_nothing,
+                a_full_disk_is_foreseen_and_reported,
+                settings_are_shown_and_applied_only_if_asked,
+                an_export_replaces_only_an_rdb_file,
+                a_follower_notices_eviction_and_a_flush_in_redis,
+                revoked_users_and_old_code_stay_away,
+            ],
+            World(source, target),
+        )
 
 
 if __name__ == "__main__":

@@ -28,8 +28,11 @@ class Consumer:
         elif entry[0] == b"del":
             self.copy.pop((entry[1], entry[2]), None)
         elif entry[0] == b"reset":
-            self.copy = {(database, key): value for (database, key), value in self.copy.items()
-                         if entry[1] not in (-1, database) or not entry[2] <= binascii.crc_hqx(key, 0) % 16384 <= entry[3]}
+            self.copy = {
+                (database, key): value
+                for (database, key), value in self.copy.items()
+                if entry[1] not in (-1, database) or not entry[2] <= binascii.crc_hqx(key, 0) % 16384 <= entry[3]
+            }
 
     def drain(self, node, *options):
         """Read until the stream is caught up, and return the number of entries of each kind."""
@@ -41,7 +44,9 @@ class Consumer:
                     self.apply(entry)
                 check_equal(served(connection, "RF.CHANGES", "ACK", self.name, token), "OK", "ACK")
                 if pending == 0:
-                    return collections.Counter(entry[4 if entry[0] == b"reset" else 0].decode() for entry in self.entries)
+                    return collections.Counter(
+                        entry[4 if entry[0] == b"reset" else 0].decode() for entry in self.entries
+                    )
 
 
 def call(node, *command):
@@ -52,7 +57,7 @@ def call(node, *command):
 def send(node, commands):
     with node.connect(30) as connection:
         for i in range(0, len(commands), 500):
-            errors = [reply for reply in connection.pipeline(commands[i:i + 500]) if isinstance(reply, Error)]
+            errors = [reply for reply in connection.pipeline(commands[i : i + 500]) if isinstance(reply, Error)]
             check_equal(errors, [], "errors")
 
 
@@ -66,16 +71,31 @@ def wait_archived(nodes):
 
 
 def a_new_consumer_gets_every_key(cluster, consumer):
-    send(cluster[0], [("SET", key, "1") for key in KEYS] +
-         [("HSET", "hash", "f", "v"), ("SET", "large", "x" * 100000), ("SET", "gone", "1"), ("DEL", "gone"),
-          ("SELECT", 5), ("SET", "other", "", "PXAT", 4000000000000)])
+    send(
+        cluster[0],
+        [("SET", key, "1") for key in KEYS]
+        + [
+            ("HSET", "hash", "f", "v"),
+            ("SET", "large", "x" * 100000),
+            ("SET", "gone", "1"),
+            ("DEL", "gone"),
+            ("SELECT", 5),
+            ("SET", "other", "", "PXAT", 4000000000000),
+        ],
+    )
     check_equal(call(cluster[1], "RF.CHANGES", "READ", "c").word(), "NOCONSUMER", "READ before CREATE")
     check_equal(call(cluster[0], "RF.CHANGES", "CREATE", "c"), "OK", "CREATE")
     check_equal(call(cluster[1], "RF.CHANGES", "CREATE", "c").word(), "BUSYCONSUMER", "a second CREATE")
-    check_equal(consumer.drain(cluster[2], "COUNT", 100),
-                {"new": PARTITIONS, "functions": 1, "set": len(KEYS) + 3, "complete": PARTITIONS}, "entries")
-    check_equal(consumer.copy, {(0, key): b"1" for key in KEYS} |
-                {(0, b"hash"): "hash", (0, b"large"): "string", (5, b"other"): b""}, "the copy")
+    check_equal(
+        consumer.drain(cluster[2], "COUNT", 100),
+        {"new": PARTITIONS, "functions": 1, "set": len(KEYS) + 3, "complete": PARTITIONS},
+        "entries",
+    )
+    check_equal(
+        consumer.copy,
+        {(0, key): b"1" for key in KEYS} | {(0, b"hash"): "hash", (0, b"large"): "string", (5, b"other"): b""},
+        "the copy",
+    )
     check([b"set", 5, b"other", b"string", 4000000000000, b""] in consumer.entries, "the expiry time is sent")
 
 
@@ -84,7 +104,10 @@ def changes_are_repeated_until_they_are_acknowledged(cluster, consumer):
     first, second = (call(node, "RF.CHANGES", "READ", "c") for node in cluster.nodes[:2])
     check_equal([first[2], second[2]], [[[b"set", 0, KEYS[0], b"string", -1, b"51"]]] * 2, "two reads")
     check("token" in call(cluster[0], "RF.CHANGES", "ACK", "other", first[0]), "the token of another consumer")
-    send(cluster[1], [("DEL", KEYS[1]), ("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")])
+    send(
+        cluster[1],
+        [("DEL", KEYS[1]), ("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")],
+    )
     check_equal(consumer.drain(cluster[1]), {"set": 1, "del": 1, "functions": 1}, "entries")
     check_equal(call(cluster[2], "RF.CHANGES", "ACK", "c", first[0]), "OK", "an outdated token")
     check_equal(consumer.drain(cluster[2]), {}, "entries after it")
@@ -107,7 +130,7 @@ def the_log_is_held_across_the_death_of_all_nodes(cluster, consumer):
     for value in ("2", "3"):
         send(cluster[0], [("SET", key, value) for key in KEYS])
         wait_archived(cluster)
-    (name, kind, lag, whole, _), = call(cluster[1], "RF.CHANGES", "LIST")
+    ((name, kind, lag, whole, _),) = call(cluster[1], "RF.CHANGES", "LIST")
     check_equal((name, kind, lag, whole), (b"c", b"consumer", 2 * len(KEYS), 0), "LIST")
     for node in cluster:
         node.kill()
@@ -133,8 +156,10 @@ def a_flush_resets_only_its_database(cluster, consumer):
 def a_consumer_whose_log_is_gone_gets_partitions_whole(cluster, consumer):
     check_equal({call(node, "CONFIG", "SET", "log-hold-max-age-s", 1) for node in cluster}, {"OK"}, "CONFIG SET")
     send(cluster[0], [("DEL", key) for key in KEYS[10:]])
-    wait_until(lambda: all(figure(node, "log_entries") + figure(node, "log_archive_entries") == 0 for node in cluster),
-               "the holds have ended")
+    wait_until(
+        lambda: all(figure(node, "log_entries") + figure(node, "log_archive_entries") == 0 for node in cluster),
+        "the holds have ended",
+    )
     check_equal({call(node, "CONFIG", "SET", "log-hold-max-age-s", 1000) for node in cluster}, {"OK"}, "CONFIG SET")
     check_equal(consumer.drain(cluster[2])["behind"], PARTITIONS, "resets")
     check_equal({key for key in consumer.copy if key[1] in KEYS}, {(0, key) for key in KEYS[:10]}, "the copy")
@@ -179,18 +204,31 @@ def a_backup_holds_and_lists_the_log(cluster, _):
     check("malformed" in call(cluster[0], "RF.SNAPSHOT", "HOLD", "b", 0, "x"), "an invalid dot set")
     check_equal(call(cluster[0], "RF.SNAPSHOT", "HOLD", "b", 0, b"\0"), "OK", "HOLD with a cursor")
     check_equal(call(cluster[1], "RF.SNAPSHOT", "RELEASE", "b"), "OK", "RELEASE")
-    wait_until(lambda: all(figure(node, "log_holds") + figure(node, "log_archive_bytes") == 0 for node in cluster),
-               "nothing holds the log")
+    wait_until(
+        lambda: all(figure(node, "log_holds") + figure(node, "log_archive_bytes") == 0 for node in cluster),
+        "nothing holds the log",
+    )
 
 
 def run_all():
     with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_steps([a_new_consumer_gets_every_key, changes_are_repeated_until_they_are_acknowledged,
-                           a_blocked_read_returns_the_next_change, the_log_is_held_across_the_death_of_all_nodes,
-                           a_flush_resets_only_its_database, a_consumer_whose_log_is_gone_gets_partitions_whole,
-                           now_skips_the_existing_keys, a_user_needs_access_to_all_keys, another_user_cannot_use_a_consumer,
-                           a_backup_holds_and_lists_the_log], cluster, Consumer("c"))
+        return run_steps(
+            [
+                a_new_consumer_gets_every_key,
+                changes_are_repeated_until_they_are_acknowledged,
+                a_blocked_read_returns_the_next_change,
+                the_log_is_held_across_the_death_of_all_nodes,
+                a_flush_resets_only_its_database,
+                a_consumer_whose_log_is_gone_gets_partitions_whole,
+                now_skips_the_existing_keys,
+                a_user_needs_access_to_all_keys,
+                another_user_cannot_use_a_consumer,
+                a_backup_holds_and_lists_the_log,
+            ],
+            cluster,
+            Consumer("c"),
+        )
 
 
 if __name__ == "__main__":

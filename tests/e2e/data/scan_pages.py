@@ -11,7 +11,7 @@ ZERO_FACTOR = bytes.fromhex("b8fe6c3923a44bbe")
 def fill(connection, keys):
     check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL")
     for i in range(0, len(keys), 100):
-        check_equal(set(connection.pipeline([("SET", key, "v") for key in keys[i:i + 100]])), {"OK"}, "SET")
+        check_equal(set(connection.pipeline([("SET", key, "v") for key in keys[i : i + 100]])), {"OK"}, "SET")
 
 
 def scan(connections, *options):
@@ -43,8 +43,12 @@ def long_keys_fit_the_smallest_frame(cluster):
 
 
 def body():
-    options = {"max-value-bytes": "1kb", "client-output-max-bytes": "64kb", "client-pause-bytes": "16kb",
-               "request-timeout-ms": 10000}
+    options = {
+        "max-value-bytes": "1kb",
+        "client-output-max-bytes": "64kb",
+        "client-pause-bytes": "16kb",
+        "request-timeout-ms": 10000,
+    }
     with Cluster(arguments().ringfort, options=options) as cluster:
         run_cases([colliding_keys_are_listed_once, long_keys_fit_the_smallest_frame], cluster)
 

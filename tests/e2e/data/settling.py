@@ -20,9 +20,11 @@ LATER = {  # key: (the later write, the value that must remain)
 
 def succeed(connection, *command):
     """Repeat a command until it is not refused, and return its reply."""
+
     def attempt():
         reply = connection.call(*command)
         return not (isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING")) and [reply]
+
     return wait_until(attempt, f"a reply to {command}")[0]
 
 

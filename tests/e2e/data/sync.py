@@ -80,8 +80,10 @@ def the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export(cluster):
     try:
         with cluster[0].connect() as client:
             served(client, "SET", marker, 1)
-            for command in (["export", "-p", str(cluster[0].port), path],
-                            ["import", "-p", str(target), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"]):
+            for command in (
+                ["export", "-p", str(cluster[0].port), path],
+                ["import", "-p", str(target), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"],
+            ):
                 status, output = exit_of([cluster.binary, *command])
                 check(status == 3 and "had not finished" in output, f"{command[0]} exits with {status}: {output}")
             with open(path, "rb") as file:
@@ -114,10 +116,14 @@ def a_replica_is_refused(cluster):
     log = os.path.join(directory, "replica.log")
     process, port = start_redis(directory, "--logfile", log, "--replicaof", "127.0.0.1", str(cluster[0].port))
     try:
-        wait_until(lambda: "aborted replication with an error: ERR Ringfort sends no replication stream" in read_text(log),
-                   lambda: f"the replica's log has the reason: {read_text(log)}")
+        wait_until(
+            lambda: "aborted replication with an error: ERR Ringfort sends no replication stream" in read_text(log),
+            lambda: f"the replica's log has the reason: {read_text(log)}",
+        )
         with Connection(port) as redis:
-            check_equal((redis.info("replication")["master_link_status"], redis.call("DBSIZE")), ("down", 0), "the replica")
+            check_equal(
+                (redis.info("replication")["master_link_status"], redis.call("DBSIZE")), ("down", 0), "the replica"
+            )
     finally:
         stop(process)
 
@@ -128,9 +134,17 @@ def transfers_balance_in_the_file(cluster):
     def transfer():
         with cluster[0].connect() as client:
             for i in range(1 << 30):
-                client.pipeline([("MULTI",), ("INCRBY", f"account:{i % ACCOUNTS}", i), ("DECRBY", f"account:{i * 7 % 19}", i), ("EXEC",)])
+                client.pipeline(
+                    [
+                        ("MULTI",),
+                        ("INCRBY", f"account:{i % ACCOUNTS}", i),
+                        ("DECRBY", f"account:{i * 7 % 19}", i),
+                        ("EXEC",),
+                    ]
+                )
                 if stopped.is_set():
                     return
+
     thread = threading.Thread(target=transfer)
     thread.start()
     try:
@@ -165,12 +179,17 @@ def a_client_that_leaves_frees_the_snapshots(cluster):
 
 def a_slow_client_holds_the_transfer_back_and_a_member_may_fail(cluster):
     with cluster[0].connect() as observer:
+
         def sent():
             return int(observer.info("stats")["total_net_output_bytes"])
+
         before = sent()
         client, mark = stalled(cluster[0])
         fetch(cluster[1])  # The stalled transfer would have ended meanwhile.
-        check(sent() - before < BALLAST_COUNT * BALLAST_SIZE / 2, f"{sent() - before} bytes were sent to a client that reads none")
+        check(
+            sent() - before < BALLAST_COUNT * BALLAST_SIZE / 2,
+            f"{sent() - before} bytes were sent to a client that reads none",
+        )
     cluster[2].kill()
     data = bytearray()
     while not data.endswith(mark):
@@ -178,7 +197,7 @@ def a_slow_client_holds_the_transfer_back_and_a_member_may_fail(cluster):
         check(part, "the file is complete")
         data += part
     client.close()
-    for data in (data[:-len(mark)], fetch(cluster[1])):
+    for data in (data[: -len(mark)], fetch(cluster[1])):
         with Loaded(cluster, data) as port, Connection(port) as redis:
             check_equal(len(redis.call("KEYS", "ballast:*")), BALLAST_COUNT, "the keys")
 
@@ -208,7 +227,17 @@ def an_import_copies_a_cluster_once(cluster):
     try:
         with cluster[0].connect() as client:
             served(client, "DEL", *(f"ballast:{i}" for i in range(BALLAST_COUNT)))
-        run([cluster.binary, "import", "-p", str(port), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"])
+        run(
+            [
+                cluster.binary,
+                "import",
+                "-p",
+                str(port),
+                "--temp-dir",
+                cluster.root,
+                f"redis://127.0.0.1:{cluster[0].port}",
+            ]
+        )
         check(contents(port) == contents(cluster[0].port), "Redis has the cluster's keys")
         status, output = exit_of([cluster.binary, "import", "-p", str(port), f"redis://127.0.0.1:{port}"])
         check(status == 1 and "not a Ringfort node" in output, f"an import from Redis into Redis: {output}")
@@ -218,11 +247,22 @@ def an_import_copies_a_cluster_once(cluster):
 
 def body():
     with Cluster(arguments().ringfort, long_timeout=True) as cluster:
-        run_steps([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
-                    the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export,
-                    a_replica_is_refused, transfers_balance_in_the_file, a_client_that_leaves_frees_the_snapshots,
-                    a_slow_client_holds_the_transfer_back_and_a_member_may_fail, a_transfer_without_a_quorum_is_cut_off,
-                    a_stalled_client_does_not_keep_a_node_from_stopping, an_import_copies_a_cluster_once], cluster)
+        run_steps(
+            [
+                both_forms_have_every_key_and_library,
+                the_libraries_can_be_fetched_alone,
+                a_user_needs_only_sync,
+                the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export,
+                a_replica_is_refused,
+                transfers_balance_in_the_file,
+                a_client_that_leaves_frees_the_snapshots,
+                a_slow_client_holds_the_transfer_back_and_a_member_may_fail,
+                a_transfer_without_a_quorum_is_cut_off,
+                a_stalled_client_does_not_keep_a_node_from_stopping,
+                an_import_copies_a_cluster_once,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -72,13 +72,16 @@ def check_current(cluster, caches):
     def are_current():
         values = {key: served(connection, "GET", key) for key in KEYS}
         return all(cache.is_current(values) for cache in caches)
+
     wait_until(are_current, "no cache has a stale entry")
 
 
 def no_stale_entry_stays(cluster):
     caches = [Cache(cluster[0], cluster[0]), Cache(cluster[1], cluster[0]), Cache(cluster[0], cluster[1], "BCAST")]
     for number, victim in enumerate([None, cluster[2], cluster[3]]):
-        writers = [threading.Thread(target=write_each_key, args=(node, f"{number}.{node.name}")) for node in cluster[2:]]
+        writers = [
+            threading.Thread(target=write_each_key, args=(node, f"{number}.{node.name}")) for node in cluster[2:]
+        ]
         for cache in caches:
             wait_until(cache.fill_all, "the cache holds all keys")
         drops_counts = [cache.drops_count for cache in caches]
@@ -93,8 +96,10 @@ def no_stale_entry_stays(cluster):
             cache.data.call("PING")  # A hit waits for nothing, and would starve the other threads.
         check_current(cluster, caches)
         if victim:
-            wait_until(lambda counts=drops_counts: all(cache.drops_count > count for cache, count in zip(caches, counts)),
-                       "each client is told to drop everything")
+            wait_until(
+                lambda counts=drops_counts: all(cache.drops_count > count for cache, count in zip(caches, counts)),
+                "each client is told to drop everything",
+            )
             victim.start()
             victim.wait_serving()
             cluster.wait_all_live()
@@ -106,8 +111,10 @@ def the_loss_of_the_target_closes_the_connection(cluster):
     cluster[3].kill()
     wait_until(lambda: select.select([cache.data.socket], [], [], 0)[0], "the connection ends")
     check_equal(cache.data.socket.recv(1), b"", "the end of the connection")
-    check(isinstance(cluster[0].connect(60).call("CLIENT", "TRACKING", "ON", "REDIRECT", 3 << 43 | 1), Error),
-          "a target on a dead node is refused")
+    check(
+        isinstance(cluster[0].connect(60).call("CLIENT", "TRACKING", "ON", "REDIRECT", 3 << 43 | 1), Error),
+        "a target on a dead node is refused",
+    )
 
 
 def body():

@@ -19,8 +19,11 @@ def string_commands_refuse_a_collection_on_every_node(cluster):
                 check_equal(client.call(*words), WRONG_TYPE, words)
             check_equal(client.pipeline([("GET", "h")] * 20), [WRONG_TYPE] * 20, "coalesced GETs")
             check_equal(client.call(*ONE_ROUND, "MGET", "h", "missing"), [None, None], "one-round MGET")
-            check_equal(client.call(*ONE_ROUND, "LCS", "h", "missing"),
-                        "ERR The specified keys must contain string values", "one-round LCS")
+            check_equal(
+                client.call(*ONE_ROUND, "LCS", "h", "missing"),
+                "ERR The specified keys must contain string values",
+                "one-round LCS",
+            )
             check_equal(client.call("HGET", "h", "f"), b"v", "the hash is unchanged")
 
 
@@ -64,23 +67,32 @@ def no_tree_is_moved_into_a_quorum_database(cluster):
     with cluster[0].connect() as client:
         for words in (("COPY", "h", "h", "DB", 1), ("MOVE", "h", 1), ("SELECT", 1), ("LLEN", "h"), ("LPUSH", "h", "v")):
             reply = client.call(*words)
-            check(words[0] == "SELECT" or "consistency = linearizable" in str(reply),
-                  f"{words[0]} names the setting: {reply}")
+            check(
+                words[0] == "SELECT" or "consistency = linearizable" in str(reply),
+                f"{words[0]} names the setting: {reply}",
+            )
         check_equal(client.call("TYPE", "h"), "none", "TYPE")
 
 
 def body():
-    options = {"enable-debug-command": "yes", "notify-keyspace-events": "Ex", "request-timeout-ms": 10000,
-               "db.1.consistency": "quorum"}
+    options = {
+        "enable-debug-command": "yes",
+        "notify-keyspace-events": "Ex",
+        "request-timeout-ms": 10000,
+        "db.1.consistency": "quorum",
+    }
     with Cluster(arguments().ringfort, options=options) as cluster:
         cluster.wait_all_live()
-        run_cases([
-            string_commands_refuse_a_collection_on_every_node,
-            a_large_collection_is_described_in_every_context,
-            a_collection_expires_with_an_event,
-            restore_announces_a_new_key_although_it_replaces_one,
-            no_tree_is_moved_into_a_quorum_database,
-        ], cluster)
+        run_cases(
+            [
+                string_commands_refuse_a_collection_on_every_node,
+                a_large_collection_is_described_in_every_context,
+                a_collection_expires_with_an_event,
+                restore_announces_a_new_key_although_it_replaces_one,
+                no_tree_is_moved_into_a_quorum_database,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

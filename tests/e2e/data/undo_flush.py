@@ -21,8 +21,14 @@ from tests.support.waiting import wait_until
 PARTITIONS = 16
 QUORUM_DATABASE = 1
 RESERVE_MAX = 1 << 40
-READS = {"string": ("GET",), "hash": ("HGETALL",), "list": ("LRANGE", 0, -1), "set": ("SMEMBERS",),
-         "zset": ("ZRANGE", 0, -1, "WITHSCORES"), "stream": ("XRANGE", "-", "+")}
+READS = {
+    "string": ("GET",),
+    "hash": ("HGETALL",),
+    "list": ("LRANGE", 0, -1),
+    "set": ("SMEMBERS",),
+    "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    "stream": ("XRANGE", "-", "+"),
+}
 
 
 def write(node, commands, database=0):
@@ -77,8 +83,10 @@ def restart(cluster, nodes):
 
 def settle(cluster):
     """A reply needs only W replicas. Wait for the others: the logs are empty once all have every write."""
-    wait_until(lambda: not any(figure(node, "log_entries") + figure(node, "log_archive_entries") for node in cluster),
-               "all replicas have all writes")
+    wait_until(
+        lambda: not any(figure(node, "log_entries") + figure(node, "log_archive_entries") for node in cluster),
+        "all replicas have all writes",
+    )
 
 
 def flush_everywhere(cluster):
@@ -99,8 +107,10 @@ def kept_partitions(node):
 def start_afresh(cluster):
     write(cluster[0], [("FLUSHALL",)])
     settle(cluster)
-    wait_until(lambda: undo(cluster, "--discard") and not any(figure(node, "flush_undo_bytes") for node in cluster),
-               "the nodes have deleted the flushed keys")
+    wait_until(
+        lambda: undo(cluster, "--discard") and not any(figure(node, "flush_undo_bytes") for node in cluster),
+        "the nodes have deleted the flushed keys",
+    )
 
 
 def large_hash(key):
@@ -113,13 +123,29 @@ def pages_deleted(cluster):
 
 def every_type_returns_after_a_crash_of_all_nodes(cluster):
     start_afresh(cluster)
-    write(cluster[0], [
-        *[("SET", f"key:{i}", i) for i in range(500)], ("SET", "ttl", "v", "EX", 5000), ("SET", "gone", "v"), ("DEL", "gone"),
-        large_hash("hash"), large_hash("moved"), ("RENAME", "moved", "renamed"), ("HSET", "small", "a", 1, "b", 2),
-        ("HEXPIRE", "small", 5000, "FIELDS", 1, "a"), ("RPUSH", "list", *range(5000)), ("SADD", "set", "a", "b"),
-        ("ZADD", "zset", 1.5, "a"), ("XADD", "stream", "1-1", "a", "b"), ("XGROUP", "CREATE", "stream", "group", 0),
-        ("SET", "large", random.randbytes(3 << 20)), ("SETBIT", "bitmap", 1 << 24, 1),
-        ("RF.SET", "cart", "milk"), ("RF.SET", "cart", "eggs")])
+    write(
+        cluster[0],
+        [
+            *[("SET", f"key:{i}", i) for i in range(500)],
+            ("SET", "ttl", "v", "EX", 5000),
+            ("SET", "gone", "v"),
+            ("DEL", "gone"),
+            large_hash("hash"),
+            large_hash("moved"),
+            ("RENAME", "moved", "renamed"),
+            ("HSET", "small", "a", 1, "b", 2),
+            ("HEXPIRE", "small", 5000, "FIELDS", 1, "a"),
+            ("RPUSH", "list", *range(5000)),
+            ("SADD", "set", "a", "b"),
+            ("ZADD", "zset", 1.5, "a"),
+            ("XADD", "stream", "1-1", "a", "b"),
+            ("XGROUP", "CREATE", "stream", "group", 0),
+            ("SET", "large", random.randbytes(3 << 20)),
+            ("SETBIT", "bitmap", 1 << 24, 1),
+            ("RF.SET", "cart", "milk"),
+            ("RF.SET", "cart", "eggs"),
+        ],
+    )
     for node in cluster:
         write(node, [("INCRBY", "counter", 5), ("SADD", "set", node.name), ("SET", node.name, "v")], QUORUM_DATABASE)
     expected = contents(cluster[0])
@@ -146,13 +172,29 @@ def every_type_returns_after_a_crash_of_all_nodes(cluster):
 
 def keys_that_exist_again_are_named_and_go_into_another_database(cluster):
     start_afresh(cluster)
-    keys = [("HSET", "hash", "a", 1), ("RPUSH", "list", 1, 2), ("ZADD", "zset", 1, "a"), ("XADD", "stream", "1-1", "a", 1),
-            ("SETBIT", "bitmap", 65 << 20, 1), *[("SET", i, 1) for i in range(100)]]
+    keys = [
+        ("HSET", "hash", "a", 1),
+        ("RPUSH", "list", 1, 2),
+        ("ZADD", "zset", 1, "a"),
+        ("XADD", "stream", "1-1", "a", 1),
+        ("SETBIT", "bitmap", 65 << 20, 1),
+        *[("SET", i, 1) for i in range(100)],
+    ]
     write(cluster[0], keys)
     settle(cluster)
     expected = {(2, key): value for (_, key), value in contents(cluster[0]).items()}
-    write(cluster[0], [("FLUSHALL",), ("HSET", "hash", "a", 2), ("RPUSH", "list", 2, 1), ("ZADD", "zset", 2, "a"),
-                       ("XADD", "stream", "1-1", "a", 2), ("SETBIT", "bitmap", (65 << 20) + 1, 1), *[("SET", i, 2) for i in range(100)]])
+    write(
+        cluster[0],
+        [
+            ("FLUSHALL",),
+            ("HSET", "hash", "a", 2),
+            ("RPUSH", "list", 2, 1),
+            ("ZADD", "zset", 2, "a"),
+            ("XADD", "stream", "1-1", "a", 2),
+            ("SETBIT", "bitmap", (65 << 20) + 1, 1),
+            *[("SET", i, 2) for i in range(100)],
+        ],
+    )
     check_equal(undo_fails(cluster, 3, "`--db 0 --into 15 ").count("not restored:"), 100, "the keys that are named")
     check_equal(undo_fails(cluster, 3, "105 keys", "--verbose").count("not restored:"), 105, "the keys with --verbose")
     expected.update(contents(cluster[0]))
@@ -201,8 +243,13 @@ def the_flushes_of_a_cluster_client_are_undone_together(cluster):
             check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL in cluster mode")
     check_contents(cluster[0], {})
     with cluster[1].connect(60) as connection:
+
         def summary():
-            return [(name.decode(), database, keys) for name, database, _, keys, *_ in connection.call("RF.FLUSHED", "SUMMARY")]
+            return [
+                (name.decode(), database, keys)
+                for name, database, _, keys, *_ in connection.call("RF.FLUSHED", "SUMMARY")
+            ]
+
         name = re.search(r"^(\w{8}) +\S+ +FLUSHALL", undo(cluster, "--list"), re.MULTILINE)[1]
         wait_until(lambda: summary() == [(name, -1, 200)], lambda: f"the summary has the one flush {name}: {summary()}")
     undo(cluster)
@@ -226,7 +273,10 @@ def a_flush_in_a_script_is_reported_as_not_kept(cluster):
     write(cluster[0], [("SET", "scripted", "v"), ("EVAL", "return redis.call('FLUSHDB')", 0)])
     output = undo_fails(cluster, 1, "a flush in a script")
     check_contents(cluster[0], {})
-    check("Restored 1 keys" in undo(cluster, re.search(r"its id, `(\w+)`", output)[1]), "the earlier flush is undone by its id")
+    check(
+        "Restored 1 keys" in undo(cluster, re.search(r"its id, `(\w+)`", output)[1]),
+        "the earlier flush is undone by its id",
+    )
 
 
 def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
@@ -242,6 +292,7 @@ def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
     # The list also has flushes of which no key is kept any more, and marks them as incomplete.
     def listed(*more):
         return re.findall(r"^(\w{8}) +\S+ +FLUSHALL +([1-9]\d*)", undo(cluster, "--list", *more), re.MULTILINE)
+
     # A replica that lags gives up other flushes than its peers, so the limit holds for each node: 16 in the
     # partition of the fixture, and one from before this claim.
     for node in cluster:
@@ -261,14 +312,28 @@ def a_flush_can_be_undone_after_a_join(cluster):
     node.log = os.path.join(cluster.root, f"{node.name}.log")
     cluster.nodes.append(node)
     cluster.nodes_count += 1
-    node.launch([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--data-dir",
-                 node.directory, "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen", f"127.0.0.1:{node.peer_port}"])
+    node.launch(
+        [
+            cluster.binary,
+            "join",
+            f"127.0.0.1:{cluster[0].port}",
+            "--node-name",
+            node.name,
+            "--data-dir",
+            node.directory,
+            "--client-listen",
+            f"127.0.0.1:{node.port}",
+            "--peer-listen",
+            f"127.0.0.1:{node.peer_port}",
+        ]
+    )
     node.wait_serving()
 
     def has_its_share():
         with node.connect() as connection:
             status = json.loads(served(connection, "RF.STATUS", "JSON"))
         return status["partitions_moving"] == 0 and all(member["partitions"] >= 9 for member in status["members"])
+
     wait_until(has_its_share, "the new node has its partitions")
     undo(cluster)
     check_contents(node, expected)
@@ -298,6 +363,7 @@ def a_partition_whose_copies_are_gone_is_not_taken_for_an_empty_one(cluster):
             write(cluster[0], [("SET", key, 1)])
             flush_everywhere(cluster)
         return len(set().union(*map(kept_partitions, cluster))) == 2
+
     wait_until(flush_two_keys, "a flush passes over the empty partitions", 150)
     check("Restored 1 keys" in undo(cluster), "a flush of one key is complete")
     write(cluster[0], [("DEL", "key:0")])
@@ -326,37 +392,61 @@ def compaction_and_a_short_disk_end_the_undo(cluster):
 def a_node_that_waits_for_its_peers_is_named_and_survives(cluster):
     port = reserve_ports()
     node = Node("lone", os.path.join(cluster.root, "lone.log"))
-    node.launch([cluster.binary, "server", "--data-dir", os.path.join(cluster.root, "lone"), "--node-name", "a",
-                 "--client-listen", f"127.0.0.1:{port}", "--peer-listen", f"127.0.0.1:{port + 1}", "--memory-bytes", "512mb",
-                 "--initial-members", f"a@127.0.0.1:{port + 1},b@127.0.0.1:{port + 2}"])
+    node.launch(
+        [
+            cluster.binary,
+            "server",
+            "--data-dir",
+            os.path.join(cluster.root, "lone"),
+            "--node-name",
+            "a",
+            "--client-listen",
+            f"127.0.0.1:{port}",
+            "--peer-listen",
+            f"127.0.0.1:{port + 1}",
+            "--memory-bytes",
+            "512mb",
+            "--initial-members",
+            f"a@127.0.0.1:{port + 1},b@127.0.0.1:{port + 2}",
+        ]
+    )
     try:
         for command in (["undo-flush", "--list"], ["undo-flush", "--discard"], ["compact"]):
+
             def is_refused(command=command):
                 check(node.is_running(), f"the node survives {command}")
                 status, output = exit_of([cluster.binary, *command, "-p", str(port)])
                 return status == 1 and "LOADING Ringfort is waiting for members b" in output
+
             wait_until(is_refused, f"{command} gives the reason")
     finally:
         node.kill()
 
 
 def body():
-    with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, f"db.{QUORUM_DATABASE}.consistency": "quorum"},
-                 long_timeout=True) as cluster:
-        run_steps([
-            a_node_that_was_down_revives_nothing,
-            every_type_returns_after_a_crash_of_all_nodes,
-            keys_that_exist_again_are_named_and_go_into_another_database,
-            a_flush_in_a_script_is_reported_as_not_kept,
-            pages_in_a_partition_without_keys_return,
-            the_flushes_of_a_cluster_client_are_undone_together,
-            a_flush_that_is_alone_in_its_multi_is_undone,
-            a_test_suite_keeps_little_and_spares_the_first_flush,
-            a_flush_can_be_undone_after_a_join,
-            a_partition_whose_copies_are_gone_is_not_taken_for_an_empty_one,
-            compaction_and_a_short_disk_end_the_undo,
-            a_node_that_waits_for_its_peers_is_named_and_survives,
-        ], cluster)
+    with Cluster(
+        arguments().ringfort,
+        4,
+        {"partitions": PARTITIONS, f"db.{QUORUM_DATABASE}.consistency": "quorum"},
+        long_timeout=True,
+    ) as cluster:
+        run_steps(
+            [
+                a_node_that_was_down_revives_nothing,
+                every_type_returns_after_a_crash_of_all_nodes,
+                keys_that_exist_again_are_named_and_go_into_another_database,
+                a_flush_in_a_script_is_reported_as_not_kept,
+                pages_in_a_partition_without_keys_return,
+                the_flushes_of_a_cluster_client_are_undone_together,
+                a_flush_that_is_alone_in_its_multi_is_undone,
+                a_test_suite_keeps_little_and_spares_the_first_flush,
+                a_flush_can_be_undone_after_a_join,
+                a_partition_whose_copies_are_gone_is_not_taken_for_an_empty_one,
+                compaction_and_a_short_disk_end_the_undo,
+                a_node_that_waits_for_its_peers_is_named_and_survives,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -51,14 +51,18 @@ class Meter:
 
 def totals(cluster, field):
     """Return a field of INFO for each node."""
+
     def value(node):
         with node.connect() as connection:
             return int(connection.info("everything")[field])
+
     return [value(node) for node in cluster]
 
 
 def settle(cluster):
-    wait_until(lambda: not any(totals(cluster, "log_entries") + totals(cluster, "log_archive_entries")), "the replicas agree")
+    wait_until(
+        lambda: not any(totals(cluster, "log_entries") + totals(cluster, "log_archive_entries")), "the replicas agree"
+    )
 
 
 def write(cluster, commands, database=0):
@@ -72,8 +76,10 @@ def write(cluster, commands, database=0):
 def wait_for_increase(cluster, field, action, increase=CHANGED):
     before = totals(cluster, field)
     action()
-    wait_until(lambda: all(now >= then + increase for then, now in zip(before, totals(cluster, field))),
-               lambda: f"{field} grows by {increase} from {before}, not only to {totals(cluster, field)}")
+    wait_until(
+        lambda: all(now >= then + increase for then, now in zip(before, totals(cluster, field))),
+        lambda: f"{field} grows by {increase} from {before}, not only to {totals(cluster, field)}",
+    )
 
 
 def restart(cluster, meter, keys_count, end):
@@ -96,12 +102,19 @@ def a_start_after_a_stop(cluster, meter, keys_count):
 
 
 def expiry_in_the_large_slot(cluster, *_):
-    wait_for_increase(cluster, "versions_expired", lambda: write(
-        cluster, [("SET", f"{{tag}}:session:{number}", "x", "PX", 3000 + 5 * number) for number in range(CHANGED)]))
+    wait_for_increase(
+        cluster,
+        "versions_expired",
+        lambda: write(
+            cluster, [("SET", f"{{tag}}:session:{number}", "x", "PX", 3000 + 5 * number) for number in range(CHANGED)]
+        ),
+    )
 
 
 def deletes(cluster, *_):
-    wait_for_increase(cluster, "tombstones_collected", lambda: write(cluster, [("DEL", key(number)) for number in range(CHANGED)]))
+    wait_for_increase(
+        cluster, "tombstones_collected", lambda: write(cluster, [("DEL", key(number)) for number in range(CHANGED)])
+    )
 
 
 def a_flush_of_another_database(cluster, *_):
@@ -128,8 +141,15 @@ def a_catch_up(cluster, meter, _):
     check_equal(totals(cluster, "transfers_started"), [0] * 3, "partition transfers")
 
 
-TASKS = [a_start_after_kill, a_start_after_a_stop, expiry_in_the_large_slot, deletes, a_flush_of_another_database,
-         a_deleted_collection, a_catch_up]
+TASKS = [
+    a_start_after_kill,
+    a_start_after_a_stop,
+    expiry_in_the_large_slot,
+    deletes,
+    a_flush_of_another_database,
+    a_deleted_collection,
+    a_catch_up,
+]
 
 
 def measure(binary, keys_count):
@@ -153,9 +173,14 @@ def body():
     binary = arguments().ringfort
     rows = list(zip(TASKS, measure(binary, SMALL), measure(binary, LARGE)))
     for task, small, large in rows:
-        print(f"{task.__name__:30} reads {small[0] >> 10:6} and {large[0] >> 10:6} KB, writes {small[1] >> 10:6} and {large[1] >> 10:6} KB")
+        print(
+            f"{task.__name__:30} reads {small[0] >> 10:6} and {large[0] >> 10:6} KB, writes {small[1] >> 10:6} and {large[1] >> 10:6} KB"
+        )
     for task, small, large in rows:
-        check(all(much <= little + EXCESS_MAX for little, much in zip(small, large)), f"{task.__name__} costs more with more data")
+        check(
+            all(much <= little + EXCESS_MAX for little, much in zip(small, large)),
+            f"{task.__name__} costs more with more data",
+        )
 
 
 if __name__ == "__main__":

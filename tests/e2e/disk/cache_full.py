@@ -9,8 +9,13 @@ from tests.support.checks import check, check_equal, count
 from tests.support.resp import served
 
 IMAGE_MB = 64
-OPTIONS = {"disk-reserve": "24mb", "write-buffer-bytes": "256kb", "partitions": 16, "maxmemory-policy": "allkeys-lru",
-           "request-timeout-ms": 20000}
+OPTIONS = {
+    "disk-reserve": "24mb",
+    "write-buffer-bytes": "256kb",
+    "partitions": 16,
+    "maxmemory-policy": "allkeys-lru",
+    "request-timeout-ms": 20000,
+}
 VALUE_BYTES = 32 * 1024
 WRITES = (48 << 20) // VALUE_BYTES  # Each disk has 44 MB free, with the reserve.
 

@@ -40,7 +40,9 @@ def dbsize_is_exact_at_once_after_a_kill(cluster):
 def a_scrub_continues_after_a_kill(cluster):
     node = cluster[0]
     with node.connect() as connection:
-        check_equal(connection.call("CONFIG", "SET", "scrub-bytes-per-second", "2mb", "scrub-period-s", 1), "OK", "rate")
+        check_equal(
+            connection.call("CONFIG", "SET", "scrub-bytes-per-second", "2mb", "scrub-period-s", 1), "OK", "rate"
+        )
         wait_until(lambda: figure(node, "repair", "scrub_scanned_partitions") >= PARTITIONS // 2, "half is read")
         check_equal(connection.call("CONFIG", "SET", "scrub-bytes-per-second", "4kb"), "OK", "rate")
         if figure(node, "repair", "scrub_scanned_partitions") >= PARTITIONS - 2:
@@ -53,8 +55,9 @@ def a_scrub_continues_after_a_kill(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, 1, {"partitions": PARTITIONS, "write-buffer-bytes": "512kb"},
-                 long_timeout=True) as cluster:
+    with Cluster(
+        arguments().ringfort, 1, {"partitions": PARTITIONS, "write-buffer-bytes": "512kb"}, long_timeout=True
+    ) as cluster:
         run_cases([dbsize_is_exact_at_once_after_a_kill, a_scrub_continues_after_a_kill], cluster)
 
 

@@ -38,8 +38,10 @@ def state_of(connection, action):
 def wait_for_keys(cluster, keys):
     for node in cluster:
         with node.connect() as connection:
-            wait_until(lambda c=connection: f"keys={keys}," in c.info("keyspace").get("db0", ""),
-                       f"{node.name} has {keys} keys")
+            wait_until(
+                lambda c=connection: f"keys={keys}," in c.info("keyspace").get("db0", ""),
+                f"{node.name} has {keys} keys",
+            )
 
 
 def compact_removes_deleted_values(cluster, given):
@@ -63,8 +65,10 @@ def compact_removes_the_name_of_a_deleted_key(cluster, given):
     node, name = cluster[0], os.urandom(32)
     with node.connect() as connection:
         check_equal(connection.pipeline([("SET", name, "v"), ("DEL", name)]), ["OK", 1], "replies")
-    wait_until(lambda: run([given.ringfort, "compact", "-p", str(node.port)]) and name[8:24] not in files_of(node),
-               "the name has left the disk")
+    wait_until(
+        lambda: run([given.ringfort, "compact", "-p", str(node.port)]) and name[8:24] not in files_of(node),
+        "the name has left the disk",
+    )
     node.kill()
     node.start()
     cluster.wait_all_live()
@@ -73,8 +77,11 @@ def compact_removes_the_name_of_a_deleted_key(cluster, given):
 
 def compact_can_be_cancelled_and_does_not_delay_a_stop(cluster, _):
     with cluster[1].connect() as connection:
-        check_equal([state_of(connection, action) for action in ("START", "CANCEL", "STATUS", "START")],
-                    ["running", "cancelled", "cancelled", "running"], "states")
+        check_equal(
+            [state_of(connection, action) for action in ("START", "CANCEL", "STATUS", "START")],
+            ["running", "cancelled", "cancelled", "running"],
+            "states",
+        )
         check_equal(connection.call("RF.COMPACT", "NOW"), "ERR syntax error", "an unknown action")
     cluster[1].terminate()
     cluster[1].start()
@@ -84,7 +91,9 @@ def compact_can_be_cancelled_and_does_not_delay_a_stop(cluster, _):
 
 def compact_is_for_administrators(cluster, given):
     with cluster[0].connect() as connection:
-        check_equal(connection.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-@admin"), "OK", "SETUSER")
+        check_equal(
+            connection.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-@admin"), "OK", "SETUSER"
+        )
     os.environ["REDISCLI_AUTH"] = "secret"
     status, output = exit_of([given.ringfort, "compact", "-p", str(cluster[0].port), "--user", "app"])
     del os.environ["REDISCLI_AUTH"]
@@ -101,13 +110,17 @@ def flushall_frees_the_space_by_itself(cluster, _):
 def body():
     given = arguments()
     with Cluster(given.ringfort, options={"partitions": 16, "flush-undo-s": 0}, long_timeout=True) as cluster:
-        run_steps([
-            compact_removes_deleted_values,
-            compact_removes_the_name_of_a_deleted_key,
-            compact_can_be_cancelled_and_does_not_delay_a_stop,
-            compact_is_for_administrators,
-            flushall_frees_the_space_by_itself,
-        ], cluster, given)
+        run_steps(
+            [
+                compact_removes_deleted_values,
+                compact_removes_the_name_of_a_deleted_key,
+                compact_can_be_cancelled_and_does_not_delay_a_stop,
+                compact_is_for_administrators,
+                flushall_frees_the_space_by_itself,
+            ],
+            cluster,
+            given,
+        )
 
 
 if __name__ == "__main__":

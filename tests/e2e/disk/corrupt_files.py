@@ -45,7 +45,9 @@ def change_bit(node, key):
 
 def change_bit_in_family(node, family):
     """Damage the first block of the stopped node's table files of a column family."""
-    paths = [path for path in pathlib.Path(data_loss.store(node)).glob("*.sst") if b"name" + family in path.read_bytes()]
+    paths = [
+        path for path in pathlib.Path(data_loss.store(node)).glob("*.sst") if b"name" + family in path.read_bytes()
+    ]
     check(paths, f"{node.name} has a table file of {family}")
     for path in paths:
         data_loss.patch(str(path), 5, bytes([path.read_bytes()[5] ^ 1]))
@@ -77,7 +79,9 @@ def is_set_aside(node):
 
 
 def wait_healed(cluster, damaged):
-    wait_until(lambda: all(map(is_set_aside, damaged)) and all(map(is_ready, cluster)), "the stores are rebuilt", HEALED_S)
+    wait_until(
+        lambda: all(map(is_set_aside, damaged)) and all(map(is_ready, cluster)), "the stores are rebuilt", HEALED_S
+    )
 
 
 def joined_nodes_and_their_founder_heal_in_turn(binary):
@@ -90,6 +94,7 @@ def joined_nodes_and_their_founder_heal_in_turn(binary):
             with node.connect() as connection:
                 info = connection.info()
             return (info["partitions"], info["partitions_moving"]) == ("16", "0")
+
         wait_until(lambda: all(map(has_all_partitions, cluster)), "the joins have ended", HEALED_S)
         fill(cluster[0], 3)
         for node, key in zip(cluster, VALUES):
@@ -115,8 +120,13 @@ def a_rebuild_that_could_lose_a_write_names_its_partition(binary):
         shutil.rmtree(data_loss.store(wiped))
         for node in cluster:
             node.start()
-        alert = wait_until(lambda: re.search(r"in partition 8: .*`ringfort (repair .*?)`",
-                                             exit_of([binary, "status", "-p", str(wiped.port)])[1]), "an alert", HEALED_S)
+        alert = wait_until(
+            lambda: re.search(
+                r"in partition 8: .*`ringfort (repair .*?)`", exit_of([binary, "status", "-p", str(wiped.port)])[1]
+            ),
+            "an alert",
+            HEALED_S,
+        )
         wait_until(lambda: all(map(takes_traffic, cluster)), "one partition keeps the clients from no node", HEALED_S)
         wait_until(lambda: unreadable_keys(wiped) == ["key1"], "only the damaged key is unreadable")
         check(not is_set_aside(source), "the source keeps its store")
@@ -156,6 +166,7 @@ def corrupt_hints_cost_no_record(binary):
             fill(damaged, 2)
             with damaged.connect() as connection:
                 return connection.info("everything")["hints_pending"] != "0"
+
         wait_until(has_hints, "a hint is stored")
         check(compact(damaged), "the hints are in a table file")
         damaged.terminate()
@@ -168,5 +179,14 @@ def corrupt_hints_cost_no_record(binary):
 
 
 if __name__ == "__main__":
-    main(lambda: run_cases([joined_nodes_and_their_founder_heal_in_turn, a_rebuild_that_could_lose_a_write_names_its_partition,
-                             corrupt_logs_cost_no_record, corrupt_hints_cost_no_record], arguments().ringfort))
+    main(
+        lambda: run_cases(
+            [
+                joined_nodes_and_their_founder_heal_in_turn,
+                a_rebuild_that_could_lose_a_write_names_its_partition,
+                corrupt_logs_cost_no_record,
+                corrupt_hints_cost_no_record,
+            ],
+            arguments().ringfort,
+        )
+    )

@@ -31,14 +31,13 @@ from tests.support.processes import read_text, run, tail
 from tests.support.resp import fields
 from tests.support.waiting import wait_until
 
-KEYS = 60          # Per client.
-PACE_S = 0.03      # Pause between a client's commands. This test is not about load.
-ROUND_S = 150      # Time limit for repairing one round's damage.
+KEYS = 60  # Per client.
+PACE_S = 0.03  # Pause between a client's commands. This test is not about load.
+ROUND_S = 150  # Time limit for repairing one round's damage.
 COPIES_MAX = 3
-LAG_S = 1          # A healthy replica has received a write after this time.
+LAG_S = 1  # A healthy replica has received a write after this time.
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / "docs"
-OPTIONS = {"log-max-bytes": 0, "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
-           "cache-bytes": "1mb"}
+OPTIONS = {"log-max-bytes": 0, "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb", "cache-bytes": "1mb"}
 SMALL_PAGES = {"large-value-bytes": "4kb"}  # For even seeds. With odd seeds, large values are in blob files.
 
 
@@ -54,9 +53,12 @@ class Excuse:
 
 # The victim has lost the record, and another node may have missed its last write: see expose. This lasts until the
 # key is set again, or the cluster has healed.
-LAST_WRITE_MISSED = Excuse("last_write_missed", "concepts/guarantees.md",
-                           "If one of them had also missed the last write of that key, a request that asks only these two can "
-                           "act on the earlier state until anti-entropy has delivered the write.")
+LAST_WRITE_MISSED = Excuse(
+    "last_write_missed",
+    "concepts/guarantees.md",
+    "If one of them had also missed the last write of that key, a request that asks only these two can "
+    "act on the earlier state until anti-entropy has delivered the write.",
+)
 EXCUSES = [LAST_WRITE_MISSED]
 
 
@@ -174,9 +176,13 @@ def is_healed(cluster):
                 found = fields(connection.call("RF.VERIFY"))
         except (OSError, AttributeError, Failed):
             return False
-        if info["serving"] != "1" or info["rebuilding"] != "0" or info["members_live"] != str(len(cluster.nodes)) or \
-                any(value != "0" for name, value in repair.items() if name.startswith("vnodes_syncing")) or \
-                found["differing"] + found["unknown"] + found["damaged"] > 0:
+        if (
+            info["serving"] != "1"
+            or info["rebuilding"] != "0"
+            or info["members_live"] != str(len(cluster.nodes))
+            or any(value != "0" for name, value in repair.items() if name.startswith("vnodes_syncing"))
+            or found["differing"] + found["unknown"] + found["damaged"] > 0
+        ):
             return False
     return True
 
@@ -187,8 +193,11 @@ def repair(cluster, node):
     try:
         run([cluster.binary, "repair", "-p", str(node.port)], ROUND_S)
     except Failed as failure:
-        wait_until(lambda: "this node restarts with an empty store" in read_text(node.log)[log_from:],
-                   f"a restart explains this failure: {failure}", ROUND_S)
+        wait_until(
+            lambda: "this node restarts with an empty store" in read_text(node.log)[log_from:],
+            f"a restart explains this failure: {failure}",
+            ROUND_S,
+        )
 
 
 class Faults:
@@ -246,10 +255,15 @@ class Faults:
     def damage(self, node, since, killed):
         """Damage the data of a stopped node. The times are those of `expose`."""
         copies = [copy for replica, copy in self.copies if replica is node]
-        kind = self.random.choice(["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"] +
-                                  3 * ["copy"] * bool(copies) + 3 * ["blob"] * bool(data_loss.blob_files(node)))
+        kind = self.random.choice(
+            ["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"]
+            + 3 * ["copy"] * bool(copies)
+            + 3 * ["blob"] * bool(data_loss.blob_files(node))
+        )
         if kind == "copy":
-            copy, part = self.random.choice(copies), self.random.choice(["store", "commit-marker", "store and commit-marker"])
+            copy, part = self.random.choice(copies), self.random.choice(
+                ["store", "commit-marker", "store and commit-marker"]
+            )
             if "store" in part:
                 shutil.rmtree(data_loss.store(node))
                 shutil.copytree(os.path.join(copy, "store"), data_loss.store(node))
@@ -319,20 +333,36 @@ def negative_test(cluster, clients):
 
     def certain(is_wanted):
         """Return the keys without uncertain writes whose value has a wanted expiry time."""
-        return find(KeyTruth, lambda truth: truth.acknowledged is not None and not truth.unknown and
-                    is_wanted(truth.expiry.get(truth.acknowledged, NEVER)[1]))
+        return find(
+            KeyTruth,
+            lambda truth: truth.acknowledged is not None
+            and not truth.unknown
+            and is_wanted(truth.expiry.get(truth.acknowledged, NEVER)[1]),
+        )
 
     def kinds():
-        return (certain(lambda at: at == math.inf), certain(lambda at: at == -math.inf),
-                certain(lambda at: -math.inf < at < time.monotonic() - CLOCK_S), find(CounterTruth, bool))
-    wait_until(lambda: all(len(found) >= 3 for found in kinds()), "there are lasting, deleted and expired values, and counters")
+        return (
+            certain(lambda at: at == math.inf),
+            certain(lambda at: at == -math.inf),
+            certain(lambda at: -math.inf < at < time.monotonic() - CLOCK_S),
+            find(CounterTruth, bool),
+        )
+
+    wait_until(
+        lambda: all(len(found) >= 3 for found in kinds()), "there are lasting, deleted and expired values, and counters"
+    )
     clients.stop()
     (key, lasting), (deleted, _), (expired, past), (number, counted) = (found[0] for found in kinds())
     value, step = lasting.acknowledged, counted.unknown + 1
-    lies = [(("DEL", key), ("SET", key, value)), (("SET", key, "0-0"), ("SET", key, value)),
-            (("SET", key, value + PADDING[:-1]), ("SET", key, value + PADDING)),
-            (("SET", deleted, value), ("DEL", deleted)), (("SET", expired, past.acknowledged), ("DEL", expired)),
-            (("INCRBY", number, step), ("DECRBY", number, step)), (("DECRBY", number, step), ("INCRBY", number, step))]
+    lies = [
+        (("DEL", key), ("SET", key, value)),
+        (("SET", key, "0-0"), ("SET", key, value)),
+        (("SET", key, value + PADDING[:-1]), ("SET", key, value + PADDING)),
+        (("SET", deleted, value), ("DEL", deleted)),
+        (("SET", expired, past.acknowledged), ("DEL", expired)),
+        (("INCRBY", number, step), ("DECRBY", number, step)),
+        (("DECRBY", number, step), ("INCRBY", number, step)),
+    ]
     # The excuse hides nothing on other keys, after a write that no replica can have missed, or once it has ended.
     expose(clients, kinds()[0][1][0], -math.inf, math.inf)
     expose(clients, key, time.monotonic(), math.inf)
@@ -341,10 +371,16 @@ def negative_test(cluster, clients):
         refuses(clients, cluster, lie, truth)
     expose(clients, key, -math.inf, math.inf)
     expose(clients, number, -math.inf, math.inf)
-    check(lasting.problem(None) is None and counted.problem(counted.acknowledged - 1) is None and LAST_WRITE_MISSED.used == 2,
-          "the earlier state of an exposed key is excused")
-    check(lasting.problem(b"never-written") and counted.problem(counted.acknowledged + step),
-          "an exposed key may not show a value that it never had")
+    check(
+        lasting.problem(None) is None
+        and counted.problem(counted.acknowledged - 1) is None
+        and LAST_WRITE_MISSED.used == 2,
+        "the earlier state of an exposed key is excused",
+    )
+    check(
+        lasting.problem(b"never-written") and counted.problem(counted.acknowledged + step),
+        "an exposed key may not show a value that it never had",
+    )
     end_exposure(clients)
     refuses(clients, cluster, *lies[0])
     refuses(clients, cluster, *lies[-1])
@@ -364,7 +400,10 @@ def body():
     partitions = random.Random(given.seed).choice([2, 4, 16])
     print(f"--seed {given.seed}", flush=True)
     for excuse in EXCUSES:
-        check(excuse.sentence in " ".join((MANUAL / excuse.page).read_text().split()), f"{excuse.page} says: {excuse.sentence}")
+        check(
+            excuse.sentence in " ".join((MANUAL / excuse.page).read_text().split()),
+            f"{excuse.page} says: {excuse.sentence}",
+        )
     options = {**OPTIONS, **({} if given.seed % 2 else SMALL_PAGES), "partitions": partitions}
     with Cluster(given.ringfort, given.nodes, options=options) as cluster:
         clients = Load(cluster, lambda node, number: MixedClient(node, number, given.seed), threads=1)

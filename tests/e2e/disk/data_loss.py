@@ -25,8 +25,8 @@ from tests.support.waiting import wait_until
 LOAD_WRITES = 30  # Writes that each client of a live node must complete between two faults.
 LOAD_REST_S = 0.1
 SECTOR = 512
-BLOCK = 32768      # Block size of RocksDB's WAL.
-HEADER = 7         # checksum u32, size u16, type u8
+BLOCK = 32768  # Block size of RocksDB's WAL.
+HEADER = 7  # checksum u32, size u16, type u8
 
 
 def store(node):
@@ -132,8 +132,10 @@ def write_blob_file(cluster, node):
     """Give a running node a blob file."""
     with node.connect(30) as connection:
         check_equal(served(connection, "SET", "blob", os.urandom(40000)), "OK", "SET")
-    wait_until(lambda: run([cluster.binary, "compact", "-p", str(node.port)]) and blob_files(node),
-               f"{node.name} has a blob file")
+    wait_until(
+        lambda: run([cluster.binary, "compact", "-p", str(node.port)]) and blob_files(node),
+        f"{node.name} has a blob file",
+    )
 
 
 def blob_files(node):
@@ -184,13 +186,26 @@ def emptied(node):
     return r"data loss detected: the data directory is empty, but n\d knows this node as a member"
 
 
-DAMAGES = [log_cut_inside_a_record, table_file_missing, log_cut_between_records, one_sector_of_zeros,
-           manifest_missing, one_byte_flipped, log_file_missing, marker_missing, table_file_cut,
-           store_missing, manifest_damaged, current_missing, emptied]
+DAMAGES = [
+    log_cut_inside_a_record,
+    table_file_missing,
+    log_cut_between_records,
+    one_sector_of_zeros,
+    manifest_missing,
+    one_byte_flipped,
+    log_file_missing,
+    marker_missing,
+    table_file_cut,
+    store_missing,
+    manifest_damaged,
+    current_missing,
+    emptied,
+]
 BLOB_DAMAGES = [blob_file_missing, blob_file_cut]
 
 
 # --- test cases
+
 
 def goes_on(load, others):
     """Wait until every client of these nodes has written more."""
@@ -199,6 +214,7 @@ def goes_on(load, others):
     def wrote():
         load.check()
         return all(client.writes - writes >= LOAD_WRITES for client, writes in zip(others, before))
+
     wait_until(wrote, "clients of the living nodes continue")
 
 
@@ -210,11 +226,13 @@ def heal(cluster, load, node, words, log_from):
         load.check()
         check(node.is_running(), f"{node.name} has exited; its log:\n{tail(node.log)}")
         return re.search(words, read_text(node.log)[log_from:])
+
     wait_until(said, lambda: f"{node.name} says {words!r}; its log:\n{tail(node.log)}")
 
     def healed():
         load.check()
         return "rebuild complete: all partitions have caught up" in read_text(node.log)[log_from:]
+
     wait_until(healed, lambda: f"{node.name} has caught up; its log:\n{tail(node.log)}")
     node.wait_serving()
     cluster.wait_all_live()
@@ -266,6 +284,7 @@ def peers_detect_a_restored_old_copy(cluster, load):
         shutil.copytree(os.path.join(copy, "store"), store(victim))
         shutil.copy(os.path.join(copy, "commit-marker"), victim.directory)
         return r"data loss detected: the data directory is an older copy: .* n\d has recorded boot \d+ and commit \d+"
+
     damage_one(cluster, load, node, older)
     count("data_loss_cases", 1)
 
@@ -281,6 +300,7 @@ def swapped_directories_are_refused_and_work_again_once_swapped_back(cluster, lo
             os.rename(a, a + ".swap")
             os.rename(b, a)
             os.rename(a + ".swap", b)
+
     swap()
     for node, other in ((first, second), (second, first)):
         status, text = exit_of(node.start_command() or node.command)
@@ -292,8 +312,10 @@ def swapped_directories_are_refused_and_work_again_once_swapped_back(cluster, lo
         node.start()
     for node in (first, second):
         node.wait_serving()
-        check("data loss detected:" not in read_text(node.log)[log_from[node.name]:],
-              f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
+        check(
+            "data loss detected:" not in read_text(node.log)[log_from[node.name] :],
+            f"{node.name} has lost nothing; its log:\n{tail(node.log)}",
+        )
     cluster.wait_all_live()
     goes_on(load, load.of_others(None))
     count("data_loss_cases", 1)
@@ -309,25 +331,40 @@ def a_copy_that_runs_beside_the_original_stops_both(cluster, load):
     shutil.copy(os.path.join(node.directory, "commit-marker"), copy)
     port = reserve_ports()
     command = (node.start_command() or node.command) + [
-        "--data-dir", copy, "--client-listen", f"127.0.0.1:{port}", "--cluster-listen", "off",
-        "--http-listen", "off", "--peer-listen", f"127.0.0.1:{port + 1}"]
+        "--data-dir",
+        copy,
+        "--client-listen",
+        f"127.0.0.1:{port}",
+        "--cluster-listen",
+        "off",
+        "--http-listen",
+        "off",
+        "--peer-listen",
+        f"127.0.0.1:{port + 1}",
+    ]
     log_from = len(read_text(node.log))
     clone = spawn(command, log)
     try:
         for name, where, words in (("the copy", port, log), ("the original", node.port, node.log)):
+
             def refuses(where=where, words=words):
                 reply = Alone(where, copy, words).call("GET", "fresh:0:1")
                 return "one of two processes with the name" in str(reply)
+
             wait_until(refuses, lambda name=name, words=words: f"{name} serves nothing; its log:\n{tail(words)}")
         for other in cluster.nodes[1:]:
-            wait_until(lambda other=other: "two processes run with this name and node id" in read_text(other.log),
-                       f"{other.name} reports it")
+            wait_until(
+                lambda other=other: "two processes run with this name and node id" in read_text(other.log),
+                f"{other.name} reports it",
+            )
         goes_on(load, load.of_others(node))
     finally:
         stop(clone)
     goes_on(load, load.of_others(None))
-    check("data loss detected:" not in read_text(node.log)[log_from:],
-          f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
+    check(
+        "data loss detected:" not in read_text(node.log)[log_from:],
+        f"{node.name} has lost nothing; its log:\n{tail(node.log)}",
+    )
     count("data_loss_cases", 1)
 
 
@@ -344,8 +381,12 @@ def all_replicas_converge(cluster, load):
     def equal(key):
         with cluster[0].connect() as connection:
             replicas = connection.explain(key)
-        return len(replicas) == 3 and len({str(kinds) for kinds in replicas.values()}) == 1 and \
-            None not in replicas.values()
+        return (
+            len(replicas) == 3
+            and len({str(kinds) for kinds in replicas.values()}) == 1
+            and None not in replicas.values()
+        )
+
     for key in keys:
         wait_until(lambda key=key: equal(key), f"all replicas of {key} hold the same")
     count("data_loss_replicas_compared", len(keys))
@@ -373,6 +414,7 @@ def losing_two_replicas_needs_an_operator(cluster, load):
                 return connection.call("RF.STATUS").decode()
         except OSError:
             return ""
+
     wait_until(lambda: "waiting for members n1 (rebuilding) n2 (rebuilding)" in says(), says)
     cluster[0].kill()
     status, text = exit_of([cluster.binary, "recover", "--data-dir", cluster[0].directory, "--i-accept-data-loss"])
@@ -387,8 +429,18 @@ def losing_the_only_replica_needs_an_operator(cluster, _):
     directory = os.path.join(cluster.root, "alone")
     log = os.path.join(cluster.root, "alone.log")
     port = reserve_ports()
-    command = [cluster.binary, "server", "--data-dir", directory, "--node-name", "alone",
-               "--client-listen", f"127.0.0.1:{port}", "--peer-listen", "off"]
+    command = [
+        cluster.binary,
+        "server",
+        "--data-dir",
+        directory,
+        "--node-name",
+        "alone",
+        "--client-listen",
+        f"127.0.0.1:{port}",
+        "--peer-listen",
+        "off",
+    ]
     recover = [cluster.binary, "recover", "--data-dir", directory]
     node = Alone(port, directory, log)
     process = spawn(command, log)
@@ -402,8 +454,10 @@ def losing_the_only_replica_needs_an_operator(cluster, _):
     log_cut_between_records(node)
     for _ in range(2):  # A second start must behave the same.
         process = spawn(command, log)
-        wait_until(lambda: str(node.call("GET", "k")).startswith("LOADING Ringfort is unavailable after data loss: the "),
-                   lambda: f"it refuses: {node.call('GET', 'k')}; its log:\n{tail(log)}")
+        wait_until(
+            lambda: str(node.call("GET", "k")).startswith("LOADING Ringfort is unavailable after data loss: the "),
+            lambda: f"it refuses: {node.call('GET', 'k')}; its log:\n{tail(log)}",
+        )
         check_equal(stop(process), 0, "exit status")
     status, text = exit_of(recover)
     check(status == 1 and "Nothing was changed" in text, text)
@@ -446,17 +500,21 @@ def body():
     sys.setswitchinterval(0.001)
     with Cluster(given.ringfort, options={"partitions": 64}) as cluster:
         load = Load(cluster, rest_s=LOAD_REST_S)
-        run_steps([
-            all_damage_is_detected_reported_and_repaired,
-            a_missing_blob_file_is_detected_and_repaired,
-            peers_detect_a_restored_old_copy,
-            swapped_directories_are_refused_and_work_again_once_swapped_back,
-            a_copy_that_runs_beside_the_original_stops_both,
-            no_acknowledged_write_is_lost,
-            all_replicas_converge,
-            losing_two_replicas_needs_an_operator,
-            losing_the_only_replica_needs_an_operator,
-        ], cluster, load)
+        run_steps(
+            [
+                all_damage_is_detected_reported_and_repaired,
+                a_missing_blob_file_is_detected_and_repaired,
+                peers_detect_a_restored_old_copy,
+                swapped_directories_are_refused_and_work_again_once_swapped_back,
+                a_copy_that_runs_beside_the_original_stops_both,
+                no_acknowledged_write_is_lost,
+                all_replicas_converge,
+                losing_two_replicas_needs_an_operator,
+                losing_the_only_replica_needs_an_operator,
+            ],
+            cluster,
+            load,
+        )
 
 
 if __name__ == "__main__":

@@ -22,13 +22,13 @@ from tests.support.waiting import wait_until
 IMAGE_MB = 112
 RESERVE_MB = 24
 OPTIONS = {"disk-reserve": f"{RESERVE_MB}mb", "write-buffer-bytes": "256kb", "cache-bytes": "16mb"}
-BALLAST_MB = 32       # Freed later in the test.
+BALLAST_MB = 32  # Freed later in the test.
 VALUE_SIZE = 64 * 1024
 INODES = 1024
-INODES_LEFT = 60      # Below the node's inode reserve.
-BEYOND = 200          # Consecutive writes sent through the full node.
+INODES_LEFT = 60  # Below the node's inode reserve.
+BEYOND = 200  # Consecutive writes sent through the full node.
 TRIES_AGAIN_S = 10
-KEYS_MAX = 2000       # More than fit on the disk.
+KEYS_MAX = 2000  # More than fit on the disk.
 ONE_HAS_SPACE = "needs 2 of its replicas, 1 with free space above disk-reserve"
 
 
@@ -36,8 +36,10 @@ def tool(*command):
     """Run a command that prepares the disk. A failure fails the test."""
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     if done.returncode != 0:
-        raise Failed(f"{' '.join(command)} failed, so that no disk can be filled here (root and loop "
-                     f"devices are needed): {done.stdout.strip()}")
+        raise Failed(
+            f"{' '.join(command)} failed, so that no disk can be filled here (root and loop "
+            f"devices are needed): {done.stdout.strip()}"
+        )
 
 
 class SmallDisk:
@@ -139,7 +141,13 @@ def write(connection, *command):
 
     def is_decided():
         replies.append(connection.call(*command))
-        return not isinstance(replies[-1], Error) or replies[-1].word() not in ("UNCERTAIN", "BUSY", "TRYAGAIN", "MISCONF")
+        return not isinstance(replies[-1], Error) or replies[-1].word() not in (
+            "UNCERTAIN",
+            "BUSY",
+            "TRYAGAIN",
+            "MISCONF",
+        )
+
     wait_until(is_decided, lambda: f"{command[0]} {command[1]} is served: {replies[-1]}")
     return replies[-1]
 
@@ -195,9 +203,14 @@ def a_full_node_forwards_writes(cluster):
         check(f"disk-reserve is {RESERVE_MB} MB, so it stores only deletes" in status, f"status:\n{status}")
     count("values_until_full", len(cluster.acked))
     # A compaction can take the level from low to full and back.
-    levels = re.findall(r"disk-reserve is \d+ MB: (this node .*continue|this node accepts writes again)", read_text(cluster[2].log))
-    check("this node stores no new values; reads and deletes continue" in levels and
-          all(before != after for before, after in zip(levels, levels[1:])), f"one line in n3's log for each change: {levels}")
+    levels = re.findall(
+        r"disk-reserve is \d+ MB: (this node .*continue|this node accepts writes again)", read_text(cluster[2].log)
+    )
+    check(
+        "this node stores no new values; reads and deletes continue" in levels
+        and all(before != after for before, after in zip(levels, levels[1:])),
+        f"one line in n3's log for each change: {levels}",
+    )
 
 
 def reads_and_forwarded_writes_continue(cluster):
@@ -212,8 +225,7 @@ def reads_and_forwarded_writes_continue(cluster):
         for i in range(50):
             check_equal(served(connection, "GET", f"beside:{i}"), value_of(f"beside:{i}"), "what n3 has not got")
     # A compaction may be using space temporarily.
-    wait_until(lambda: cluster.disk.free_mb() >= free - 8,
-               "reading through n3 fills its disk slowly at most")
+    wait_until(lambda: cluster.disk.free_mb() >= free - 8, "reading through n3 fills its disk slowly at most")
 
 
 def wait_for_compactions(cluster):
@@ -225,6 +237,7 @@ def wait_for_compactions(cluster):
         if free != steady[0]:
             steady[:] = [free, now]
         return now - steady[1] > 2
+
     wait_until(is_at_rest, "n3's store has merged its files")
 
 
@@ -240,6 +253,7 @@ def deletes_continue_within_the_reserve(cluster):
                 more.append(f"more{len(more)}")
                 cluster.disk.put_ballast(cluster.disk.free_mb() - 5, more[-1])
             return room_of(cluster[2]) == "full"
+
         wait_until(sees_the_rest, "n3 sees the last quarter of its reserve")
         for i in range(10, 20):
             delete_key(cluster, connection, f"fill:{i}")
@@ -252,6 +266,7 @@ def deletes_continue_within_the_reserve(cluster):
             size = os.path.getsize(os.path.join(cluster.disk.mount, "ballast")) >> 20
             cluster.disk.put_ballast(size + cluster.disk.free_mb() - RESERVE_MB * 3 // 4)
         return room_of(cluster[2]) == "low"
+
     wait_until(is_short, "n3 sees that some is free again")
 
 
@@ -264,6 +279,7 @@ def writes_fail_when_two_replicas_are_full(cluster):
         def refused():
             reply = first.call("SET", "nobody", value_of("nobody"))
             return isinstance(reply, Error) and ONE_HAS_SPACE in reply
+
         wait_until(refused, "n1 finds no second replica with space")
         check_equal(second.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
         check_equal(set_key(cluster, first, "somebody"), "OK", "SET once n2 takes writes again")
@@ -290,6 +306,7 @@ def a_disk_without_inodes_is_full_too(cluster):
             files.append(f"file{len(files)}")
             cluster.disk.put_ballast(0, files[-1])
         return room_of(cluster[2]) == "full"
+
     wait_until(sees_it, "n3 sees that no file can be made")
     check("0 MB free (or no inodes)" in read_text(cluster[2].log), "n3's log reports it")
     with cluster[2].connect() as connection:
@@ -317,8 +334,7 @@ def is_open(port):
 
 
 def closes(port, log, tries):
-    """Return whether the port closes well before the start attempt that follows `tries` attempts.
-    """
+    """Return whether the port closes well before the start attempt that follows `tries` attempts."""
     wait_until(lambda: read_text(log).count("trying again every") > tries, "the start finds no space")
     begin = time.monotonic()
     wait_until(lambda: not is_open(port), "the port is closed")
@@ -329,8 +345,20 @@ def a_start_with_too_little_space_blocks_no_client(binary):
     """The WAL is larger than the free space. No port stays open between start attempts."""
     with tempfile.TemporaryDirectory(prefix="ringfort-") as root, SmallDisk(root, "n1", 64) as disk:
         port, log = reserve_ports(), os.path.join(root, "log")
-        command = [binary, "server", "--data-dir", disk.data, "--client-listen", f"127.0.0.1:{port}",
-                   "--peer-listen", "off", "--disk-reserve", "4mb", "--write-buffer-bytes", "31mb"]
+        command = [
+            binary,
+            "server",
+            "--data-dir",
+            disk.data,
+            "--client-listen",
+            f"127.0.0.1:{port}",
+            "--peer-listen",
+            "off",
+            "--disk-reserve",
+            "4mb",
+            "--write-buffer-bytes",
+            "31mb",
+        ]
         process = spawn(command, log)
         try:
             wait_until(lambda: "serving" in read_text(log), "the node serves")
@@ -354,15 +382,18 @@ def body():
     given = arguments()
     run_cases([a_start_with_too_little_space_blocks_no_client], given.ringfort)
     with SmallDiskCluster(given.ringfort) as cluster:
-        run_steps([
-            a_full_node_forwards_writes,
-            reads_and_forwarded_writes_continue,
-            deletes_continue_within_the_reserve,
-            writes_fail_when_two_replicas_are_full,
-            writes_resume_without_a_restart,
-            a_disk_without_inodes_is_full_too,
-            acknowledged_writes_survive_a_restart,
-        ], cluster)
+        run_steps(
+            [
+                a_full_node_forwards_writes,
+                reads_and_forwarded_writes_continue,
+                deletes_continue_within_the_reserve,
+                writes_fail_when_two_replicas_are_full,
+                writes_resume_without_a_restart,
+                a_disk_without_inodes_is_full_too,
+                acknowledged_writes_survive_a_restart,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from tests.support.processes import run
 from tests.support.waiting import wait_until
 
 GONE = "gone-without-trace"  # Marks the keys and values that must disappear.
-STAY = "stays-on-disk"       # Marks the keys and values that must remain.
+STAY = "stays-on-disk"  # Marks the keys and values that must remain.
 KEYS = 300
 STAYING = 50
 
@@ -35,8 +35,9 @@ def keys_are_written_and_removed(cluster):
     mset(three, EXPIRED[::3])
     mset(three, EXPIRED[:200], "PX", 400)
     mset(one, EXPIRED[200:])  # EXPIRE on other nodes sets some TTLs, and others are removed.
-    check_equal(two.pipeline([("PEXPIRE", key, 400) for key in EXPIRED[200:]]), [1] * (KEYS - 200),
-                "replies to PEXPIRE")
+    check_equal(
+        two.pipeline([("PEXPIRE", key, 400) for key in EXPIRED[200:]]), [1] * (KEYS - 200), "replies to PEXPIRE"
+    )
     check_equal(two.pipeline([("PEXPIRE", key, 10000) for key in KEPT[:20]]), [1] * 20, "PEXPIRE")
     check_equal(three.pipeline([("PERSIST", key) for key in KEPT[:20]]), [1] * 20, "PERSIST")
     for key in CAUSAL:
@@ -51,9 +52,10 @@ def keys_are_written_and_removed(cluster):
     check_equal(one.call("GET", DELETED[0]), None, "a deleted key")
     for node in cluster:
         with node.connect() as connection:
-            wait_until(lambda connection=connection:
-                       connection.pipeline([("GET", key) for key in EXPIRED]) == [None] * KEYS,
-                       f"all keys with a TTL have expired on {node.name}")
+            wait_until(
+                lambda connection=connection: connection.pipeline([("GET", key) for key in EXPIRED]) == [None] * KEYS,
+                f"all keys with a TTL have expired on {node.name}",
+            )
 
 
 def one_key_is_deleted_while_a_node_is_down(cluster):
@@ -81,16 +83,22 @@ def no_replica_holds_a_version(cluster):
                     return False
                 left.discard(key)
             return True
-        wait_until(all_are_gone, lambda: f"all replicas have removed every key; {len(left)} are left, "
-                   f"such as {min(left)}: {connection.explain(min(left))}")
+
+        wait_until(
+            all_are_gone,
+            lambda: f"all replicas have removed every key; {len(left)} are left, "
+            f"such as {min(left)}: {connection.explain(min(left))}",
+        )
     count("disk_zero_keys", len(DELETED) + len(EXPIRED) + len(CAUSAL))
 
 
 def the_dot_logs_are_truncated(cluster):
     for node in cluster:
         with node.connect() as connection:
-            wait_until(lambda connection=connection: connection.info()["log_segments"] == "0",
-                       f"{node.name} has collected its log")
+            wait_until(
+                lambda connection=connection: connection.info()["log_segments"] == "0",
+                f"{node.name} has collected its log",
+            )
 
 
 def every_node_counts_the_remaining_keys(cluster):
@@ -102,8 +110,9 @@ def every_node_counts_the_remaining_keys(cluster):
 def dump(given, node, text):
     """Return {family: (entries, entries containing the text)} for a stopped node."""
     output = run([given.store_dump, os.path.join(node.directory, "store"), text])
-    return {name: (int(entries), int(holders))
-            for name, entries, holders in (line.split() for line in output.splitlines())}
+    return {
+        name: (int(entries), int(holders)) for name, entries, holders in (line.split() for line in output.splitlines())
+    }
 
 
 def files_with(node, text):
@@ -120,8 +129,10 @@ def idle_nodes_compact(cluster):
     """This takes deleted-data-max-age-s. RocksDB's MANIFEST contains the first and last key of each
     file."""
     for node in cluster:
-        wait_until(lambda node=node: all(name.startswith("MANIFEST") for name in files_with(node, GONE)),
-                   lambda node=node: f"files of {node.name} are merged: {files_with(node, GONE)}")
+        wait_until(
+            lambda node=node: all(name.startswith("MANIFEST") for name in files_with(node, GONE)),
+            lambda node=node: f"files of {node.name} are merged: {files_with(node, GONE)}",
+        )
 
 
 def no_store_contains_the_removed_keys(cluster, given):
@@ -131,8 +142,11 @@ def no_store_contains_the_removed_keys(cluster, given):
         stay = dump(given, node, STAY)
         print(f"   {node.name}: {gone}", flush=True)
         check_equal(stay["data"][1], STAYING, f"keys that the dump of {node.name} finds")
-        check_equal({name: holders for name, (_, holders) in gone.items()},
-                    dict.fromkeys(gone, 0), f"entries of {node.name} with a vanished key")
+        check_equal(
+            {name: holders for name, (_, holders) in gone.items()},
+            dict.fromkeys(gone, 0),
+            f"entries of {node.name} with a vanished key",
+        )
         check_equal(gone["data"][0], STAYING, f"records of {node.name}")
         check_equal(gone["log"][0], 0, f"log entries of {node.name}")
         check_equal(files_with(node, GONE), [], f"files of {node.name} with a vanished key")
@@ -141,14 +155,17 @@ def no_store_contains_the_removed_keys(cluster, given):
 def body():
     given = arguments("store_dump")
     with Cluster(given.ringfort, options={"deleted-data-max-age-s": 4}, long_timeout=True) as cluster:
-        run_steps([
-            keys_are_written_and_removed,
-            one_key_is_deleted_while_a_node_is_down,
-            no_replica_holds_a_version,
-            the_dot_logs_are_truncated,
-            every_node_counts_the_remaining_keys,
-            idle_nodes_compact,
-        ], cluster)
+        run_steps(
+            [
+                keys_are_written_and_removed,
+                one_key_is_deleted_while_a_node_is_down,
+                no_replica_holds_a_version,
+                the_dot_logs_are_truncated,
+                every_node_counts_the_remaining_keys,
+                idle_nodes_compact,
+            ],
+            cluster,
+        )
         run_steps([no_store_contains_the_removed_keys], cluster, given)
 
 

@@ -18,7 +18,7 @@ from tests.support.resp import Error
 from tests.support.waiting import wait_until
 
 IMAGE_MB = 80
-QUIET_S = 5       # The disks count as full when no write succeeds for this long.
+QUIET_S = 5  # The disks count as full when no write succeeds for this long.
 ROUNDS = 2
 VALUE_BYTES = 4000
 PIPELINE = 20
@@ -71,7 +71,8 @@ def clients_fill_the_disks_and_no_node_exits(cluster):
         replies = []
         # On a busy machine, a replica can be too slow to refuse a write in time.
         while time.monotonic() - taken_at < QUIET_S or (
-                not all(map(is_disk_full_error, replies)) and time.monotonic() - taken_at < 60):
+            not all(map(is_disk_full_error, replies)) and time.monotonic() - taken_at < 60
+        ):
             keys = [f"fill:{random.randrange(IMAGE_MB * 600)}" for _ in range(PIPELINE)]
             replies = connection.pipeline([("SET", key, random.randbytes(16000)) for key in keys])
             if "OK" in replies:
@@ -83,8 +84,10 @@ def clients_fill_the_disks_and_no_node_exits(cluster):
         # Retry if a replica times out on a busy machine.
         wait_until(lambda: connection.call("FLUSHALL") == "OK", "FLUSHALL empties the disks")
         count("values_until_full", written)
-    wait_until(lambda: answers(cluster, "SET", "old", "value") == ["OK"] * 3,
-               lambda: f"all nodes take writes again: {answers(cluster, 'SET', 'old', 'value')}")
+    wait_until(
+        lambda: answers(cluster, "SET", "old", "value") == ["OK"] * 3,
+        lambda: f"all nodes take writes again: {answers(cluster, 'SET', 'old', 'value')}",
+    )
     check_equal(list(map(starts, cluster)), before, "starts of the nodes")
 
 
@@ -119,15 +122,19 @@ def has_reserve(disk):
 
 def wait_for_refusals(cluster):
     """On a slow machine, deleted ballast files and compaction can free the reserve of a quorum first."""
-    wait_until(lambda: all(map(is_disk_full_error, answers(cluster, "SET", "new", "value"))) or
-               sum(map(has_reserve, cluster.disks)) >= 2,
-               lambda: f"all nodes refuse writes with a clear error: {answers(cluster, 'SET', 'new', 'value')}; "
-                       f"MB free: {[disk.free_mb() for disk in cluster.disks]}")
+    wait_until(
+        lambda: all(map(is_disk_full_error, answers(cluster, "SET", "new", "value")))
+        or sum(map(has_reserve, cluster.disks)) >= 2,
+        lambda: f"all nodes refuse writes with a clear error: {answers(cluster, 'SET', 'new', 'value')}; "
+        f"MB free: {[disk.free_mb() for disk in cluster.disks]}",
+    )
 
 
 def wait_for_ballast(cluster):
-    wait_until(lambda: all(map(has_ballast, cluster)),
-               lambda: f"all nodes have their ballast file; MB free: {[disk.free_mb() for disk in cluster.disks]}")
+    wait_until(
+        lambda: all(map(has_ballast, cluster)),
+        lambda: f"all nodes have their ballast file; MB free: {[disk.free_mb() for disk in cluster.disks]}",
+    )
 
 
 def full_nodes_serve_reads_and_recover(cluster, writers):
@@ -141,18 +148,25 @@ def full_nodes_serve_reads_and_recover(cluster, writers):
 
         def logs():
             return "\n".join(f"{node.name}:\n{tail(node.log, 8)}" for node in cluster)
-        wait_until(lambda: answers(cluster, "GET", "old") == [b"value"] * 3,
-                   lambda: f"all nodes answer reads on full disks\n{logs()}")
+
+        wait_until(
+            lambda: answers(cluster, "GET", "old") == [b"value"] * 3,
+            lambda: f"all nodes answer reads on full disks\n{logs()}",
+        )
         wait_for_refusals(cluster)
         for disk in cluster.disks:
             disk.drop_ballast("foreign")
         # On a busy machine, the load can keep one node so far behind that its own requests time out.
-        wait_until(lambda: all(reply and not is_disk_full_error(reply) for reply in answers(cluster, "SET", "new", "value")),
-                   lambda: f"no node refuses writes\n{logs()}")
+        wait_until(
+            lambda: all(reply and not is_disk_full_error(reply) for reply in answers(cluster, "SET", "new", "value")),
+            lambda: f"no node refuses writes\n{logs()}",
+        )
         writers.check()
     writers.stop()
-    wait_until(lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3,
-               lambda: f"all nodes take writes again: {answers(cluster, 'SET', 'new', 'value')}")
+    wait_until(
+        lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3,
+        lambda: f"all nodes take writes again: {answers(cluster, 'SET', 'new', 'value')}",
+    )
     check_equal([node.is_running() and node.pid for node in cluster], pids, "processes, none of which was restarted")
 
 
@@ -172,8 +186,7 @@ def nodes_started_on_full_disks_serve_reads(cluster):
 
 
 def audited(cluster, writers):
-    """Return None while a node is down. A failed compaction can stop a node after space is freed.
-    """
+    """Return None while a node is down. A failed compaction can stop a node after space is freed."""
     try:
         return load.audit(cluster, writers)
     except OSError:
@@ -194,8 +207,9 @@ def body():
         run_steps([nodes_started_on_full_disks_serve_reads], cluster)
         answers_count, late = wait_until(lambda: audited(cluster, writers), "all keys can be read")
         count("audited_answers", answers_count)
-        count("restarts_on_full_disks", sum(tail(node.log, 10000).count("it restarts automatically")
-                                            for node in cluster))
+        count(
+            "restarts_on_full_disks", sum(tail(node.log, 10000).count("it restarts automatically") for node in cluster)
+        )
         print(f"   {answers_count} answers agree, {late} of them with writes of unknown outcome", flush=True)
 
 

@@ -68,12 +68,27 @@ def body():
         stall_file = pathlib.Path(cluster.root, "stall")
         node = cluster[0]
         node.terminate()
-        node.launch(["env", f"RINGFORT_STALL_FILE={stall_file}", f"LD_PRELOAD={' '.join([*first, given.stall])}",
-                     *wait_until(node.start_command, "the demo prints the command of n1")])
+        node.launch(
+            [
+                "env",
+                f"RINGFORT_STALL_FILE={stall_file}",
+                f"LD_PRELOAD={' '.join([*first, given.stall])}",
+                *wait_until(node.start_command, "the demo prints the command of n1"),
+            ]
+        )
         node.wait_serving()
         wait_healthy(cluster)
-        run_steps([an_idle_node_notices_the_hang, only_that_node_may_restart, the_node_passes_its_requests_on,
-                    large_writes_do_not_block_the_node, the_node_returns_by_itself], cluster, stall_file)
+        run_steps(
+            [
+                an_idle_node_notices_the_hang,
+                only_that_node_may_restart,
+                the_node_passes_its_requests_on,
+                large_writes_do_not_block_the_node,
+                the_node_returns_by_itself,
+            ],
+            cluster,
+            stall_file,
+        )
 
 
 if __name__ == "__main__":

@@ -12,10 +12,10 @@ from tests.support.load import KeyTruth, Load, audit
 from tests.support.waiting import wait_until
 
 ROUNDS = 20
-OUTAGE_WRITES = 200   # Writes that the other nodes must complete while a node is down.
+OUTAGE_WRITES = 200  # Writes that the other nodes must complete while a node is down.
 OUTAGE_READS = 200
 OUTAGE_ERRORS_MAX = 0.05
-LOAD_REST_S = 0.02    # Some of the six clients still have a request in flight at any time.
+LOAD_REST_S = 0.02  # Some of the six clients still have a request in flight at any time.
 
 
 def outage(cluster, load, victim):
@@ -26,9 +26,12 @@ def outage(cluster, load, victim):
 
     def goes_on():
         load.check()
-        return all(client.writes - writes >= OUTAGE_WRITES // len(others) and
-                   client.reads - reads >= OUTAGE_READS // len(others)
-                   for client, (writes, reads, _) in zip(others, before))
+        return all(
+            client.writes - writes >= OUTAGE_WRITES // len(others)
+            and client.reads - reads >= OUTAGE_READS // len(others)
+            for client, (writes, reads, _) in zip(others, before)
+        )
+
     wait_until(goes_on, f"every client of the other nodes reads and writes without {victim.name}")
     done = sum(client.operations() - sum(counts) for client, counts in zip(others, before))
     errors = sum(client.errors() - counts[2] for client, counts in zip(others, before))
@@ -47,12 +50,17 @@ def every_outage_is_survived(cluster, load):
     for number in range(ROUNDS):
         victim = generator.choice(cluster.nodes)
         done, errors = outage(cluster, load, victim)
-        check(errors <= max(len(load.clients), done * OUTAGE_ERRORS_MAX),
-              f"errors of clients of living nodes in outage {number}: {errors} of {done}")
+        check(
+            errors <= max(len(load.clients), done * OUTAGE_ERRORS_MAX),
+            f"errors of clients of living nodes in outage {number}: {errors} of {done}",
+        )
         done_sum += done
         errors_sum += errors
-    print(f"   {ROUNDS} outages in {time.monotonic() - begin:.1f} s; clients of living nodes: "
-          f"{done_sum} operations, {errors_sum} errors", flush=True)
+    print(
+        f"   {ROUNDS} outages in {time.monotonic() - begin:.1f} s; clients of living nodes: "
+        f"{done_sum} operations, {errors_sum} errors",
+        flush=True,
+    )
     count("kill9_outages", ROUNDS)
     count("kill9_operations_in_outages", done_sum)
     count("kill9_errors_in_outages", errors_sum)
@@ -70,6 +78,7 @@ def a_blackout_is_survived(cluster, load):
     def goes_on():
         load.check()
         return all(client.writes > writes for client, writes in zip(load.clients, before))
+
     wait_until(goes_on, "every client writes again")
 
 
@@ -86,8 +95,7 @@ def no_acknowledged_write_is_lost(cluster, load):
 
 
 def the_nodes_agree(cluster, load):
-    """All nodes return the same value, even after an uncertain write, because reads write it back.
-    """
+    """All nodes return the same value, even after an uncertain write, because reads write it back."""
     keys = sorted({key for client in load.clients for key in client.truths if key[0] == "h"})
     answers = []
     for node in cluster:
@@ -104,8 +112,10 @@ def the_version_vectors_have_not_grown(cluster, _):
         with node.connect() as connection:
             entries = int(connection.info("repair")["version_vector_entries_max"])
         count("kill9_clock_entries", entries)
-        check(entries <= len(cluster.nodes) + (ROUNDS + 3) // 2,
-              f"{node.name} has a clock of {entries} entries after {ROUNDS + 3} kills")
+        check(
+            entries <= len(cluster.nodes) + (ROUNDS + 3) // 2,
+            f"{node.name} has a clock of {entries} entries after {ROUNDS + 3} kills",
+        )
 
 
 def the_audit_detects_injected_violations(*_):
@@ -124,15 +134,19 @@ def body():
     sys.setswitchinterval(0.001)
     with Cluster(given.ringfort) as cluster:
         load = Load(cluster, rest_s=LOAD_REST_S)
-        run_steps([
-            the_audit_detects_injected_violations,
-            every_outage_is_survived,
-            a_blackout_is_survived,
-            the_load_ends,
-            no_acknowledged_write_is_lost,
-            the_nodes_agree,
-            the_version_vectors_have_not_grown,
-        ], cluster, load)
+        run_steps(
+            [
+                the_audit_detects_injected_violations,
+                every_outage_is_survived,
+                a_blackout_is_survived,
+                the_load_ends,
+                no_acknowledged_write_is_lost,
+                the_nodes_agree,
+                the_version_vectors_have_not_grown,
+            ],
+            cluster,
+            load,
+        )
 
 
 if __name__ == "__main__":

@@ -13,7 +13,13 @@ from tests.support.resp import Error, encode
 KEYS = 100
 VALUE = b"v" * 600_000  # The records have 114 MB together, and little on the disk.
 PEAK_MB_MAX = 128
-OPTIONS = {"partitions": 4, "memory-bytes": "128mb", "admitted-requests-max": KEYS, "request-timeout-ms": 60000, "txn-max-time-ms": 60000}
+OPTIONS = {
+    "partitions": 4,
+    "memory-bytes": "128mb",
+    "admitted-requests-max": KEYS,
+    "request-timeout-ms": 60000,
+    "txn-max-time-ms": 60000,
+}
 
 
 def run_load(cluster, command, is_right):

@@ -22,8 +22,15 @@ GROWTH_MB_MAX = 3 * BUDGET_MB
 CLIENTS = 32
 VALUE = b"x" * 100_000
 COUNT = 80  # Values in one request or reply: 8 MB.
-OPTIONS = {"maxmemory-clients": f"{BUDGET_MB}mb", "cache-bytes": "4mb", "write-buffer-bytes": "1mb", "partitions": 16,
-           "request-timeout-ms": 60000, "txn-max-time-ms": 60000, "script-max-time-ms": 60000}
+OPTIONS = {
+    "maxmemory-clients": f"{BUDGET_MB}mb",
+    "cache-bytes": "4mb",
+    "write-buffer-bytes": "1mb",
+    "partitions": 16,
+    "request-timeout-ms": 60000,
+    "txn-max-time-ms": 60000,
+    "script-max-time-ms": 60000,
+}
 # The loop outlasts a time slice, so that the scripts hold their heaps at the same time.
 SCRIPT = "local t = {} for i = 1, 80 do t[i] = ARGV[1] .. i end for i = 1, 1000000 do end return #t"
 
@@ -79,29 +86,55 @@ def check_is_counted(node, name, requests, is_held):
             connection.send(request)
         wait_until(lambda: is_held(client.info("everything")), f"{name}: the node holds the requests")
         after = client.info("everything")
-        used, counted = (int(after[field]) - int(before[field]) for field in ("allocator_allocated", "client_memory_buffers"))
+        used, counted = (
+            int(after[field]) - int(before[field]) for field in ("allocator_allocated", "client_memory_buffers")
+        )
         print(f"{name}: {used} bytes are allocated and {counted} counted", flush=True)
         check(used < 2 * counted, f"{name}: the budget counts the memory")
         for connection in connections:
             connection.close()
-        wait_until(lambda: int(client.info("everything")["client_memory_buffers"]) < MB, f"{name}: the memory is returned")
+        wait_until(
+            lambda: int(client.info("everything")["client_memory_buffers"]) < MB, f"{name}: the memory is returned"
+        )
 
 
 def check_waiting_requests(node):
     upload = encode("SET", "upload", b"x" * MB)[:60_000]
-    check_is_counted(node, "incomplete large values", [upload] * 100, lambda info: int(info["client_memory_buffers"]) >= 100 * len(upload))
+    check_is_counted(
+        node,
+        "incomplete large values",
+        [upload] * 100,
+        lambda info: int(info["client_memory_buffers"]) >= 100 * len(upload),
+    )
     keys = [b"%d" % i + b"k" * 50_000 for i in range(20)]
-    check_is_counted(node, "a blocked client", [encode("BLPOP", *keys, 0)],
-                     lambda info: info["blocked_clients"] == "1" and info["client_memory_commands"] == "0")
+    check_is_counted(
+        node,
+        "a blocked client",
+        [encode("BLPOP", *keys, 0)],
+        lambda info: info["blocked_clients"] == "1" and info["client_memory_commands"] == "0",
+    )
 
 
 def add_router(cluster):
     node = DemoNode(cluster, len(cluster.nodes) + 1)
     node.log = os.path.join(cluster.root, f"{node.name}.log")
     options = [text for key, value in OPTIONS.items() if key != "partitions" for text in (f"--{key}", str(value))]
-    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--weight", "0",
-                    "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-                    "--peer-listen", f"127.0.0.1:{node.peer_port}", *options]
+    node.command = [
+        cluster.binary,
+        "join",
+        f"127.0.0.1:{cluster[0].port}",
+        "--node-name",
+        node.name,
+        "--weight",
+        "0",
+        "--data-dir",
+        node.directory,
+        "--client-listen",
+        f"127.0.0.1:{node.port}",
+        "--peer-listen",
+        f"127.0.0.1:{node.peer_port}",
+        *options,
+    ]
     node.launch(node.command)
     cluster.nodes.append(node)
     node.wait_serving()

@@ -21,15 +21,17 @@ REFUSES_S = 30
 def write_keys(cluster):
     for node in cluster:
         with node.connect() as connection:
-            replies = connection.pipeline([("SET", f"{node.name}:{i}", f"value {i}")
-                                           for i in range(KEYS)])
+            replies = connection.pipeline([("SET", f"{node.name}:{i}", f"value {i}") for i in range(KEYS)])
             check_equal(set(replies), {"OK"}, "replies to SET")
 
 
 def has_keys(node):
     with node.connect() as connection:
-        return all(connection.pipeline([("GET", f"{name}:{i}") for i in range(KEYS)]) ==
-                   [f"value {i}".encode() for i in range(KEYS)] for name in ("n1", "n2", "n3"))
+        return all(
+            connection.pipeline([("GET", f"{name}:{i}") for i in range(KEYS)])
+            == [f"value {i}".encode() for i in range(KEYS)]
+            for name in ("n1", "n2", "n3")
+        )
 
 
 def check_keys(cluster):
@@ -37,8 +39,9 @@ def check_keys(cluster):
         with node.connect() as connection:
             for name in ("n1", "n2", "n3"):
                 replies = connection.pipeline([("GET", f"{name}:{i}") for i in range(KEYS)])
-                check_equal(replies, [f"value {i}".encode() for i in range(KEYS)],
-                            f"keys of {name} through {node.name}")
+                check_equal(
+                    replies, [f"value {i}".encode() for i in range(KEYS)], f"keys of {name} through {node.name}"
+                )
 
 
 def identities(cluster):
@@ -60,7 +63,9 @@ def a_graceful_restart_keeps_data_and_actor(cluster):
     for name, identity in before.items():
         check_equal(after[name]["node_id"], identity["node_id"], f"node id of {name}")
         check_equal(int(after[name]["boot_count"]), int(identity["boot_count"]) + 1, f"boot of {name}")
-        check(after[name]["actor"] != identity["actor"], f"{name} keeps its actor although all directories may be copies")
+        check(
+            after[name]["actor"] != identity["actor"], f"{name} keeps its actor although all directories may be copies"
+        )
     check_keys(cluster)
 
     def keeps_actor():
@@ -70,6 +75,7 @@ def a_graceful_restart_keeps_data_and_actor(cluster):
         cluster[1].start()
         cluster[1].wait_serving()
         return identities(cluster)["n2"]["actor"] == actor
+
     # A node takes a new actor if some peer is too slow to confirm the old one.
     wait_until(keeps_actor, "a node that restarts alone keeps its actor")
     cluster.wait_all_live()
@@ -79,9 +85,11 @@ def a_lone_node_reports_that_it_is_waiting(cluster):
     for node in cluster:
         node.terminate()
     cluster[2].start()
-    wait_until(lambda: "waiting for members n1 n2 to connect to 127.0.0.1:" in
-               run([cluster.binary, "status", "-p", str(cluster[2].port)], check_status=False),
-               "n3 says its address")
+    wait_until(
+        lambda: "waiting for members n1 n2 to connect to 127.0.0.1:"
+        in run([cluster.binary, "status", "-p", str(cluster[2].port)], check_status=False),
+        "n3 says its address",
+    )
     cluster[2].terminate()
     cluster[0].start()
 
@@ -95,8 +103,7 @@ def a_lone_node_reports_that_it_is_waiting(cluster):
 
     wait_until(lambda: says() == ("0", "1"), "n1 alone reports that it is loading")
     with cluster[0].connect() as connection:
-        wait_until(lambda: b"waiting for members n2 n3" in connection.call("RF.STATUS"),
-                   "n1 says what it waits for")
+        wait_until(lambda: b"waiting for members n2 n3" in connection.call("RF.STATUS"), "n1 says what it waits for")
     cluster[1].start()
     wait_until(lambda: says() == ("1", "0"), "n1 serves once it has met n2")
     cluster[2].start()
@@ -152,25 +159,39 @@ def requests_abandoned_on_a_paused_node_are_not_executed(cluster):
     with other.connect() as connection:
         for number, client in enumerate(clients):
             client.close()
-            wait_until(lambda number=number: connection.call("SET", f"given-up:{number}", "new") == "OK",
-                       "SET through another node")
+            wait_until(
+                lambda number=number: connection.call("SET", f"given-up:{number}", "new") == "OK",
+                "SET through another node",
+            )
         stopped.resume()
         check_equal(waits.read(), "OK", "SET of a client that has waited")
         waits.close()
         cluster.wait_all_live()
-        check_equal(connection.pipeline([("GET", f"given-up:{number}") for number in range(len(clients))]),
-                    [b"new"] * len(clients), "what was written last")
+        check_equal(
+            connection.pipeline([("GET", f"given-up:{number}") for number in range(len(clients))]),
+            [b"new"] * len(clients),
+            "what was written last",
+        )
 
 
 def a_second_process_with_the_same_directory_is_refused(cluster):
     status, output = exit_of([cluster.binary, "server", "-c", cluster[0].configuration], REFUSES_S)
     check_equal(status, 1, f"exit status; output: {output}")
-    check(f"client-listen 127.0.0.1:{cluster[0].port} cannot be opened: address already in use"
-          in output, f"error about the port: {output}")
-    others = ["--client-listen", "off", "--cluster-listen", "off", "--http-listen", "off", "--peer-listen",
-              f"127.0.0.1:{cluster.base + 9}"]
-    status, output = exit_of([cluster.binary, "server", "-c", cluster[0].configuration, *others],
-                           REFUSES_S)
+    check(
+        f"client-listen 127.0.0.1:{cluster[0].port} cannot be opened: address already in use" in output,
+        f"error about the port: {output}",
+    )
+    others = [
+        "--client-listen",
+        "off",
+        "--cluster-listen",
+        "off",
+        "--http-listen",
+        "off",
+        "--peer-listen",
+        f"127.0.0.1:{cluster.base + 9}",
+    ]
+    status, output = exit_of([cluster.binary, "server", "-c", cluster[0].configuration, *others], REFUSES_S)
     check_equal(status, 1, f"exit status; output: {output}")
     check("another process holds its lock" in output, f"error about the lock: {output}")
     check(f"pid {cluster[0].pid}" in output, f"it names the process: {output}")
@@ -180,8 +201,19 @@ def a_second_process_with_the_same_directory_is_refused(cluster):
 def a_file_system_that_reports_no_size_is_not_full(cluster):
     """/proc is an example. The node must report that it cannot create files, not that the disk is
     full."""
-    status, output = exit_of([cluster.binary, "server", "--data-dir", "/proc/ringfort", "--client-listen", "off",
-                            "--peer-listen", f"127.0.0.1:{cluster.base + 9}"], REFUSES_S)
+    status, output = exit_of(
+        [
+            cluster.binary,
+            "server",
+            "--data-dir",
+            "/proc/ringfort",
+            "--client-listen",
+            "off",
+            "--peer-listen",
+            f"127.0.0.1:{cluster.base + 9}",
+        ],
+        REFUSES_S,
+    )
     check_equal(status, 1, f"exit status; output: {output}")
     check("data-dir /proc/ringfort cannot be used" in output, f"error about the directory: {output}")
 
@@ -218,14 +250,15 @@ def usage_errors_are_explained(cluster):
     """The exit status is 2, and the message names the value and what is allowed."""
     binary = cluster.binary
     for command, message in (
-            ([binary, "server", "--n", "10"], "n must be a number from 1 to 9, not '10'"),
-            ([binary, "server", "--chache-bytes", "1gb"], "cache-bytes"),
-            ([binary, "server", "-c", os.path.join(cluster.root, "no.conf")], "no.conf"),
-            ([binary, "demo", "--nodes", "0"], "--nodes must be a number from 1 to 64"),
-            ([binary, "demo", "--port"], "needs a value"),
-            ([binary, "sever"], "did you mean server?"),
-            ([binary, "server", "--r", "1", "--w", "1"], "linearizable needs r + w above n"),
-            ([binary, "server", "--client-listen", "0.0.0.0:1"], "wildcard")):
+        ([binary, "server", "--n", "10"], "n must be a number from 1 to 9, not '10'"),
+        ([binary, "server", "--chache-bytes", "1gb"], "cache-bytes"),
+        ([binary, "server", "-c", os.path.join(cluster.root, "no.conf")], "no.conf"),
+        ([binary, "demo", "--nodes", "0"], "--nodes must be a number from 1 to 64"),
+        ([binary, "demo", "--port"], "needs a value"),
+        ([binary, "sever"], "did you mean server?"),
+        ([binary, "server", "--r", "1", "--w", "1"], "linearizable needs r + w above n"),
+        ([binary, "server", "--client-listen", "0.0.0.0:1"], "wildcard"),
+    ):
         status, output = exit_of(command, REFUSES_S)
         check_equal(status, 2, f"exit status of {command[1:]}; output: {output}")
         check(message in output, f"{command[1:]}: expected {message!r} in: {output}")
@@ -262,8 +295,11 @@ def options_that_contradict_the_data_are_refused(cluster):
     refuses(cluster, {"data-dir": copy}, r"belongs to node 'n1', but this node is 'n3'")
     changed = members.replace(str(cluster[1].peer_port), str(cluster[1].peer_port + 5))
     check(changed != members, "an address was changed")
-    for value in (members + f", n4@127.0.0.1:{cluster.base + 1008}",
-                  members.replace("n2@", "m2@"), members.replace(", ", " weight=2, ", 1)):
+    for value in (
+        members + f", n4@127.0.0.1:{cluster.base + 1008}",
+        members.replace("n2@", "m2@"),
+        members.replace(", ", " weight=2, ", 1),
+    ):
         refuses(cluster, {"initial-members": value}, r"created with other members")
     refuses(cluster, {"n": "2", "r": "2", "w": "2"}, r"other members, racks, weights, partitions, n")
     for partitions in ("64", "2048"):
@@ -283,16 +319,20 @@ def a_lost_directory_is_rebuilt_and_the_old_one_is_not_trusted(cluster):
     log = os.path.join(cluster.root, "empty.log")
     process = spawn([cluster.binary, "server", "-c", node.configuration, "--data-dir", empty], log)
     try:
-        wait_until(lambda: "rebuild complete: all partitions have caught up" in read_text(log),
-                   lambda: f"n3 is filled again:\n{tail(log)}")
+        wait_until(
+            lambda: "rebuild complete: all partitions have caught up" in read_text(log),
+            lambda: f"n3 is filled again:\n{tail(log)}",
+        )
         cluster.wait_all_live()
         check_keys(cluster)
     finally:
         stop(process)
     node.start()
-    wait_until(lambda: "is an older copy" in read_text(node.log) and
-               "rebuild complete: all partitions have caught up" in read_text(node.log),
-               lambda: f"n3 with its old directory catches up:\n{tail(node.log)}")
+    wait_until(
+        lambda: "is an older copy" in read_text(node.log)
+        and "rebuild complete: all partitions have caught up" in read_text(node.log),
+        lambda: f"n3 with its old directory catches up:\n{tail(node.log)}",
+    )
     cluster.wait_all_live()
     check_keys(cluster)
 
@@ -306,8 +346,10 @@ def a_node_exits_when_its_store_is_deleted(cluster):
     check("was deleted or moved away while this node ran" in tail(node.log, 1), f"last log lines:\n{tail(node.log)}")
     ended = len(read_text(node.log))
     node.start()
-    wait_until(lambda: "rebuild complete: all partitions have caught up" in read_text(node.log)[ended:],
-               lambda: f"n3 is filled again:\n{tail(node.log)}")
+    wait_until(
+        lambda: "rebuild complete: all partitions have caught up" in read_text(node.log)[ended:],
+        lambda: f"n3 is filled again:\n{tail(node.log)}",
+    )
     cluster.wait_all_live()
     check_keys(cluster)
 
@@ -316,8 +358,9 @@ def an_unusable_directory_is_refused(cluster):
     path = os.path.join(cluster.root, "a-file")
     with open(path, "w", encoding="utf-8"):
         pass
-    status, output = exit_of([cluster.binary, "server", "--client-listen",
-                            f"127.0.0.1:{cluster.base + 9}", "--data-dir", path], REFUSES_S)
+    status, output = exit_of(
+        [cluster.binary, "server", "--client-listen", f"127.0.0.1:{cluster.base + 9}", "--data-dir", path], REFUSES_S
+    )
     check_equal(status, 1, f"exit status; output: {output}")
     check(path in output and "Not a directory" in output, f"words: {output}")
 
@@ -326,8 +369,20 @@ def closed_standard_descriptors_are_not_reused(cluster):
     """Otherwise output would go into a store file or an event loop pipe."""
     directory = os.path.join(cluster.root, "bare")
     port = cluster.base + 9
-    process = spawn(["sh", "-c", 'exec "$0" "$@" <&- >&- 2>&-', cluster.binary, "server", "--client-listen",
-                     f"127.0.0.1:{port}", "--data-dir", directory], os.path.join(cluster.root, "bare.log"))
+    process = spawn(
+        [
+            "sh",
+            "-c",
+            'exec "$0" "$@" <&- >&- 2>&-',
+            cluster.binary,
+            "server",
+            "--client-listen",
+            f"127.0.0.1:{port}",
+            "--data-dir",
+            directory,
+        ],
+        os.path.join(cluster.root, "bare.log"),
+    )
 
     def writes():
         check(process.poll() is None, "the node runs")
@@ -336,6 +391,7 @@ def closed_standard_descriptors_are_not_reused(cluster):
                 return connection.call("SET", "key", "value") == "OK"
         except OSError:
             return False
+
     wait_until(writes, "the node takes a write")
     files = [os.readlink(f"/proc/{process.pid}/fd/{number}") for number in range(3)]
     check_equal(stop(process), 0, f"exit status, with {files} as standard files")
@@ -356,8 +412,10 @@ def a_rolling_restart_fails_no_client_of_the_others(binary):
             done = sum(client.writes for client in others) + 200
             node.terminate()
             shutil.copytree(node.directory, backup_of(node), ignore=shutil.ignore_patterns("ballast"))
-            wait_until(lambda others=others, done=done: sum(client.writes for client in others) >= done,
-                       "the others' clients continue")
+            wait_until(
+                lambda others=others, done=done: sum(client.writes for client in others) >= done,
+                "the others' clients continue",
+            )
             node.start()
             node.wait_serving()
             cluster.wait_all_live()
@@ -391,10 +449,13 @@ def copies_taken_under_load_are_a_valid_backup(cluster):
         wait_until(lambda node=node: has_keys(node), f"all keys of the backup through {node.name}")
     cluster.wait_all_live()
     member = ["-p", str(cluster[0].port)]
-    check("\nchanges:" in run([cluster.binary, "status", "--wait", *member]),
-          "a restored cluster reports that it cannot agree")
-    check('"kind":"changes_blocked"' in run([cluster.binary, "status", "--json", "--wait", *member]),
-          "so does its JSON")
+    check(
+        "\nchanges:" in run([cluster.binary, "status", "--wait", *member]),
+        "a restored cluster reports that it cannot agree",
+    )
+    check(
+        '"kind":"changes_blocked"' in run([cluster.binary, "status", "--json", "--wait", *member]), "so does its JSON"
+    )
     check("without removing any" in run([cluster.binary, "recover", *member]), "recover reports that none is lost")
     run([cluster.binary, "recover", *member, "--i-accept-data-loss"])
     run([cluster.binary, "rebalance", *member, "n1=2"])
@@ -433,7 +494,11 @@ def a_broken_demo_explains_how_to_start_from_scratch(cluster):
     stop(first)
     status, output = exit_of([*command, "--partitions", "8"], REFUSES_S)
     check_equal(status, 1, f"exit status; output: {output}")
-    for part in ("n1 exited during startup", "was created with 1024", f"to start without the data of earlier demos, delete {directory} "):
+    for part in (
+        "n1 exited during startup",
+        "was created with 1024",
+        f"to start without the data of earlier demos, delete {directory} ",
+    ):
         check(part in output, f"the output contains '{part}':\n{output}")
 
 
@@ -441,26 +506,29 @@ def body():
     given = arguments()
     run_cases([a_rolling_restart_fails_no_client_of_the_others], given.ringfort)
     with Cluster(given.ringfort) as cluster:
-        run_steps([
-            a_graceful_restart_keeps_data_and_actor,
-            a_lone_node_reports_that_it_is_waiting,
-            one_node_restarts_while_the_others_serve,
-            requests_abandoned_on_a_paused_node_are_not_executed,
-            a_second_process_with_the_same_directory_is_refused,
-            a_taken_port_stops_the_demo,
-            a_demo_keeps_its_number_of_nodes,
-            a_second_demo_leaves_the_files_of_a_running_one_alone,
-            usage_errors_are_explained,
-            a_bad_configuration_line_is_reported,
-            options_that_contradict_the_data_are_refused,
-            a_lost_directory_is_rebuilt_and_the_old_one_is_not_trusted,
-            a_node_exits_when_its_store_is_deleted,
-            an_unusable_directory_is_refused,
-            closed_standard_descriptors_are_not_reused,
-            a_file_system_that_reports_no_size_is_not_full,
-            a_signal_to_the_demo_stops_all_nodes,
-            a_broken_demo_explains_how_to_start_from_scratch,
-        ], cluster)
+        run_steps(
+            [
+                a_graceful_restart_keeps_data_and_actor,
+                a_lone_node_reports_that_it_is_waiting,
+                one_node_restarts_while_the_others_serve,
+                requests_abandoned_on_a_paused_node_are_not_executed,
+                a_second_process_with_the_same_directory_is_refused,
+                a_taken_port_stops_the_demo,
+                a_demo_keeps_its_number_of_nodes,
+                a_second_demo_leaves_the_files_of_a_running_one_alone,
+                usage_errors_are_explained,
+                a_bad_configuration_line_is_reported,
+                options_that_contradict_the_data_are_refused,
+                a_lost_directory_is_rebuilt_and_the_old_one_is_not_trusted,
+                a_node_exits_when_its_store_is_deleted,
+                an_unusable_directory_is_refused,
+                closed_standard_descriptors_are_not_reused,
+                a_file_system_that_reports_no_size_is_not_full,
+                a_signal_to_the_demo_stops_all_nodes,
+                a_broken_demo_explains_how_to_start_from_scratch,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

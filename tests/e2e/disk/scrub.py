@@ -41,8 +41,8 @@ def wait_state(node, state, *slots):
         for other in node.cluster:  # A corrupt node detects the damage shortly after the request.
             verify(other, *slots)
         return verify(node, *slots)["state"] == state
-    wait_until(seen,
-               lambda: f"RF.VERIFY {slots} on {node.name} says {state}: {verify(node, *slots)}", HEALED_S)
+
+    wait_until(seen, lambda: f"RF.VERIFY {slots} on {node.name} says {state}: {verify(node, *slots)}", HEALED_S)
 
 
 def repair_info(node, name):
@@ -68,8 +68,9 @@ def values_are_served(cluster, names, value):
     for node in cluster:
         with node.connect(30) as connection:
             got = connection.pipeline([("GET", name) for name in names])
-            check_equal(got, [None if value is None else (name + value).encode() for name in names],
-                        f"values on {node.name}")
+            check_equal(
+                got, [None if value is None else (name + value).encode() for name in names], f"values on {node.name}"
+            )
 
 
 def write(cluster, names, value):
@@ -78,8 +79,9 @@ def write(cluster, names, value):
 
 
 def healthy_copies_are_identical(cluster, _):
-    check(all(repair_info(node, "scrub_oldest_unverified_s") < 60 for node in cluster),
-          "nothing is older than its node")
+    check(
+        all(repair_info(node, "scrub_oldest_unverified_s") < 60 for node in cluster), "nothing is older than its node"
+    )
     for names in NAMES.values():
         write(cluster, names, "=1")
     for node in cluster:
@@ -91,10 +93,12 @@ def healthy_copies_are_identical(cluster, _):
 def words_and_limits(cluster, _):
     with cluster[0].connect() as connection:
         for wrong in (("RF.VERIFY", -1), ("RF.VERIFY", 16384), ("RF.VERIFY", 2, 1), ("RF.REPAIR", 0, 16384)):
-            check_equal(connection.call(*wrong), "ERR slots must be from 0 to 16383, with first <= last",
-                        f"{wrong}")
-        check_equal(connection.call("RF.REPAIR"),
-                    "ERR wrong number of arguments for 'rf.repair' command", "RF.REPAIR without slots")
+            check_equal(connection.call(*wrong), "ERR slots must be from 0 to 16383, with first <= last", f"{wrong}")
+        check_equal(
+            connection.call("RF.REPAIR"),
+            "ERR wrong number of arguments for 'rf.repair' command",
+            "RF.REPAIR without slots",
+        )
         check_equal(fields(connection.call("RF.VERIFY", 0))["identical"], 1, "slot 0")
         check_equal(fields(connection.call("RF.VERIFY", 16383, 16383))["identical"], 1, "slot 16383")
 
@@ -133,18 +137,20 @@ def old_records_do_not_come_back(cluster, given):
     node.terminate()
     check_equal(corrupt(given, node, "copy", "old:", kept), KEYS, "records that are kept")
     restart(cluster, node)
-    write(cluster, names[:KEYS // 2], "=2")
+    write(cluster, names[: KEYS // 2], "=2")
     with cluster[1].connect() as connection:
-        connection.pipeline([("DEL", name) for name in names[KEYS // 2:]])
-        wait_until(lambda: all(held == [] for name in names[KEYS // 2:]
-                               for held in connection.explain(name).values()), "tombstones are collected")
+        connection.pipeline([("DEL", name) for name in names[KEYS // 2 :]])
+        wait_until(
+            lambda: all(held == [] for name in names[KEYS // 2 :] for held in connection.explain(name).values()),
+            "tombstones are collected",
+        )
     node.terminate()
     check_equal(corrupt(given, node, "back", "old:", kept), KEYS, "records that come back")
     restart(cluster, node)
     is_healed_by_a_scrub(node)
     wait_state(cluster[1], "identical", slot)
-    values_are_served(cluster, names[:KEYS // 2], "=2")
-    values_are_served(cluster, names[KEYS // 2:], None)
+    values_are_served(cluster, names[: KEYS // 2], "=2")
+    values_are_served(cluster, names[KEYS // 2 :], None)
 
 
 def a_replica_is_rebuilt_on_request(cluster, _):
@@ -152,8 +158,9 @@ def a_replica_is_rebuilt_on_request(cluster, _):
     healed = repair_info(cluster[0], "scrub_rebuilds_completed")
     with cluster[0].connect() as connection:
         check_equal(connection.call("RF.REPAIR", slot), 1, "partitions that are repaired")
-    wait_until(lambda: repair_info(cluster[0], "scrub_rebuilds_completed") == healed + 1, "the replica is rebuilt",
-               HEALED_S)
+    wait_until(
+        lambda: repair_info(cluster[0], "scrub_rebuilds_completed") == healed + 1, "the replica is rebuilt", HEALED_S
+    )
     values_are_served(cluster, NAMES["stay"], "=1")
     write(cluster, NAMES["stay"], "=3")
     values_are_served(cluster, NAMES["stay"], "=3")
@@ -163,8 +170,11 @@ def a_replica_is_rebuilt_on_request(cluster, _):
     for node in cluster:  # Two more full rounds must fetch nothing.
         for _ in range(2):
             compared = repair_info(node, "scrub_comparisons")
-            wait_until(lambda n=node, c=compared: verify(n)["differing"] == 0 and
-                       repair_info(n, "scrub_comparisons") >= c + 16, "all partitions are compared")
+            wait_until(
+                lambda n=node, c=compared: verify(n)["differing"] == 0
+                and repair_info(n, "scrub_comparisons") >= c + 16,
+                "all partitions are compared",
+            )
     check_equal([repair_info(node, "transfer_bytes_received") for node in cluster], before, "bytes fetched since")
     count("scrub_keys", KEYS * len(NAMES))
 
@@ -228,7 +238,11 @@ def a_corrupt_blob_file_is_found_and_replaced(cluster, given):
 def begins_anew(cluster, node, log_from, pid):
     def healed():
         output = read_text(node.log)[log_from:]
-        return "this node restarts with an empty store" in output and "rebuild complete: all partitions have caught up" in output
+        return (
+            "this node restarts with an empty store" in output
+            and "rebuild complete: all partitions have caught up" in output
+        )
+
     wait_until(healed, lambda: f"it is replaced; its log:\n{read_text(node.log)[log_from:]}", HEALED_S)
     check(node.is_running() and node.pid == pid, "the process continues")
     node.wait_serving()
@@ -259,8 +273,10 @@ def a_store_with_corrupt_metadata_is_set_aside(cluster, given):
     check_equal(corrupt(given, node, "own", "commit"), 1, "records that are spoilt")
     log_from = len(read_text(node.log))
     restart(cluster, node)
-    check("a record of the last commit cannot be read): it was moved to" in read_text(node.log)[log_from:],
-          f"the log reports it:\n{read_text(node.log)[log_from:]}")
+    check(
+        "a record of the last commit cannot be read): it was moved to" in read_text(node.log)[log_from:],
+        f"the log reports it:\n{read_text(node.log)[log_from:]}",
+    )
     values_are_served(cluster, NAMES["stay"], "=3")
 
 
@@ -275,8 +291,7 @@ def a_store_of_another_format_is_left_alone(cluster, given):
 
 
 def retired_actors_leave_the_version_vectors(cluster, given):
-    """Actors of removed members and earlier runs are collected automatically once there are many.
-    """
+    """Actors of removed members and earlier runs are collected automatically once there are many."""
     for node in cluster:
         node.terminate()
     for node in cluster:
@@ -286,9 +301,11 @@ def retired_actors_leave_the_version_vectors(cluster, given):
     cluster.wait_all_live()
     check(repair_info(cluster[0], "version_vector_entries_max") >= 40, "they are read")
     with cluster[1].connect(30) as client:
+
         def write():
             check_equal(client.call("SET", "past", "gone"), "OK", "SET")
             return all(repair_info(node, "version_vector_entries_max") < 16 for node in cluster)
+
         wait_until(write, "clocks are short again", HEALED_S)
         check_equal(client.call("GET", "past"), b"gone", "GET")
 
@@ -302,21 +319,25 @@ def a_single_node_has_no_replica_to_compare_with(binary):
 def body():
     given = arguments("store_corrupt")
     with Cluster(given.ringfort, options={"partitions": PARTITIONS}, long_timeout=True) as cluster:
-        run_steps([
-            healthy_copies_are_identical,
-            words_and_limits,
-            silently_lost_records_are_found_and_repaired,
-            corrupt_records_are_served_and_repaired,
-            old_records_do_not_come_back,
-            a_replica_is_rebuilt_on_request,
-            a_full_scrub_runs_on_request,
-            a_corrupt_sst_file_is_found_and_replaced,
-            an_sst_file_corrupted_while_the_node_is_down_is_replaced,
-            a_corrupt_blob_file_is_found_and_replaced,
-            retired_actors_leave_the_version_vectors,
-            a_store_with_corrupt_metadata_is_set_aside,
-            a_store_of_another_format_is_left_alone,
-        ], cluster, given)
+        run_steps(
+            [
+                healthy_copies_are_identical,
+                words_and_limits,
+                silently_lost_records_are_found_and_repaired,
+                corrupt_records_are_served_and_repaired,
+                old_records_do_not_come_back,
+                a_replica_is_rebuilt_on_request,
+                a_full_scrub_runs_on_request,
+                a_corrupt_sst_file_is_found_and_replaced,
+                an_sst_file_corrupted_while_the_node_is_down_is_replaced,
+                a_corrupt_blob_file_is_found_and_replaced,
+                retired_actors_leave_the_version_vectors,
+                a_store_with_corrupt_metadata_is_set_aside,
+                a_store_of_another_format_is_left_alone,
+            ],
+            cluster,
+            given,
+        )
     run_cases([a_single_node_has_no_replica_to_compare_with], given.ringfort)
 
 

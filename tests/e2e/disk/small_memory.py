@@ -20,7 +20,7 @@ MB = 1 << 20
 VALUE_SIZE = 100_000
 KEYS = 300  # More than a cache holds.
 CONNECTIONS = 80
-GETS = 40   # GETs per connection before it reads any reply: 320 MB in total.
+GETS = 40  # GETs per connection before it reads any reply: 320 MB in total.
 PEAK_MB_MAX = 56
 GROUPS = {  # /proc/self/cgroup, and the limits below /sys/fs/cgroup.
     "version 1": ("4:memory:/docker/abc\n0::/\n", {"memory/memory.limit_in_bytes": 128 * MB}),
@@ -43,15 +43,31 @@ class Contained(Node):
         super().__init__("n1", os.path.join(root, "log"))
         self.data = os.path.join(root, "data")
         mounts = f"mount --bind {root}/limits /sys/fs/cgroup && mount --bind {root}/groups /proc/$$/cgroup"
-        self.launch(["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$0" "$@"', binary, "server",
-                              "--data-dir", self.data, "--client-listen", f"127.0.0.1:{self.port}",
-                              "--peer-listen", f"127.0.0.1:{self.port + 1000}",
-                              "--request-timeout-ms", "10000"])  # This machine may be busy.
+        self.launch(
+            [
+                "unshare",
+                "--mount",
+                "sh",
+                "-ec",
+                f'{mounts}; exec "$0" "$@"',
+                binary,
+                "server",
+                "--data-dir",
+                self.data,
+                "--client-listen",
+                f"127.0.0.1:{self.port}",
+                "--peer-listen",
+                f"127.0.0.1:{self.port + 1000}",
+                "--request-timeout-ms",
+                "10000",
+            ]
+        )  # This machine may be busy.
 
     def __enter__(self):
         def serves():
             check(self.is_running(), f"the node runs:\n{read_text(self.log)}")
             return "serving" in read_text(self.log)
+
         wait_until(serves, "the node serves")
         return self
 
@@ -63,8 +79,7 @@ class Contained(Node):
 
 
 def ask_for_much(port):
-    """Request far more data at once than fits in memory, and check that all requests are answered.
-    """
+    """Request far more data at once than fits in memory, and check that all requests are answered."""
     value = os.urandom(VALUE_SIZE)
     with Connection(port) as connection:
         connection.pipeline([("SET", f"key:{i}", value) for i in range(KEYS)])
@@ -79,7 +94,9 @@ def ask_for_much(port):
 def body():
     binary = arguments().ringfort
     for name, (groups, limits) in GROUPS.items():
-        with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root, Contained(binary, root, groups, limits) as node:
+        with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root, Contained(
+            binary, root, groups, limits
+        ) as node:
             reported = re.search(r"usable memory is (\d+) MB: cache-bytes (\d+) MB", read_text(node.log))
             check(reported is not None, f"{name}: the log reports the memory limit:\n{read_text(node.log)}")
             check_equal(reported.groups(), ("128", "16"), name)

@@ -29,6 +29,7 @@ def call(node, *command):
         with node.connect() as connection:
             replies.append(connection.call(*command))
         return not isinstance(replies[-1], Error) or replies[-1].word() not in ("TRYAGAIN", "LOADING")
+
     wait_until(is_answered, lambda: f"{command[0]} succeeds, but the replies end with {replies[-1:]}")
     return replies[-1]
 
@@ -80,6 +81,7 @@ def a_power_failure_of_all_nodes_does_not_fork_the_history(cluster):
     def is_on_n3():
         with cluster[2].connect() as connection:
             return connection.call("RF.WITH", "R", 3, "GET", "n") == b"4"
+
     wait_until(is_on_n3, "n3 has the last write")
     for node in cluster:
         lose_power(node)
@@ -153,6 +155,7 @@ def a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted(cluster, sto
         run([store_corrupt, os.path.join(node.directory, "store"), action, "{a}damaged", saved])
         node.start()
         node.wait_serving()
+
     check_equal(call(node, "MSET", "{b}before", 1, "{a}beside", 2, "{d}after", 3), "OK", "MSET")
     for _ in range(4):
         call(node, "RPUSH", "{a}damaged", *[os.urandom(4000) for _ in range(200)])
@@ -162,7 +165,10 @@ def a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted(cluster, sto
     run([cluster.binary, "backup", "-p", str(node.port), directory])
     for words in ["export", "-p", str(node.port), directory + ".rdb"], ["backup", "--verify", directory]:
         status, text = exit_of([cluster.binary, *words])
-        check(status == 3 and 'key "{a}damaged": the value is corrupt and was left out' in text and " 3 keys" in text, text)
+        check(
+            status == 3 and 'key "{a}damaged": the value is corrupt and was left out' in text and " 3 keys" in text,
+            text,
+        )
     check_equal(call(node, "DEL", "{a}damaged"), 1, "DEL")
     run([cluster.binary, "backup", "-p", str(node.port), directory])
     check("is intact: 3 keys" in run([cluster.binary, "backup", "--verify", directory]), "the next snapshot")
@@ -174,13 +180,16 @@ def body():
         run_steps([a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted], cluster, given.store_corrupt)
         run_steps([a_single_node_goes_on], cluster)
     with Cluster(given.ringfort, options={"partitions": 16, "sync": "interval", "sync-interval-ms": 60000}) as cluster:
-        run_steps([
-            a_killed_or_stopped_process_has_lost_nothing,
-            one_node_that_loses_power_rebuilds,
-            a_power_failure_of_all_nodes_does_not_fork_the_history,
-            one_lost_disk_in_a_power_failure_needs_no_operator,
-            two_lost_disks_wait_for_an_operator,
-        ], cluster)
+        run_steps(
+            [
+                a_killed_or_stopped_process_has_lost_nothing,
+                one_node_that_loses_power_rebuilds,
+                a_power_failure_of_all_nodes_does_not_fork_the_history,
+                one_lost_disk_in_a_power_failure_needs_no_operator,
+                two_lost_disks_wait_for_an_operator,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

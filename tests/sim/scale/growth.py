@@ -24,10 +24,10 @@ import sys
 import tempfile
 
 MEMBERS, PARTITIONS, FACTOR = 16, 64, 4
-GROWTH_MAX = 10      # Sorting grows by about 6.
+GROWTH_MAX = 10  # Sorting grows by about 6.
 CALL_GROWTH_MAX = 3
 IDLE_GROWTH_MAX = 1.5  # For each partner.
-SHARE_MIN = 0.0005   # Of all instructions. Chance dominates the counts of smaller functions.
+SHARE_MIN = 0.0005  # Of all instructions. Chance dominates the counts of smaller functions.
 CONTROL = "visit_all_pairs"  # This function of growth.c must fail.
 
 Counts = collections.namedtuple("Counts", "own inclusive calls messages idle")
@@ -49,14 +49,31 @@ def measure(program, members, partitions):
         run = subprocess.run([program, events, str(members), str(partitions)], stdout=subprocess.PIPE, text=True)
         print(run.stdout)
         run.check_returncode()
-        subprocess.run(["valgrind", "--quiet", "--tool=callgrind", "--vgdb=no", "--compress-strings=no",
-                        "--toggle-collect=node_step", "--toggle-collect=change_target", f"--toggle-collect={CONTROL}",
-                        "--toggle-collect=object_decode_metadata",
-                        "--separate-recs=1", f"--callgrind-out-file={directory}/profile", program, events], check=True)
+        subprocess.run(
+            [
+                "valgrind",
+                "--quiet",
+                "--tool=callgrind",
+                "--vgdb=no",
+                "--compress-strings=no",
+                "--toggle-collect=node_step",
+                "--toggle-collect=change_target",
+                f"--toggle-collect={CONTROL}",
+                "--toggle-collect=object_decode_metadata",
+                "--separate-recs=1",
+                f"--callgrind-out-file={directory}/profile",
+                program,
+                events,
+            ],
+            check=True,
+        )
         rows = re.findall(r"^\| (.*?) +\| +[\d.]+ \| +(\d+) \|", run.stdout, re.MULTILINE)
-        partners, frames = (int(re.search(rf"^  {name} +(\d+)", run.stdout, re.MULTILINE)[1]) for name in ("partners", "idle TCP sent"))
-        counts = Counts(*(collections.Counter() for _ in range(3)), {phase: int(count) for phase, count in rows},
-                        frames / partners)
+        partners, frames = (
+            int(re.search(rf"^  {name} +(\d+)", run.stdout, re.MULTILINE)[1]) for name in ("partners", "idle TCP sent")
+        )
+        counts = Counts(
+            *(collections.Counter() for _ in range(3)), {phase: int(count) for phase, count in rows}, frames / partners
+        )
         for path in pathlib.Path(directory).glob("profile.*"):
             text = path.read_text()
             if re.search(r"Client Request:? ?(.*)", text)[1] in counts.messages:
@@ -71,13 +88,19 @@ def per_call(counts, name):
 def compare(small, large):
     """Return {function or phase: its two counts} for those that have grown too much."""
     least = SHARE_MIN * large.own.total()
-    grown = {name: f"{small.own[name]:,} to {count:,} instructions" for name, count in large.own.items()
-             if count > max(least, GROWTH_MAX * small.own[name])
-             and per_call(large, name) > CALL_GROWTH_MAX * per_call(small, name) > 0}
+    grown = {
+        name: f"{small.own[name]:,} to {count:,} instructions"
+        for name, count in large.own.items()
+        if count > max(least, GROWTH_MAX * small.own[name])
+        and per_call(large, name) > CALL_GROWTH_MAX * per_call(small, name) > 0
+    }
     if large.idle > IDLE_GROWTH_MAX * small.idle:
         grown["idle"] = f"{small.idle:.1f} to {large.idle:.1f} messages per second and partner"
-    return grown | {phase: f"{small.messages[phase]:,} to {count:,} messages per second"
-                    for phase, count in large.messages.items() if count > GROWTH_MAX * small.messages[phase]}
+    return grown | {
+        phase: f"{small.messages[phase]:,} to {count:,} messages per second"
+        for phase, count in large.messages.items()
+        if count > GROWTH_MAX * small.messages[phase]
+    }
 
 
 def main():

@@ -256,10 +256,18 @@ def differing(program, files, mutant):
     environment.pop("RINGFORT_MUTANT", None)
     if mutant:
         environment["RINGFORT_MUTANT"] = mutant
-        environment["ASAN_OPTIONS"] = "detect_leaks=0:quarantine_size_mb=1:malloc_context_size=0"  # Halves the run time.
+        environment[
+            "ASAN_OPTIONS"
+        ] = "detect_leaks=0:quarantine_size_mb=1:malloc_context_size=0"  # Halves the run time.
     for file in files:
-        result = subprocess.run([program, file], env=environment, stdout=subprocess.DEVNULL,
-                                stderr=subprocess.DEVNULL, timeout=60, check=False)
+        result = subprocess.run(
+            [program, file],
+            env=environment,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            timeout=60,
+            check=False,
+        )
         if result.returncode != 0:
             return os.path.basename(file)[:-4]
     return None
@@ -273,7 +281,8 @@ def main():
         own = [paths[KILLED_BY[names[0]]]] if names[0] in KILLED_BY else []
         return 3 if differing(program, own + every, names[0]) else 0
     transcripts = {name: every for name in names} or {
-        name: [paths[transcript]] for name, transcript in KILLED_BY.items()}
+        name: [paths[transcript]] for name, transcript in KILLED_BY.items()
+    }
     found = differing(program, sorted({file for files in transcripts.values() for file in files}), None)
     if found:
         print(f"the transcript {found} fails without a mutant")

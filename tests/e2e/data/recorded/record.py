@@ -35,7 +35,8 @@ def writes(prefix, is_redis):
         XADD @stream 4-1 f 4
         XGROUP CREATE @stream g 0
         XREADGROUP GROUP g c STREAMS @stream >"""
-    text += f"""
+    text += (
+        f"""
         SET @one 4 IFDNE 0000000000000000
         DELEX @two IFEQ 2
         XACKDEL @stream g DELREF IDS 1 1-1
@@ -49,8 +50,11 @@ def writes(prefix, is_redis):
         HSETEX @late FIELDS 2 a 1 fields 2 FNX PXAT {FAR_MS}
         HPEXPIREAT @late {FAR_MS + 1} FIELDS 1 a GT
         XCFGSET @produced IDMP-MAXSIZE 50
-        XADD @produced KEEPREF IDMP producer other MAXLEN ~ 5 * f 3""" if is_redis else """
+        XADD @produced KEEPREF IDMP producer other MAXLEN ~ 5 * f 3"""
+        if is_redis
+        else """
         DELIFEQ @two 2"""
+    )
     return [[word.strip("'") for word in line.replace("@", prefix).split()] for line in text.splitlines()]
 
 

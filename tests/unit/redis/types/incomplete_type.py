@@ -27,15 +27,20 @@ def compile_commands():
 
 def errors(source, changed, text):
     """Compile `source` with `text` in place of the file `changed`, and return the errors."""
-    command = shlex.split(next(entry["command"] for entry in compile_commands() if entry["file"].endswith("/" + source)))
+    command = shlex.split(
+        next(entry["command"] for entry in compile_commands() if entry["file"].endswith("/" + source))
+    )
     with tempfile.TemporaryDirectory() as directory:
         copy = pathlib.Path(directory, changed)
         copy.parent.mkdir(parents=True)
         copy.write_text(text)
         # An unused function would also be an error, but a type that was never written has none.
         flags = ["-fsyntax-only", "-iquote", directory, "-Wno-unused"]
-        result = subprocess.run([*command[:command.index("-o")], *flags, copy if changed == source else ROOT / source],
-                                capture_output=True, text=True)
+        result = subprocess.run(
+            [*command[: command.index("-o")], *flags, copy if changed == source else ROOT / source],
+            capture_output=True,
+            text=True,
+        )
     return result.stderr if result.returncode != 0 else ""
 
 
@@ -53,7 +58,7 @@ def check_initializer(struct, macro):
     if len(members) != re.sub(r"/\*.*?\*/", "", body, flags=re.S).count(";"):
         sys.exit(f"{macro} must have one parameter for each member of struct {struct}")
     for at, member in enumerate(members):
-        others = members[:at] + members[at + 1:]
+        others = members[:at] + members[at + 1 :]
         expect(f"a row without {member.strip()}", ROW, ROW, row.replace(written, ",".join(others)), macro)
     expect("a repeated member", ROW, ROW, row.replace(written, ",".join([members[1], *members[1:]])), "overrid")
 
