@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs unmodified applications against three nodes.
 
 A case is a file in tests/apps/cases. It receives HOST:PORT of each node as its arguments, exits with status 0 if its
@@ -15,10 +14,14 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Connection, Failed, check, check_equal, count, main, read_text, tail, wait_until
-from kill import kill_each_node
-from programs import HERE, Installation, Unavailable, process_group
+from tests.apps.kill import kill_each_node
+from tests.apps.programs import HERE, Installation, Unavailable, process_group
+from tests.support.cases import main
+from tests.support.checks import Failed, check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, tail
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 CASE_S = 180  # The deadline only detects a hang.
 
@@ -46,6 +49,7 @@ def run_case(command, log, ports, jobs):
 
 def measure_rate(command, log, ports, jobs):
     """Run the case of a job queue until it prints its jobs per second, and return those. `./dev bench` uses this."""
+
     def rate():
         has_ended = case.poll() is not None
         found = re.search(r"^(\d+) jobs/s$", read_text(log), re.MULTILINE)
@@ -61,8 +65,12 @@ def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("ringfort", type=os.path.abspath, help="the server program")
     parser.add_argument("directory", type=os.path.abspath, help="where libraries are installed and logs are kept")
-    parser.add_argument("--ports", type=lambda text: [int(port) for port in text.split(",")], metavar="PORT,...",
-                        help="use a running cluster on 127.0.0.1, and DELETE ALL ITS KEYS")
+    parser.add_argument(
+        "--ports",
+        type=lambda text: [int(port) for port in text.split(",")],
+        metavar="PORT,...",
+        help="use a running cluster on 127.0.0.1, and DELETE ALL ITS KEYS",
+    )
     parser.add_argument("--only", nargs="+", metavar="NAME", help="run only these cases")
     parser.add_argument("--jobs", type=int, default=500, help="the number of jobs for BullMQ and Sidekiq (default 500)")
     parser.add_argument("--kill", action="store_true", help="kill and restart each node under the job queues")
@@ -101,6 +109,7 @@ def body():
             if given.kill:
                 return kill_each_node(command, log, cluster)
             return run_case(command, log, ports, given.jobs)
+
         outcomes = [run_script(script, installation, test, not given.only) for script in scripts]
     count("applications", outcomes.count("ok"))
     print(f"{outcomes.count('ok')} passed, {outcomes.count('FAILED')} failed, {outcomes.count('skipped')} skipped")

@@ -1,7 +1,6 @@
-#!/usr/bin/python3 -B
 """Measures the cost of retired actors in version vectors.
 
-    tests/bench/actors.py RINGFORT STORE_CORRUPT [--gone N,N] [--rate N] [--seconds N]
+    python3 -m tests.bench.actors RINGFORT STORE_CORRUPT [--gone N,N] [--rate N] [--seconds N]
 
 Three nodes start with --gone retired actors in each of 1024 partitions, as after years of power
 failures and node replacements. The SETs use distinct keys, so nearly every version vector changes
@@ -11,13 +10,13 @@ the cluster's CPU time, network bytes and disk bytes per SET.
 
 import argparse
 import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-
-from cluster import Cluster, check_equal, cpu_seconds, main, run, wait_until  # noqa: E402
+from tests.support.cases import main
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import cpu_seconds, run
+from tests.support.waiting import wait_until
 
 VALUE = "." * 100
 TURN_S = 0.02
@@ -56,7 +55,9 @@ def load(cluster, given):
 
 
 def measure(given, gone):
-    with Cluster(given.ringfort, options={"partitions": 1024, "request-timeout-ms": 30000, "actor-gc-threshold": 0}) as cluster:
+    with Cluster(
+        given.ringfort, options={"partitions": 1024, "request-timeout-ms": 30000, "actor-gc-threshold": 0}
+    ) as cluster:
         for node in cluster:
             node.wait_serving()
         for node in cluster:
@@ -73,9 +74,12 @@ def measure(given, gone):
         done, seconds = load(cluster, given)
         cpu = cpu_seconds(pids) - cpu
         sent, stored = (total(cluster, name) - was for name, was in zip(names, before))
-        print(f"{gone:5} retired actors: {done / seconds:5.0f} SET/s, per SET {1e6 * cpu / done:4.0f} us of CPU, "
-              f"{sent / done:6.0f} bytes between nodes, {stored / done:6.0f} to disks; "
-              f"{max(map(memory_mb, cluster))} MB of memory", flush=True)
+        print(
+            f"{gone:5} retired actors: {done / seconds:5.0f} SET/s, per SET {1e6 * cpu / done:4.0f} us of CPU, "
+            f"{sent / done:6.0f} bytes between nodes, {stored / done:6.0f} to disks; "
+            f"{max(map(memory_mb, cluster))} MB of memory",
+            flush=True,
+        )
 
 
 def body():
@@ -90,4 +94,5 @@ def body():
         measure(given, gone)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

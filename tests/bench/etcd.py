@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Compares the cost of a durable, replicated write on three Ringfort nodes and three etcd members.
 
     etcd RINGFORT [--load s|m|l]
@@ -16,14 +15,15 @@ import argparse
 import json
 import os
 import shutil
-import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-
-from cluster import Cluster, check, cpu_seconds, main, reserve_ports, run, spawn, stop, wait_until  # noqa: E402
-from open_loop import OpenLoop, Workload  # noqa: E402
+from tests.bench.open_loop import OpenLoop, Workload
+from tests.support.cases import main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.processes import cpu_seconds, run, spawn, stop
+from tests.support.waiting import wait_until
 
 # (writes per second, clients) of `etcdctl check perf`.
 LOADS = {"s": (150, 50), "m": (1000, 200), "l": (8000, 500)}
@@ -43,11 +43,28 @@ class Etcd:
         self.endpoints = ",".join(f"http://127.0.0.1:{client}" for client, _ in ports)
         for i, (client, peer) in enumerate(ports):
             here, there = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
-            self.members.append(spawn(
-                ["etcd", "--name", f"m{i}", "--data-dir", os.path.join(self.directory, str(i)),
-                 "--listen-client-urls", here, "--advertise-client-urls", here, "--listen-peer-urls", there,
-                 "--initial-advertise-peer-urls", there, "--initial-cluster", everyone],
-                os.path.join(self.directory, f"log{i}")))
+            self.members.append(
+                spawn(
+                    [
+                        "etcd",
+                        "--name",
+                        f"m{i}",
+                        "--data-dir",
+                        os.path.join(self.directory, str(i)),
+                        "--listen-client-urls",
+                        here,
+                        "--advertise-client-urls",
+                        here,
+                        "--listen-peer-urls",
+                        there,
+                        "--initial-advertise-peer-urls",
+                        there,
+                        "--initial-cluster",
+                        everyone,
+                    ],
+                    os.path.join(self.directory, f"log{i}"),
+                )
+            )
         wait_until(lambda: self.status() is not None, "all members of etcd answer")
 
     def __enter__(self):
@@ -59,8 +76,9 @@ class Etcd:
         shutil.rmtree(self.directory)
 
     def control(self, *args, seconds=30):
-        return run(["env", "ETCDCTL_API=3", "etcdctl", "--endpoints", self.endpoints, *args], seconds,
-                   check_status=False)
+        return run(
+            ["env", "ETCDCTL_API=3", "etcdctl", "--endpoints", self.endpoints, *args], seconds, check_status=False
+        )
 
     def status(self):
         output = self.control("endpoint", "status", "-w", "json")
@@ -81,23 +99,34 @@ class Etcd:
         output = self.control("check", "perf", "--load", load, seconds=SECONDS + 120)
         used = cpu_seconds(pids) - before
         # The final deletion of all keys adds one revision.
-        return self.revision() - revision - 1, used, " ".join(
-            line for line in output.replace("\r", "\n").splitlines() if ":" in line and "%" not in line)
+        return (
+            self.revision() - revision - 1,
+            used,
+            " ".join(line for line in output.replace("\r", "\n").splitlines() if ":" in line and "%" not in line),
+        )
 
 
 def measure_ringfort(given, rate, clients):
     """Return (writes, CPU seconds, latency summary)."""
     with Cluster(given.ringfort, options={"n": 3, "r": 2, "w": 2, "sync": "always"}) as cluster:
         pids = [node.pid for node in cluster]
-        workload = Workload(given.ringfort, [node.port for node in cluster], clients // 3, KEYS, reads=0, value_size=VALUE_SIZE)
+        workload = Workload(
+            given.ringfort, [node.port for node in cluster], clients // 3, KEYS, reads=0, value_size=VALUE_SIZE
+        )
         before = cpu_seconds(pids)
         with OpenLoop(workload, SECONDS, rate) as load:
             samples = load.samples()
         used = cpu_seconds(pids) - before
     done = sorted(sample.latency_ms for sample in samples if sample.succeeded)
     check(done, "some writes are acknowledged")
-    return len(done), used, (f"{len(samples) - len(done)} of {len(samples)} failed, slowest {done[-1] / 1e3:.4f} s, "
-                             f"p50 {done[len(done) // 2]:.1f} ms, p99 {done[len(done) * 99 // 100]:.1f} ms")
+    return (
+        len(done),
+        used,
+        (
+            f"{len(samples) - len(done)} of {len(samples)} failed, slowest {done[-1] / 1e3:.4f} s, "
+            f"p50 {done[len(done) // 2]:.1f} ms, p99 {done[len(done) * 99 // 100]:.1f} ms"
+        ),
+    )
 
 
 def body():
@@ -118,4 +147,5 @@ def body():
     print(f"a write costs ringfort {own_used / own_writes / (used / writes):.2f} x what it costs etcd")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,5 +1,4 @@
-#!/usr/bin/python3 -B
-"""tests/bench/redis_import.py RINGFORT [--keys N] - measures `ringfort import` into three local nodes.
+"""python3 -m tests.bench.redis_import RINGFORT [--keys N] - measures `ringfort import` into three local nodes.
 
 redis-server writes an RDB file of small strings, and then one of small hashes. The output is the rate of each import,
 and the CPU time per key of the importing process and of the nodes."""
@@ -7,15 +6,20 @@ and the CPU time per key of the importing process and of the nodes."""
 import argparse
 import os
 import resource
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Connection, check, check_equal, cpu_seconds, main, run, start_redis, stop, wait_until
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import cpu_seconds, run, start_redis, stop
+from tests.support.resp import Connection
+from tests.support.waiting import wait_until
 
 KEYS_PER_SECOND_MIN = 100000
-FILLS = {"strings": "redis.call('SET', 'key:' .. i, string.format('%032x', i * 2654435761))",
-         "hashes": "redis.call('HSET', 'hash:' .. i, 'name', 'user' .. i, 'visits', i)"}
+FILLS = {
+    "strings": "redis.call('SET', 'key:' .. i, string.format('%032x', i * 2654435761))",
+    "hashes": "redis.call('HSET', 'hash:' .. i, 'name', 'user' .. i, 'visits', i)",
+}
 
 
 def cpu_of(cluster):
@@ -36,8 +40,11 @@ def measure(ringfort, name, keys_count):
         own, nodes = (1e6 * (after - start) / keys_count for start, after in zip(before, cpu_of(cluster)))
         with cluster[0].connect(60) as client:
             wait_until(lambda: client.call("DBSIZE") == keys_count, "the cluster has all keys")
-        print(f"{keys_count} {name}: {keys_count / seconds:.0f} keys/s; "
-              f"CPU per key: import {own:.1f} us, all nodes {nodes:.1f} us", flush=True)
+        print(
+            f"{keys_count} {name}: {keys_count / seconds:.0f} keys/s; "
+            f"CPU per key: import {own:.1f} us, all nodes {nodes:.1f} us",
+            flush=True,
+        )
         return keys_count / seconds
 
 
@@ -50,4 +57,5 @@ def body():
     check(min(rates) >= KEYS_PER_SECOND_MIN, f"the target is {KEYS_PER_SECOND_MIN} keys/s")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

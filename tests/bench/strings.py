@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Measures how the cost of SETBIT depends on the size of the bitmap.
 
 One client flips bits at random offsets through one of three nodes. A dense bitmap is written by SET,
@@ -12,13 +11,12 @@ import contextlib
 import os
 import random
 import statistics
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-
-from cluster import Connection, check, check_equal, main  # noqa: E402
-from systems import Ringfort, cpu_seconds, io_bytes, wait_quiet  # noqa: E402
+from tests.bench.systems import Ringfort, cpu_seconds, io_bytes, wait_quiet
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.resp import Connection
 
 TARGET = 3
 # The bits of each bitmap, and whether it is dense. The first one is the baseline.
@@ -40,8 +38,11 @@ def measure(system, client, bits, is_dense, requests):
         times.append(time.perf_counter() - start)
         check_equal(reply, int(offset not in ones), "SETBIT")
     wait_quiet(system, 2)
-    return (statistics.median(times) * 1e6, (cpu_seconds(system) - cpu) / requests * 1e6,
-            (io_bytes(system)["wchar"] - written) / requests / 1e3)
+    return (
+        statistics.median(times) * 1e6,
+        (cpu_seconds(system) - cpu) / requests * 1e6,
+        (io_bytes(system)["wchar"] - written) / requests / 1e3,
+    )
 
 
 def body():
@@ -56,9 +57,13 @@ def body():
             latency, cpu, written = measure(system, client, bits, is_dense, given.requests)
             base = base or (latency, cpu)
             worst = max(worst, latency / base[0], cpu / base[1])
-            print(f"{bits:13,} {'dense' if is_dense else 'sparse':6} {latency:9.0f} {latency / base[0]:5.2f}x "
-                  f"{cpu:9.0f} {cpu / base[1]:5.2f}x {written:11.1f}", flush=True)
+            print(
+                f"{bits:13,} {'dense' if is_dense else 'sparse':6} {latency:9.0f} {latency / base[0]:5.2f}x "
+                f"{cpu:9.0f} {cpu / base[1]:5.2f}x {written:11.1f}",
+                flush=True,
+            )
     check(worst <= TARGET, "SETBIT on a large bitmap costs more than the target allows")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

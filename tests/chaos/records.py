@@ -12,7 +12,7 @@ determine its state.
 import itertools
 import threading
 
-from client import OK, REFUSED, UNCERTAIN, UNREACHED
+from tests.chaos.client import OK, REFUSED, UNCERTAIN, UNREACHED
 
 DONE, REFUSED_STATUS, UNKNOWN = "done", "refused", "unknown"
 
@@ -46,8 +46,7 @@ class Registers:
         place = random.randrange(len(self.active))
         with self.lock:
             key = self.active[place]
-            if (len(self.histories[key]) >= self.OPERATIONS_MAX or
-                    self.unknown[key] >= self.UNKNOWN_MAX):
+            if len(self.histories[key]) >= self.OPERATIONS_MAX or self.unknown[key] >= self.UNKNOWN_MAX:
                 key = self.active[place] = self._fresh()
         return key
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests `./dev chaos --nodes` against a demo cluster that runs in a private network namespace.
 
     users_test.py RINGFORT CHECK_HISTORY
@@ -13,11 +12,11 @@ import signal
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-
-from base import HERE, Failed, check, count  # noqa: E402
-from cluster import Cluster, run_claims  # noqa: E402
-from lab import Namespace, enter_user_namespace, set_namespace  # noqa: E402
+from tests.chaos.lab import Namespace, enter_user_namespace, set_namespace
+from tests.support.cases import main, run_steps
+from tests.support.checks import check, count
+from tests.support.cluster import Cluster
+from tests.support.processes import ROOT, module_command
 
 
 class Demo:
@@ -31,9 +30,15 @@ class Demo:
         self.started = []
 
     def run(self, *arguments):
-        result = subprocess.run([sys.executable, "-B", os.path.join(HERE, "run"), *arguments, *self.tools],
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
-                                timeout=150)
+        result = subprocess.run(
+            module_command("tests.chaos", *arguments, *self.tools),
+            cwd=ROOT,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+            timeout=150,
+        )
         self.started += map(int, re.findall(r"n\d pid (\d+)", result.stdout))
         return result.returncode, result.stdout
 
@@ -58,21 +63,28 @@ def invalid_arguments_are_rejected(demo):
     refused(demo, "--i-own-this-machine", "slow-link", *demo.nodes, *pids)
     refused(demo, "run it without --nodes", "join-in-a-split", *demo.nodes, *pids)
     refused(demo, "needs 5 nodes", "split-2-3", *demo.nodes, *pids, "--i-own-this-machine")
-    refused(demo, "in the order of --nodes", "kill-one", *demo.nodes,
-            "--pids", ",".join(map(str, reversed(demo.pids))))
-    refused(demo, "name all of them", "kill-one", "--nodes", demo.nodes[1].split(",")[0],
-            "--pids", str(demo.pids[0]))
+    refused(demo, "in the order of --nodes", "kill-one", *demo.nodes, "--pids", ",".join(map(str, reversed(demo.pids))))
+    refused(demo, "name all of them", "kill-one", "--nodes", demo.nodes[1].split(",")[0], "--pids", str(demo.pids[0]))
     refused(demo, "require --nodes", "kill-one", *pids)
     refused(demo, "does not answer RF.STATUS", "kill-one", "--nodes", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3")
     check(rules() == "", "no nftables rule was added")
 
 
 def scripts_pass_and_clean_up(demo):
-    status, output = demo.run("kill-in-the-minority", "resets", *demo.nodes, "--pids", demo.pids_text(),
-                            "--i-own-this-machine")
+    status, output = demo.run(
+        "kill-in-the-minority", "resets", *demo.nodes, "--pids", demo.pids_text(), "--i-own-this-machine"
+    )
     check(status == 0, f"both scripts pass:\n{output}")
-    for message in ("kill-in-the-minority: PASSED", "resets: PASSED", "packets dropped:", "all cuts are healed",
-                  "kill -9 of n", "is restarted", "left running", "link n1-n2: reset"):
+    for message in (
+        "kill-in-the-minority: PASSED",
+        "resets: PASSED",
+        "packets dropped:",
+        "all cuts are healed",
+        "kill -9 of n",
+        "is restarted",
+        "left running",
+        "link n1-n2: reset",
+    ):
         check(message in output, f"the report says '{message}':\n{output}")
     check(rules() == "", f"no rule is left: {rules()}")
     check(len(demo.started) == 1, f"one node was restarted: {demo.started}")
@@ -83,7 +95,7 @@ def scripts_pass_and_clean_up(demo):
         count(name, 2 if pattern is None else sum(map(int, re.findall(pattern, output))))
 
 
-def main():
+def body():
     binary, checker = map(os.path.abspath, sys.argv[1:3])
     enter_user_namespace()
     space = Namespace()
@@ -92,14 +104,11 @@ def main():
     with Cluster(binary) as cluster:
         demo = Demo(cluster, binary, checker)
         try:
-            run_claims([invalid_arguments_are_rejected, scripts_pass_and_clean_up], demo)
+            run_steps([invalid_arguments_are_rejected, scripts_pass_and_clean_up], demo)
         finally:
             for pid in demo.started:
                 os.kill(pid, signal.SIGKILL)
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Failed as problem:
-        sys.exit(f"FAILED: {problem}")
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Injects power failures and failing system calls into one node, then audits every acknowledged
 write.
 
@@ -13,11 +12,11 @@ import os
 import shutil
 import tempfile
 
-from rig import DELETE_SHARE, Broken, Rig  # rig adds the directory of cluster.py to the path.
-from cluster import Failed, check, count, main
-from campaign import Campaign, Record
-import cuts
-import faults
+from tests.crash import cuts, faults
+from tests.crash.campaign import Campaign, Record
+from tests.crash.rig import DELETE_SHARE, Broken, Rig
+from tests.support.cases import main
+from tests.support.checks import Failed, check, count
 
 IN_MEMORY = "/dev/shm"
 STORIES = 2
@@ -43,8 +42,9 @@ def parse():
         parser.add_argument(name, type=os.path.abspath)
     parser.add_argument("--seed", type=int, default=1, help="seed of the sample that runs without --minutes")
     parser.add_argument("--minutes", type=float, help="run the full campaign for this long, resuming the last run")
-    parser.add_argument("--lanes", type=int, default=2 * os.cpu_count(),
-                        help="number of nodes that the campaign tests in parallel")
+    parser.add_argument(
+        "--lanes", type=int, default=2 * os.cpu_count(), help="number of nodes that the campaign tests in parallel"
+    )
     parser.add_argument("--record", default="crash-campaign.json", help="file that stores the campaign's progress")
     parser.add_argument("--fault", help="replay one fault, as named in a failure report")
     parser.add_argument("--story", type=int, help="replay the power failure scenario with this seed")
@@ -144,4 +144,5 @@ def body():
     shutil.rmtree(rig.directory)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,8 +1,9 @@
-#!/usr/bin/python3 -B
 """Checks that an earlier release recovers what this build leaves after a stop, kill -9 and power failures.
 
 The earlier release creates the store, so that it keeps that release's feature level. It must then start without a
 rebuild, and hold every acknowledged write.
+
+    python3 -m tests.crash.going_back RINGFORT SHIM_LIBRARY EARLIER_RINGFORT
 """
 
 import argparse
@@ -11,9 +12,10 @@ import os
 import random
 import tempfile
 
-from rig import Load, Rig, Truth  # rig adds the directory of cluster.py to the path.
-from cluster import check, main
-import cuts
+from tests.crash import cuts
+from tests.crash.rig import Load, Rig, Truth
+from tests.support.cases import main
+from tests.support.checks import check
 
 ZEROS = bytes(4096)
 
@@ -43,7 +45,9 @@ def story(current, earlier, seed):
         machine.start()
         check(Load(machine, truth, rng.random()).run(cuts.STORY_ROUNDS // 2), "the node has gone during the load")
         ending()
-        audit(earlier, options, truth, machine.control.journal_size, f"seed {seed}, after {ending.__name__}", of=machine)
+        audit(
+            earlier, options, truth, machine.control.journal_size, f"seed {seed}, after {ending.__name__}", of=machine
+        )
     journal = machine.journal()
     for position in cuts.moments(journal, cuts.CUTS, rng):
         machine.disk.advance(journal, position)
@@ -59,8 +63,10 @@ def body():
     parser.add_argument("--stories", type=int, default=4, help="number of stores to test (4)")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="ringfort-crash-", dir="/dev/shm") as directory:
-        current, earlier = (Rig(program, given.shim, None, os.path.join(directory, name))
-                            for name, program in (("current", given.ringfort), ("earlier", given.earlier)))
+        current, earlier = (
+            Rig(program, given.shim, None, os.path.join(directory, name))
+            for name, program in (("current", given.ringfort), ("earlier", given.earlier))
+        )
         try:
             for seed in range(given.stories):
                 story(current, earlier, seed)
@@ -71,4 +77,5 @@ def body():
     check(earlier.counts["disks_with_zeros"] > 0, "some write-ahead logs end in zeros")
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -13,14 +13,14 @@ import os
 import random
 import re
 import shutil
-import sys
 import time
 
-import powercut
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import (Connection, Error, Failed, LOG_ALARMS, check, check_equal, read_text,  # noqa: E402
-                     remove_data, reserve_ports, shown, spawn, stop, tail)
+from tests.crash import powercut
+from tests.support.checks import Failed, check, shown
+from tests.support.node import LOG_ALARMS, Node, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import read_text, tail
+from tests.support.resp import Connection, Error, encode
 
 CLASSES = ("write", "sync", "name")
 FAULTS = ("error", "short", "full", "stays")
@@ -43,13 +43,18 @@ class Broken(Failed):
 class Control(ctypes.Structure):
     """struct shim_control of shim.h."""
 
-    _fields_ = [(name, ctypes.c_uint64) for name in
-                ("armed", "fault_class", "fault_call", "fault", "error", "lies", "is_held")] + [
-                    ("only_thread", ctypes.c_char * 16), ("is_inside", ctypes.c_uint64),
-                    ("journal_size", ctypes.c_uint64),
-                    ("calls", ctypes.c_uint64 * len(CLASSES)), ("injected", ctypes.c_uint64),
-                    ("injected_at", ctypes.c_uint64), ("injected_words", ctypes.c_char * 512),
-                    ("injected_thread", ctypes.c_char * 16)]
+    _fields_ = [
+        (name, ctypes.c_uint64) for name in ("armed", "fault_class", "fault_call", "fault", "error", "lies", "is_held")
+    ] + [
+        ("only_thread", ctypes.c_char * 16),
+        ("is_inside", ctypes.c_uint64),
+        ("journal_size", ctypes.c_uint64),
+        ("calls", ctypes.c_uint64 * len(CLASSES)),
+        ("injected", ctypes.c_uint64),
+        ("injected_at", ctypes.c_uint64),
+        ("injected_words", ctypes.c_char * 512),
+        ("injected_thread", ctypes.c_char * 16),
+    ]
 
 
 class Write:
@@ -77,20 +82,25 @@ class Truth:
         for index, write in enumerate(writes):
             if write.acknowledged is not None and write.acknowledged <= position:
                 last = index
-        allowed = [write.number for write in writes[max(last, 0):] if write.sent <= position]
+        allowed = [write.number for write in writes[max(last, 0) :] if write.sent <= position]
         if last < 0:
             allowed.append(None)
         number = None if value is None else number_of(value)
         if number in allowed and value == value_of(number):
             return None
-        return (f"{key} is {shown(value, 60)}; the last acknowledged write is "
-                f"{shown(value_of(writes[last].number), 60) if last >= 0 else 'none'}, "
-                f"{len(allowed)} values are allowed")
+        return (
+            f"{key} is {shown(value, 60)}; the last acknowledged write is "
+            f"{shown(value_of(writes[last].number), 60) if last >= 0 else 'none'}, "
+            f"{len(allowed)} values are allowed"
+        )
 
     def due(self, position):
         """How many writes are acknowledged at a position."""
-        return sum(write.acknowledged is not None and write.acknowledged <= position
-                   for writes in self.keys.values() for write in writes)
+        return sum(
+            write.acknowledged is not None and write.acknowledged <= position
+            for writes in self.keys.values()
+            for write in writes
+        )
 
 
 def value_of(number):
@@ -99,7 +109,7 @@ def value_of(number):
         return None
     sizes = (10, 100, 900, 4095, 4096, 9000, 17000) if number >= LARGE else (10, 40, 100, 300, 900, 3000)
     size = random.Random(number).choice((10, 100, 900, 33000) if number >= BLOBS else sizes)
-    return (b"%d:" % number).ljust(size, b"abcdefghijklmnop"[number % 16:][:1])
+    return (b"%d:" % number).ljust(size, b"abcdefghijklmnop"[number % 16 :][:1])
 
 
 def number_of(value):
@@ -107,18 +117,17 @@ def number_of(value):
     return int(found.group(1)) if found else -1
 
 
-class Machine:
-    """A directory with a node in it."""
+class Machine(Node):
+    """A node and the directory that stands for its disk."""
 
     def __init__(self, rig, name, options=None):
         self.rig = rig
         self.home = os.path.join(rig.directory, name)
         self.root = os.path.join(self.home, "disk")
         self.data = os.path.join(self.root, "made", "data")
-        self.log = os.path.join(self.home, "log")
+        super().__init__(name, os.path.join(self.home, "log"))
         self.journal_path = os.path.join(self.home, "journal")
         self.options = options or {}
-        self.process = None
         os.makedirs(self.home)
         control_path = os.path.join(self.home, "control")
         with open(control_path, "wb") as file:
@@ -126,9 +135,14 @@ class Machine:
         with open(control_path, "r+b") as file:
             self.memory = mmap.mmap(file.fileno(), ctypes.sizeof(Control))
         self.control = Control.from_buffer(self.memory)
-        self.environment = dict(os.environ, CRASH_CONTROL=control_path, CRASH_ROOT=self.root,
-                                CRASH_JOURNAL=self.journal_path, LD_PRELOAD=rig.shim,
-                                ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+        self.environment = dict(
+            os.environ,
+            CRASH_CONTROL=control_path,
+            CRASH_ROOT=self.root,
+            CRASH_JOURNAL=self.journal_path,
+            LD_PRELOAD=rig.shim,
+            ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+        )
         if rig.mutant is not None:
             self.environment["RINGFORT_MUTANT"] = rig.mutant
 
@@ -146,22 +160,28 @@ class Machine:
     def spawn(self, is_watched=True):
         # Without a reserve, a full disk stops the process instead of restarting it
         # (node/io/ballast.h).
-        options = {"data-dir": self.data, "client-listen": f"127.0.0.1:{self.rig.port}",
-                   "peer-listen": "off", "partitions": 16, "disk-reserve": 0,
-                   "request-timeout-ms": 60000,
-                   **SOON_READY, **self.options}
+        options = {
+            "data-dir": self.data,
+            "client-listen": f"127.0.0.1:{self.rig.port}",
+            "peer-listen": "off",
+            "partitions": 16,
+            "disk-reserve": 0,
+            "request-timeout-ms": 60000,
+            **SOON_READY,
+            **self.options,
+        }
         program = self.rig.mutants if is_watched and self.rig.mutant else self.rig.ringfort
         command = [program, "server"]
         for key, value in options.items():
             command += [f"--{key}", str(value)]
         with open(self.log, "wb"):
             pass
-        self.process = spawn(command, self.log, env=self.environment if is_watched else None)
+        self.launch(command, env=self.environment if is_watched else None)
 
     def wait_serving(self):
         """Wait until the node serves (True) or exits (False)."""
         deadline = time.monotonic() + PATIENCE_S
-        while self.process.poll() is None:
+        while self.is_running():
             try:
                 with Connection(self.rig.port, 5) as connection:
                     if connection.info().get("serving") == "1":
@@ -191,14 +211,13 @@ class Machine:
         """Kill the node between two disk operations."""
         if self.process is not None:
             self.control.is_held = 1
-            while self.process.poll() is None and self.control.is_inside:
+            while self.is_running() and self.control.is_inside:
                 time.sleep(0.0001)
-            self.process.kill()
-            self.process.wait()
+            super().kill()
             self.control.is_held = 0
 
     def stop(self):
-        check_equal(stop(self.process, PATIENCE_S), 0, f"exit status of the node; its log:\n{tail(self.log)}")
+        self.terminate(PATIENCE_S)
 
     def remove(self):
         self.kill()
@@ -211,8 +230,7 @@ class Machine:
             return file.read(self.control.journal_size)
 
     def log_lines(self, *levels):
-        return [line for line in read_text(self.log).splitlines()
-                if any(f" {level} " in line for level in levels)]
+        return [line for line in read_text(self.log).splitlines() if any(f" {level} " in line for level in levels)]
 
     def check_calm(self, what):
         """Check that the log has no unexpected warnings or errors."""
@@ -290,7 +308,7 @@ def read_all(machine, truth, position, what):
     keys = list(truth.keys)
     with Connection(machine.rig.port, PATIENCE_S) as connection:
         for index in range(0, len(keys), 500):
-            part = keys[index:index + 500]
+            part = keys[index : index + 500]
             for key, value in zip(part, connection.pipeline([("GET", key) for key in part])):
                 if isinstance(value, Error) and value.word() == "TRYAGAIN":  # The machine stalled.
                     value = connection.call("GET", key)
@@ -314,8 +332,7 @@ class Load:
 
     def batch(self, connection_number):
         """Return one connection's next commands, on distinct keys that only it writes."""
-        keys = [f"key:{connection_number}:{i}"
-                for i in self.rng.sample(range(150), self.rng.choice((1, 1, 2, 8, 24)))]
+        keys = [f"key:{connection_number}:{i}" for i in self.rng.sample(range(150), self.rng.choice((1, 1, 2, 8, 24)))]
         commands = []
         for key in keys:
             self.truth.number += 1
@@ -330,7 +347,7 @@ class Load:
         injected = self.machine.control.injected
         batches = [self.batch(number) for number in range(len(self.connections))]
         for connection, batch in zip(self.connections, batches):
-            connection.send(b"".join(encoded(command) for command, _ in batch))
+            connection.send(b"".join(encode(*command) for command, _ in batch))
         for connection, batch in zip(self.connections, batches):
             for command, write in batch:
                 reply = connection.read()
@@ -360,11 +377,3 @@ class Load:
         finally:
             for connection in self.connections:
                 connection.close()
-
-
-def encoded(command):
-    parts = [b"*%d\r\n" % len(command)]
-    for argument in command:
-        argument = argument if isinstance(argument, bytes) else str(argument).encode()
-        parts.append(b"$%d\r\n%s\r\n" % (len(argument), argument))
-    return b"".join(parts)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Runs the `console` blocks of one document, in order, against a new demo cluster.
 
     examples.py RINGFORT PAGE [--negative]
@@ -26,6 +25,8 @@ import sys
 import tempfile
 import time
 
+from tests.support.processes import own_command
+
 DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
 DEV_RUN = "./dev run"
 RETRY_COMMENT = "# after a few seconds"
@@ -48,8 +49,10 @@ class Example:
 
     def matches(self, output):
         """Whether output is the expected one. Runs of spaces are equal, and `...` is a wildcard."""
-        pattern = "".join(r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
-                          for line in normalized("\n".join(self.expected)))
+        pattern = "".join(
+            r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
+            for line in normalized("\n".join(self.expected))
+        )
         return re.fullmatch(pattern, "".join(line + "\n" for line in normalized(output))) is not None
 
 
@@ -79,8 +82,14 @@ class Shell:
     def __init__(self, directory):
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         self.terminal, output = pty.openpty()
-        self.process = subprocess.Popen(["bash", "--norc"], cwd=directory, stdin=subprocess.PIPE, stdout=output,
-                                        stderr=output, start_new_session=True)
+        self.process = subprocess.Popen(
+            ["bash", "--norc"],
+            cwd=directory,
+            stdin=subprocess.PIPE,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
         os.close(output)
         self.demo_pid = None
 
@@ -139,7 +148,11 @@ def run_page(binary, examples):
                 check(shell, example)
         finally:
             shell.close()
-        for log in [*directory.glob("ringfort-demo*/*/log"), *directory.glob("ringfort-demo*/*.log"), directory / "demo.log"]:
+        for log in [
+            *directory.glob("ringfort-demo*/*/log"),
+            *directory.glob("ringfort-demo*/*.log"),
+            directory / "demo.log",
+        ]:
             if LOG_ALARMS.search(text := log.read_text(errors="replace")):
                 raise Failed(f"{log.relative_to(directory)}:\n{text}")
 
@@ -153,7 +166,7 @@ def claim_ports():
         return
     if subprocess.run([*unshare, "true"], stderr=subprocess.DEVNULL, check=False).returncode == 0:
         os.environ["RINGFORT_DOCS_NAMESPACE"] = "1"
-        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
+        os.execvp("unshare", [*unshare, *own_command()])
     fcntl.flock(os.open(__file__, os.O_RDONLY), fcntl.LOCK_EX)
     for port in DEMO_PORTS:
         with socket.socket() as probe:

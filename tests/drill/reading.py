@@ -5,8 +5,8 @@ import pathlib
 import re
 import shlex
 
-from dataset import LIBRARIES, USERS, slot_of
-from cluster import check
+from tests.drill.dataset import LIBRARIES, USERS, slot_of
+from tests.support.checks import check
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/operating/backup-and-restore.md"
 
@@ -50,7 +50,7 @@ def with_options(words, options):
     for name, following in zip(options, [*options[1:], "--"]):
         if name.startswith("--") and name in words:
             at = words.index(name)
-            del words[at:at + (1 if following.startswith("--") else 2)]
+            del words[at : at + (1 if following.startswith("--") else 2)]
     return [words[0], *options, *words[1:]]
 
 
@@ -63,6 +63,7 @@ def slots_in(ranges):
 @dataclasses.dataclass
 class Losses:
     """What an output names as missing."""
+
     slots: set
     names: set
     libraries: bool
@@ -74,7 +75,9 @@ class Losses:
         text = result.text if result.status == 3 else ""
         for database, key in re.findall(r'database (\d+), key "([^"\n]*)"', text):
             names.add((int(database), re.sub(rb"\\x(..)", lambda found: bytes([int(found[1], 16)]), key.encode())))
-        return cls(slots_in(",".join(re.findall(r": slots (\d[\d, -]*)", text))), names, "libraries may be missing" in text)
+        return cls(
+            slots_in(",".join(re.findall(r": slots (\d[\d, -]*)", text))), names, "libraries may be missing" in text
+        )
 
     def cover(self, name):
         if name[0] < 0:

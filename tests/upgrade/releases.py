@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that the recordings of each release are unchanged, and that the peer protocol still has the numbers of
 this major version.
 
@@ -14,19 +13,26 @@ import re
 import shutil
 import sys
 
+from tests.docs import peer_protocol
+from tests.support.cases import main
+from tests.support.checks import check, check_equal
+from tests.support.processes import ROOT, module_command, run
+
 HERE = pathlib.Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
-sys.path[:0] = [str(ROOT / "tests/docs"), str(ROOT / "tests/e2e/lib")]
-
-import peer_protocol  # noqa: E402
-from cluster import check, check_equal, main, run  # noqa: E402
-
 RELEASES = HERE / "releases"
 ADVICE = "see docs/internals/format-changes.md"
 # A value for each kind of option that has no default, or whose values the reference does not list.
-EXAMPLES = {"text": "/etc/ringfort/file", "name": "name-1", "host:port": "host.example:6379", "event class letters": "KEA",
-            "size": "2gb", "list of host:port": "a:6379,[::1]:6379", "list of host:port=host:port": "a:8379=b:8379",
-            "list of name@host:port": "n1@a:8379 rack=eu/r1 weight=2,n2@b:8379", "list of region=count": "eu=3,us=3,tie=1"}
+EXAMPLES = {
+    "text": "/etc/ringfort/file",
+    "name": "name-1",
+    "host:port": "host.example:6379",
+    "event class letters": "KEA",
+    "size": "2gb",
+    "list of host:port": "a:6379,[::1]:6379",
+    "list of host:port=host:port": "a:8379=b:8379",
+    "list of name@host:port": "n1@a:8379 rack=eu/r1 weight=2,n2@b:8379",
+    "list of region=count": "eu=3,us=3,tie=1",
+}
 
 
 def frozen():
@@ -36,8 +42,9 @@ def frozen():
 
 def digest(directory):
     files = sorted(directory.iterdir())
-    return hashlib.sha256(b"".join(path.name.encode() + hashlib.sha256(path.read_bytes()).digest()
-                                   for path in files)).hexdigest()
+    return hashlib.sha256(
+        b"".join(path.name.encode() + hashlib.sha256(path.read_bytes()).digest() for path in files)
+    ).hexdigest()
 
 
 def protocol_lines():
@@ -72,14 +79,17 @@ def record(ringfort, unit_test):
     version = run([ringfort, "--version"]).split()[1]
     check("-" not in version, f"{version} is not a release: remove the suffix in CMakeLists.txt")
     release = version.rpartition(".")[0]
-    check(release not in frozen(), f"the formats of {release} are frozen, and only a new release can be recorded; {ADVICE}")
+    check(
+        release not in frozen(),
+        f"the formats of {release} are frozen, and only a new release can be recorded; {ADVICE}",
+    )
     directory = HERE / "golden" / release
     shutil.rmtree(directory, ignore_errors=True)  # An earlier attempt has failed.
     directory.mkdir(parents=True)
     write_lines(directory / "protocol.txt", protocol_lines())
     write_lines(directory / "ringfort.conf", configuration_lines())
     run([unit_test], cwd=ROOT, env={**os.environ, "RECORD_RELEASE": str(directory)})
-    run([sys.executable, "-B", HERE / "stored_data.py", ringfort, "--record", directory], 300)
+    run(module_command("tests.upgrade.stored_data", ringfort, "--record", directory), 300, cwd=ROOT)
     RELEASES.write_text(f"{RELEASES.read_text()}{release} {digest(directory)}\n")
     print(f"Recorded {directory.relative_to(ROOT)}. Commit it together with {RELEASES.relative_to(ROOT)}.")
 
@@ -89,12 +99,20 @@ def verify():
     major, minor = re.search(r"project\(ringfort VERSION (\d+)\.(\d+)", project).groups()
     is_unreleased = minor == "0" and '"${PROJECT_VERSION}-dev"' in project
     check(is_unreleased or f"{major}.0" in frozen(), f"{RELEASES} lacks the first release of this major version")
-    check_equal({directory.name: digest(directory) for directory in (HERE / "golden").iterdir()}, frozen(),
-                f"the digests of the recordings, which must never change ({ADVICE})")
+    check_equal(
+        {directory.name: digest(directory) for directory in (HERE / "golden").iterdir()},
+        frozen(),
+        f"the digests of the recordings, which must never change ({ADVICE})",
+    )
     current = set(protocol_lines())
     for name in (name for name in frozen() if name.startswith(f"{major}.")):
-        lost = [line for line in (HERE / "golden" / name / "protocol.txt").read_text().splitlines() if line not in current]
-        check(not lost, "\n".join([f"the peer protocol of {name} has these numbers, and this build does not; {ADVICE}", *lost]))
+        lost = [
+            line for line in (HERE / "golden" / name / "protocol.txt").read_text().splitlines() if line not in current
+        ]
+        check(
+            not lost,
+            "\n".join([f"the peer protocol of {name} has these numbers, and this build does not; {ADVICE}", *lost]),
+        )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
 The part `release` goes from the older version to this build (from_release.py). The others go to this build with newer.patch. That adds
@@ -8,24 +7,20 @@ fields to messages and records, for the part `extensions`, and a data type, whos
 import argparse
 import contextlib
 import os
-import pathlib
 import random
 import re
-import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/chaos"))
-
-import finalize  # noqa: E402
-import from_release  # noqa: E402
-from base import check, count, read_text, wait_until  # noqa: E402
-from cluster import check_equal, main, run  # noqa: E402
-from lab import enter_user_namespace  # noqa: E402
-from nodes import Cluster  # noqa: E402
-from programs import built, earlier_releases, version_of  # noqa: E402
-from runner import run_script  # noqa: E402
-from scripts import Script  # noqa: E402
-from workload import PACE_S  # noqa: E402
+from tests.chaos.lab import enter_user_namespace
+from tests.chaos.nodes import Cluster
+from tests.chaos.runner import run_script
+from tests.chaos.scripts import Script
+from tests.chaos.workload import PACE_S
+from tests.support.cases import main
+from tests.support.checks import check, check_equal, count
+from tests.support.processes import read_text, run
+from tests.support.waiting import wait_until
+from tests.upgrade import finalize, from_release
+from tests.upgrade.programs import built, earlier_releases, version_of
 
 NODES = 3
 PARTS = ("release", "extensions", "finalize")
@@ -37,12 +32,19 @@ def arguments():
     parser = argparse.ArgumentParser(prog="./dev upgrade", description=__doc__)
     for program in ("ringfort", "newer", "checker", "store_dump"):
         parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
-    parser.add_argument("--from", dest="old", metavar="RELEASE|COMMIT|PROGRAM",
-                        help="the older version, such as 2.0 (default: the latest earlier release)")
+    parser.add_argument(
+        "--from",
+        dest="old",
+        metavar="RELEASE|COMMIT|PROGRAM",
+        help="the older version, such as 2.0 (default: the latest earlier release)",
+    )
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="run only these parts")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
-    parser.add_argument("--quick", action="store_true",
-                        help="use a light load, no crashes, and this build as the older version; omit the part `release`")
+    parser.add_argument(
+        "--quick",
+        action="store_true",
+        help="use a light load, no crashes, and this build as the older version; omit the part `release`",
+    )
     return parser.parse_args()
 
 
@@ -57,8 +59,11 @@ def older_program(given):
 def replace_program(chaos, index, program, action, stop, verify):
     """Follow docs/operating/upgrade.md for one node. The other nodes must serve while it is down."""
     node = chaos.nodes[index]
-    run([program, "status", "-h", node.host, "-p", str(node.port), "--check", "restart", "--wait", "60"], 90,
-        env={**os.environ, "REDISCLI_AUTH": node.password})
+    run(
+        [program, "status", "-h", node.host, "-p", str(node.port), "--check", "restart", "--wait", "60"],
+        90,
+        env={**os.environ, "REDISCLI_AUTH": node.password},
+    )
     with chaos.phase(f"{node.name} is down to be {action}", chaos.others(index)):
         stop(index)
     node.binary = program
@@ -77,8 +82,10 @@ def check_kept_keys(node, command, *arguments, reply):
     """Run a command on each of the keys that the load leaves alone, with all replicas."""
     with contextlib.closing(node.link(60)) as link:
         for key in KEPT_KEYS:
-            wait_until(lambda key=key: link.call("RF.WITH", "R", NODES, "W", NODES, command, key, *arguments) == reply,
-                       f"{command} {key} through {node.name} returns {reply}")
+            wait_until(
+                lambda key=key: link.call("RF.WITH", "R", NODES, "W", NODES, command, key, *arguments) == reply,
+                f"{command} {key} through {node.name} returns {reply}",
+            )
 
 
 def rolling_script(old, new, has_crashes):
@@ -101,6 +108,7 @@ def rolling_script(old, new, has_crashes):
                 # After a crash, each version must also recover from the other's write-ahead log.
                 stop = chaos.kill if has_crashes and step == 1 else chaos.terminate
                 replace_program(chaos, index, program, action, stop, verify)
+
     return Script("extensions", upgrade_and_downgrade, NODES, ("kill",), None, 0)
 
 
@@ -118,9 +126,18 @@ def check_stores(cluster, store_dump):
 
 def test_rolling(given, old, again):
     def run_under_load(script, cluster, new=given.newer, slowdown=1):
-        result = run_script(script, cluster, given.seed, 0.2 if given.quick else 1, given.checker,
-                            f"from {old} ({version_of(old)}) to {new}", f"{again} --only {script.name}", collections=not given.quick,
-                            pace_s=QUICK_PACE_S if given.quick else PACE_S, slowdown=slowdown)
+        result = run_script(
+            script,
+            cluster,
+            given.seed,
+            0.2 if given.quick else 1,
+            given.checker,
+            f"from {old} ({version_of(old)}) to {new}",
+            f"{again} --only {script.name}",
+            collections=not given.quick,
+            pace_s=QUICK_PACE_S if given.quick else PACE_S,
+            slowdown=slowdown,
+        )
         print("\n".join(result.lines()), flush=True)
         check(result.is_passed(), "see the report above")
         count("upgrade_operations", len(result.load.rows()))

@@ -7,11 +7,10 @@ unwritten does not help, and counts as a hole.
 import glob
 import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "e2e", "lib"))
-
-from cluster import Cluster, check, check_equal, read_text  # noqa: E402
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text
 
 REQUESTS, VALUE_SIZE = 500, 1000
 SHARE_MAX = 0.1

@@ -1,8 +1,22 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
-from . import emulation, interference, scaling, stored, zones
-from .sections import (ABSENT, APPLICATIONS, BASELINE, COLD, CONNECTIONS, KEY_SIZE, KVROCKS, LARGE_CONNECTIONS, LARGE_SIZE,
-                       REDIS, RINGFORT, SCANS, SCRUB_RATE, VALUE_SIZE)
+from tests.bench.suite import emulation, interference, scaling, stored, zones
+from tests.bench.suite.sections import (
+    ABSENT,
+    APPLICATIONS,
+    BASELINE,
+    COLD,
+    CONNECTIONS,
+    KEY_SIZE,
+    KVROCKS,
+    LARGE_CONNECTIONS,
+    LARGE_SIZE,
+    REDIS,
+    RINGFORT,
+    SCANS,
+    SCRUB_RATE,
+    VALUE_SIZE,
+)
 
 # The figure of the sections that are not about CPU time.
 FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate", "interference": "p99", "zones": "p50"}
@@ -54,20 +68,32 @@ def ratio_text(ratio):
 def with_multiples(meaning, title, columns, rows):
     """Return a sentence and a table of medians, and a second table with their multiples of redis-server's.
 
-    `rows` maps the label of each row to its cases, one for each column. A case is (run, system, workload, x, figure)."""
+    `rows` maps the label of each row to its cases, one for each column. A case is (run, system, workload, x, figure).
+    """
+
     def ratio(case):
         return f"{ratio_text(multiple(*case))}×"
 
     medians = [[label, *[number(run.median(*case)) for run, *case in cases]] for label, cases in rows.items()]
     ratios = [[label, *map(ratio, cases)] for label, cases in rows.items() if cases[0][1] != REDIS]
-    return "\n\n".join([meaning, table([title, *columns], medians),
-                        "The next table divides each figure by that of redis-server.", table([title, *columns], ratios)])
+    return "\n\n".join(
+        [
+            meaning,
+            table([title, *columns], medians),
+            "The next table divides each figure by that of redis-server.",
+            table([title, *columns], ratios),
+        ]
+    )
 
 
 def by_system(run, figure):
     """Return the rows for `with_multiples` that have one system each, and a column for each workload."""
-    return {LABELS[system].format(**run.row(system)): [(run, system, workload, None, figure) for workload in run.distinct("workload")]
-            for system in run.distinct("system")}
+    return {
+        LABELS[system].format(**run.row(system)): [
+            (run, system, workload, None, figure) for workload in run.distinct("workload")
+        ]
+        for system in run.distinct("system")
+    }
 
 
 def write_buffers(run):
@@ -89,7 +115,9 @@ def origin(runs):
 
 
 def conditions(run):
-    return "{rounds} rounds with `--seconds {seconds:g}` on {machine} ({date}, {build})".format(build=build(run), **run.conditions)
+    return "{rounds} rounds with `--seconds {seconds:g}` on {machine} ({date}, {build})".format(
+        build=build(run), **run.conditions
+    )
 
 
 def common_conditions(runs):
@@ -101,9 +129,11 @@ def common_conditions(runs):
 def caption(name, run, has_conditions=True):
     """State the conditions of a run, and its failed requests if there were any."""
     failed = sum(figures.get("failed", 0) for row in run.rows for figures in row["rounds"])
-    return ((f"{'Means' if name == 'cache' else 'Medians'} of {conditions(run)}." if has_conditions else "")
-            + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
-            + (f" **{failed:,} requests failed.**" if failed else ""))
+    return (
+        (f"{'Means' if name == 'cache' else 'Medians'} of {conditions(run)}." if has_conditions else "")
+        + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
+        + (f" **{failed:,} requests failed.**" if failed else "")
+    )
 
 
 def spread(name, run):
@@ -122,137 +152,243 @@ def spread(name, run):
 
     rows = [row for row in run.rows if row["system"] == RINGFORT]
     work = [count for count in ("requests", "flushes", "compactions") if any(counts(row, count) for row in rows)]
-    return table(["Lowest and highest round", "Ringfort", REDIS, *[f"{count.capitalize()} per round" for count in work]], [
-        [f"`{row['workload']}`" + ("" if row["x"] is None else f" ({row['x']})"), costs(RINGFORT, row), costs(REDIS, row),
-         *[counts(row, count) for count in work]] for row in rows])
+    return table(
+        ["Lowest and highest round", "Ringfort", REDIS, *[f"{count.capitalize()} per round" for count in work]],
+        [
+            [
+                f"`{row['workload']}`" + ("" if row["x"] is None else f" ({row['x']})"),
+                costs(RINGFORT, row),
+                costs(REDIS, row),
+                *[counts(row, count) for count in work],
+            ]
+            for row in rows
+        ],
+    )
 
 
 def growth_with_nodes(run):
     count = scaling.sizes(run, RINGFORT)[-1]
     direct, forwarded = (scaling.multiple(run, f"SET, {clients}", count) for clients in scaling.CLIENTS)
-    return (f"**[With more nodes](docs/benchmarks.md#cost-against-the-number-of-nodes):** from 3 to {count} nodes on one machine, the CPU "
-            f"time of a `SET` changes by a factor of {direct:.1f} with cluster-mode clients, and of {forwarded:.1f} with ordinary clients, "
-            "whose requests are forwarded.")
+    return (
+        f"**[With more nodes](docs/benchmarks.md#cost-against-the-number-of-nodes):** from 3 to {count} nodes on one machine, the CPU "
+        f"time of a `SET` changes by a factor of {direct:.1f} with cluster-mode clients, and of {forwarded:.1f} with ordinary clients, "
+        "whose requests are forwarded."
+    )
 
 
 def growth_beyond_memory(run):
     def cold(command, size):
         ours = run.mean(RINGFORT, command + COLD, size)
-        peer = f" ({ratio_text(ours / run.mean(KVROCKS, command + COLD, size))}× Kvrocks)" if KVROCKS in run.distinct("system") else ""
+        peer = (
+            f" ({ratio_text(ours / run.mean(KVROCKS, command + COLD, size))}× Kvrocks)"
+            if KVROCKS in run.distinct("system")
+            else ""
+        )
         return amounts([ours], "cpu_us") + peer
 
     largest = run.distinct("x")[-1]
-    return ("**[Beyond memory](docs/benchmarks.md#data-larger-than-the-cache):** in a small store with ten times the data of its cache, "
-            f"and with the page cache dropped, `GET` takes {cold('GET', VALUE_SIZE)} of CPU time and `SET` {cold('SET', VALUE_SIZE)}. "
-            f"For values of {stored.size_name(largest)}, they take {cold('GET', largest)} and {cold('SET', largest)}.")
+    return (
+        "**[Beyond memory](docs/benchmarks.md#data-larger-than-the-cache):** in a small store with ten times the data of its cache, "
+        f"and with the page cache dropped, `GET` takes {cold('GET', VALUE_SIZE)} of CPU time and `SET` {cold('SET', VALUE_SIZE)}. "
+        f"For values of {stored.size_name(largest)}, they take {cold('GET', largest)} and {cold('SET', largest)}."
+    )
 
 
 def summary(runs):
     """Return the README's table of CPU times, a paragraph on elapsed times, one on the method, and one on growth."""
     run = runs["default"]
-    times = [[label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "cpu_us").items()]
+    times = [
+        [label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "cpu_us").items()
+    ]
     elapsed = {}
     if "sequential" in runs and "INCR" in runs["sequential"].distinct("workload"):
-        ours, theirs = (number(runs["sequential"].median(system, "INCR", figure="time_us")) for system in (RINGFORT, REDIS))
-        elapsed["sequential"] = f"A single client waits {ours} µs for the reply to an `INCR`, and {theirs} µs with redis-server. "
+        ours, theirs = (
+            number(runs["sequential"].median(system, "INCR", figure="time_us")) for system in (RINGFORT, REDIS)
+        )
+        elapsed[
+            "sequential"
+        ] = f"A single client waits {ours} µs for the reply to an `INCR`, and {theirs} µs with redis-server. "
     if "apps" in runs and "BullMQ" in runs["apps"].distinct("workload"):
         ours, theirs = (number(runs["apps"].median(system, "BullMQ", figure="rate")) for system in (RINGFORT, REDIS))
         elapsed["apps"] = f"BullMQ with one producer completes {ours} jobs per second, and {theirs} with redis-server. "
 
-    settings = (f"Settings are the defaults, except that `write-buffer-bytes` is {write_buffers(run)} in the table, "
-                "so that writes include flushes and a compaction. " if write_buffers(run) else
-                "All settings are the defaults. ")
-    growth = {name: text(runs[name]) for name, text in (("nodes", growth_with_nodes), ("cache", growth_beyond_memory)) if name in runs}
-    return (f"{CPU_TIME} {CONNECTIONS} clients use {run.rows[0]['keys']:,} keys of 100 bytes, and `-P` is the pipeline depth.\n\n"
-            + table(["CPU time, µs", *run.distinct("workload")], times)
-            + f"\n\n{''.join(elapsed.values())}{settings}{origin(runs[name] for name in ['default', *elapsed, *growth])} "
-            f"[Benchmarks](docs/benchmarks.md) has more results.\n\n{' '.join(growth.values())}").strip()
+    settings = (
+        f"Settings are the defaults, except that `write-buffer-bytes` is {write_buffers(run)} in the table, "
+        "so that writes include flushes and a compaction. "
+        if write_buffers(run)
+        else "All settings are the defaults. "
+    )
+    growth = {
+        name: text(runs[name])
+        for name, text in (("nodes", growth_with_nodes), ("cache", growth_beyond_memory))
+        if name in runs
+    }
+    return (
+        f"{CPU_TIME} {CONNECTIONS} clients use {run.rows[0]['keys']:,} keys of 100 bytes, and `-P` is the pipeline depth.\n\n"
+        + table(["CPU time, µs", *run.distinct("workload")], times)
+        + f"\n\n{''.join(elapsed.values())}{settings}{origin(runs[name] for name in ['default', *elapsed, *growth])} "
+        f"[Benchmarks](docs/benchmarks.md) has more results.\n\n{' '.join(growth.values())}"
+    ).strip()
 
 
 def default(run):
     workloads = run.distinct("workload")
-    rates = [[label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "rate").items()]
-    return "\n\n".join([
-        f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.",
-        with_multiples(CPU_TIME, "System", workloads, by_system(run, "cpu_us")),
-        "The same runs completed these numbers of requests per second.", table(["System", *workloads], rates)])
+    rates = [
+        [label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "rate").items()
+    ]
+    return "\n\n".join(
+        [
+            f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.",
+            with_multiples(CPU_TIME, "System", workloads, by_system(run, "cpu_us")),
+            "The same runs completed these numbers of requests per second.",
+            table(["System", *workloads], rates),
+        ]
+    )
 
 
 def beside_redis(run, meaning, figure):
     """Return tables with a column for each workload, and a row for each system and number of keys."""
     workloads = run.distinct("workload")
-    rows = {("Ringfort" if system == RINGFORT else system) + (f", {x:,} keys" if x else ""):
-            [(run, system, workload, x, figure) for workload in workloads]
-            for x in run.distinct("x") or [None] for system in (RINGFORT, REDIS)}
+    rows = {
+        ("Ringfort" if system == RINGFORT else system)
+        + (f", {x:,} keys" if x else ""): [(run, system, workload, x, figure) for workload in workloads]
+        for x in run.distinct("x") or [None]
+        for system in (RINGFORT, REDIS)
+    }
     return with_multiples(meaning, "System", [f"`{workload}`" for workload in workloads], rows)
 
 
 def by_variable(run, title):
     """Return tables with one row per value of the section's variable."""
     workloads = run.distinct("workload")
-    return with_multiples(CPU_TIME, title, workloads, {f"{x:,}": [(run, RINGFORT, workload, x, "cpu_us") for workload in workloads]
-                                                       for x in run.distinct("x")})
+    return with_multiples(
+        CPU_TIME,
+        title,
+        workloads,
+        {f"{x:,}": [(run, RINGFORT, workload, x, "cpu_us") for workload in workloads] for x in run.distinct("x")},
+    )
 
 
 def cache(run):
     names, sizes = stored.system_names(run), run.distinct("x")
 
     def by_size(columns, figures):
-        return table(["Values", *columns], [
-            [f"**{stored.size_name(size)}**: {name}" if system == RINGFORT else name, *map(number, figures(system, size))]
-            for size in sizes for system, name in names.items()])
+        return table(
+            ["Values", *columns],
+            [
+                [
+                    f"**{stored.size_name(size)}**: {name}" if system == RINGFORT else name,
+                    *map(number, figures(system, size)),
+                ]
+                for size in sizes
+                for system, name in names.items()
+            ],
+        )
 
     def written(system, size):
         return [figure(run, system, size) for figure in (stored.loaded, stored.overwritten, stored.space)]
 
-    others = {"Absent key": (ABSENT, VALUE_SIZE), "Absent key, cold": (ABSENT + COLD, VALUE_SIZE)} if VALUE_SIZE in sizes else {}
+    others = (
+        {"Absent key": (ABSENT, VALUE_SIZE), "Absent key, cold": (ABSENT + COLD, VALUE_SIZE)}
+        if VALUE_SIZE in sizes
+        else {}
+    )
     others |= {"Cached `SET`": ("SET -P 1",), "Cached `GET`": ("GET -P 1",), "`ZINCRBY`": ("ZINCRBY",)}
     data_mb = [run.row(RINGFORT, "SET", size)["keys"] * (KEY_SIZE + size) / 2**20 for size in sizes]
-    return "\n\n".join([
-        CPU_TIME,
-        by_size(["`SET`", "`SET`, cold", "`GET`", "`GET`, cold"],
-                lambda system, size: [run.mean(system, name + cold, size) for name in ("SET", "GET") for cold in ("", COLD)]),
-        "The next table shows how many KB one cold request reads from the disks.",
-        by_size(["`SET`", "`GET`"],
-                lambda system, size: [run.mean(system, name + COLD, size, "disk_bytes") / 1024 for name in ("SET", "GET")]),
-        "The next table shows how many bytes one replica writes to its disk, or occupies there, for each byte of data.",
-        by_size(["Written by a load", "Written by an overwrite", "Space"], written),
-        "The last table shows the CPU time of other requests, in µs.",
-        table(["System", *others], [[name, *[number(run.mean(system, *case)) for case in others.values()]] for system, name in names.items()]),
-        "One `ZINCRBY` writes " + ", ".join(f"{number(run.mean(system, 'ZINCRBY', figure='written') / 1024)} KB with {name}"
-                                            for system, name in names.items()) + ".",
-        f"Cached requests and `ZINCRBY`, among {run.row(RINGFORT, 'ZINCRBY')['keys']:,} members, have default sizes. Otherwise, "
-        f"`cache-bytes` is a tenth of the {number(min(data_mb))} to {number(max(data_mb))} MB of data, and "
-        f"`scrub-bytes-per-second` is {SCRUB_RATE}. From {stored.size_name(LARGE_SIZE)}, there are {LARGE_CONNECTIONS} connections."
-        + (f" Kvrocks {run.row(KVROCKS)['version']} has two asynchronous replicas, synced writes and an equal block cache, and is loaded with "
-           "`MSET`. Its buffers, files and levels shrink by the same factor as Ringfort's." if KVROCKS in names else "")])
+    return "\n\n".join(
+        [
+            CPU_TIME,
+            by_size(
+                ["`SET`", "`SET`, cold", "`GET`", "`GET`, cold"],
+                lambda system, size: [
+                    run.mean(system, name + cold, size) for name in ("SET", "GET") for cold in ("", COLD)
+                ],
+            ),
+            "The next table shows how many KB one cold request reads from the disks.",
+            by_size(
+                ["`SET`", "`GET`"],
+                lambda system, size: [
+                    run.mean(system, name + COLD, size, "disk_bytes") / 1024 for name in ("SET", "GET")
+                ],
+            ),
+            "The next table shows how many bytes one replica writes to its disk, or occupies there, for each byte of data.",
+            by_size(["Written by a load", "Written by an overwrite", "Space"], written),
+            "The last table shows the CPU time of other requests, in µs.",
+            table(
+                ["System", *others],
+                [
+                    [name, *[number(run.mean(system, *case)) for case in others.values()]]
+                    for system, name in names.items()
+                ],
+            ),
+            "One `ZINCRBY` writes "
+            + ", ".join(
+                f"{number(run.mean(system, 'ZINCRBY', figure='written') / 1024)} KB with {name}"
+                for system, name in names.items()
+            )
+            + ".",
+            f"Cached requests and `ZINCRBY`, among {run.row(RINGFORT, 'ZINCRBY')['keys']:,} members, have default sizes. Otherwise, "
+            f"`cache-bytes` is a tenth of the {number(min(data_mb))} to {number(max(data_mb))} MB of data, and "
+            f"`scrub-bytes-per-second` is {SCRUB_RATE}. From {stored.size_name(LARGE_SIZE)}, there are {LARGE_CONNECTIONS} connections."
+            + (
+                f" Kvrocks {run.row(KVROCKS)['version']} has two asynchronous replicas, synced writes and an equal block cache, and is loaded with "
+                "`MSET`. Its buffers, files and levels shrink by the same factor as Ringfort's."
+                if KVROCKS in names
+                else ""
+            ),
+        ]
+    )
 
 
 def latency(run):
-    return table(["System", "Load", "Requests/s", "p50 ms", "p99 ms", "p99.9 ms"], [
-        [system, f"{load:.0%}", *[number(run.median(system, "mix", load, figure))
-                                  for figure in ("rate", "p50", "p99", "p99.9")]]
-        for system in run.distinct("system") for load in run.distinct("x")])
+    return table(
+        ["System", "Load", "Requests/s", "p50 ms", "p99 ms", "p99.9 ms"],
+        [
+            [
+                system,
+                f"{load:.0%}",
+                *[number(run.median(system, "mix", load, figure)) for figure in ("rate", "p50", "p99", "p99.9")],
+            ]
+            for system in run.distinct("system")
+            for load in run.distinct("x")
+        ],
+    )
 
 
 def types(run):
     workloads = run.distinct("workload")
-    return "\n\n".join([beside_redis(run, CPU_TIME, "cpu_us"), "The same runs completed these numbers of requests per second.",
-                        table(["System", *[f"`{name}`" for name in workloads]],
-                              [["Ringfort", *[number(run.median(RINGFORT, name, figure="rate")) for name in workloads]]])])
+    return "\n\n".join(
+        [
+            beside_redis(run, CPU_TIME, "cpu_us"),
+            "The same runs completed these numbers of requests per second.",
+            table(
+                ["System", *[f"`{name}`" for name in workloads]],
+                [["Ringfort", *[number(run.median(RINGFORT, name, figure="rate")) for name in workloads]]],
+            ),
+        ]
+    )
 
 
 def nodes(run):
     counts = scaling.sizes(run, RINGFORT)
 
     def multiples(*figure):
-        return table(["Request", *(f"{count} nodes" for count in counts)],
-                     [[workload, *(f"{scaling.multiple(run, workload, count, *figure):.2f}×" for count in counts)]
-                      for workload in run.distinct("workload")])
+        return table(
+            ["Request", *(f"{count} nodes" for count in counts)],
+            [
+                [workload, *(f"{scaling.multiple(run, workload, count, *figure):.2f}×" for count in counts)]
+                for workload in run.distinct("workload")
+            ],
+        )
 
-    return "\n\n".join([
-        "Each figure is the CPU time of a request in one cluster, divided by that in clusters of three. 1× means that size costs nothing.",
-        multiples(), "The next table compares the number of write calls in the same way.", multiples("write_calls")])
+    return "\n\n".join(
+        [
+            "Each figure is the CPU time of a request in one cluster, divided by that in clusters of three. 1× means that size costs nothing.",
+            multiples(),
+            "The next table compares the number of write calls in the same way.",
+            multiples("write_calls"),
+        ]
+    )
 
 
 def beside_large_work(run):
@@ -263,15 +399,23 @@ def beside_large_work(run):
         return "" if system == RINGFORT else f" in {run.row(system)['version']}"
 
     def duration(workload):
-        ours, *others = (f"{number(run.median(system, workload, figure='seconds'))} s{of(system)}" for system in systems)
+        ours, *others = (
+            f"{number(run.median(system, workload, figure='seconds'))} s{of(system)}" for system in systems
+        )
         return ours + "".join(f" ({other})" for other in others)
 
     *_, expiry, join = run.distinct("workload")
-    return ("Each figure is a latency in ms, within which 99% or 99.9% of the small requests were answered.\n\n"
-            + table(["Meanwhile", *(figure + of(system) for system, figure in columns)],
-                  [[workload, *(number(run.median(system, workload, figure=figure)) for system, figure in columns)]
-                   for workload in run.distinct("workload")])
-            + f"\n\nThe expiry took {duration(expiry)}, and the join {duration(join)}.")
+    return (
+        "Each figure is a latency in ms, within which 99% or 99.9% of the small requests were answered.\n\n"
+        + table(
+            ["Meanwhile", *(figure + of(system) for system, figure in columns)],
+            [
+                [workload, *(number(run.median(system, workload, figure=figure)) for system, figure in columns)]
+                for workload in run.distinct("workload")
+            ],
+        )
+        + f"\n\nThe expiry took {duration(expiry)}, and the join {duration(join)}."
+    )
 
 
 def in_zones(run):
@@ -283,7 +427,9 @@ def in_zones(run):
         value = run.median(system, case, count, name)
         text = f"{value:.2f} ms" if name == "p50" else f"{number(value)} µs"
         other = BASELINE if system == RINGFORT else system
-        return text + (f" ({zones.multiple(run, other, case, count, name):.2f}×)" if other in run.distinct("system") else "")
+        return text + (
+            f" ({zones.multiple(run, other, case, count, name):.2f}×)" if other in run.distinct("system") else ""
+        )
 
     def costs(system, command, layout, count):
         return [figure(system, zones.workload(command, layout), count, name) for name in ("p50", "cpu_us")]
@@ -292,29 +438,82 @@ def in_zones(run):
         return f"{run.median(RINGFORT, zones.workload(command, zones.ONE_ZONE), count, 'zone_share'):.0%}"
 
     cases = [(command, count) for count in counts for command in zones.COMMANDS]
-    peers = {zones.VALKEY: "Valkey {version}: two synced replicas, `WAIT 1 0`", zones.ETCD: "etcd {version}: three members"}
-    peer_rows = [[label.format(**run.row(system)), *[cell for command in zones.PEER_COMMANDS
-                                                     for cell in costs(system, command, zones.ONE_CLIENT, emulation.ZONES)]]
-                 for system, label in peers.items() if system in run.distinct("system")]
+    peers = {
+        zones.VALKEY: "Valkey {version}: two synced replicas, `WAIT 1 0`",
+        zones.ETCD: "etcd {version}: three members",
+    }
+    peer_rows = [
+        [
+            label.format(**run.row(system)),
+            *[
+                cell
+                for command in zones.PEER_COMMANDS
+                for cell in costs(system, command, zones.ONE_CLIENT, emulation.ZONES)
+            ],
+        ]
+        for system, label in peers.items()
+        if system in run.distinct("system")
+    ]
     syncs = "Syncs were real" if first["has_real_syncs"] else f"An emulated sync took {emulation.SYNC_US / 1000:g} ms"
-    return "\n\n".join(filter(None, [
-        f"{syncs}, and an emulated round trip between zones {emulation.ROUND_TRIP_US / 1000:g} ms. There were {first['keys']:,} keys, "
-        f"`MGET` read {zones.MGET_KEYS} of them, and the sorted set had {first['members']:,} members."
-        + (f" Multiples refer to version {run.row(BASELINE)['version']}." if has_baseline else ""),
-        table(["One client", "Median latency", "CPU time"],
-              [[f"`{command}`, {count} nodes", *costs(RINGFORT, command, zones.ONE_CLIENT, count)] for command, count in cases]),
-        table([f"{zones.CLIENTS} clients", "In all zones: median latency", "CPU time", "In one zone: median latency", "CPU time", "That zone's share"],
-              [[f"`{command}`, {count} nodes", *costs(RINGFORT, command, zones.SPREAD, count), *costs(RINGFORT, command, zones.ONE_ZONE, count),
-                share(command, count)] for command, count in cases]),
-        peer_rows and table(["One client (three Ringfort nodes as a multiple)",
-                             *[title for command in zones.PEER_COMMANDS for title in (f"`{command}`: median latency", "CPU time")]], peer_rows)]))
+    return "\n\n".join(
+        filter(
+            None,
+            [
+                f"{syncs}, and an emulated round trip between zones {emulation.ROUND_TRIP_US / 1000:g} ms. There were {first['keys']:,} keys, "
+                f"`MGET` read {zones.MGET_KEYS} of them, and the sorted set had {first['members']:,} members."
+                + (f" Multiples refer to version {run.row(BASELINE)['version']}." if has_baseline else ""),
+                table(
+                    ["One client", "Median latency", "CPU time"],
+                    [
+                        [f"`{command}`, {count} nodes", *costs(RINGFORT, command, zones.ONE_CLIENT, count)]
+                        for command, count in cases
+                    ],
+                ),
+                table(
+                    [
+                        f"{zones.CLIENTS} clients",
+                        "In all zones: median latency",
+                        "CPU time",
+                        "In one zone: median latency",
+                        "CPU time",
+                        "That zone's share",
+                    ],
+                    [
+                        [
+                            f"`{command}`, {count} nodes",
+                            *costs(RINGFORT, command, zones.SPREAD, count),
+                            *costs(RINGFORT, command, zones.ONE_ZONE, count),
+                            share(command, count),
+                        ]
+                        for command, count in cases
+                    ],
+                ),
+                peer_rows
+                and table(
+                    [
+                        "One client (three Ringfort nodes as a multiple)",
+                        *[
+                            title
+                            for command in zones.PEER_COMMANDS
+                            for title in (f"`{command}`: median latency", "CPU time")
+                        ],
+                    ],
+                    peer_rows,
+                ),
+            ],
+        )
+    )
 
 
 TABLES = {
     "default": default,
-    "sequential": lambda run: beside_redis(run, "Each figure is the time in µs for which the client waits for one reply.", "time_us"),
+    "sequential": lambda run: beside_redis(
+        run, "Each figure is the time in µs for which the client waits for one reply.", "time_us"
+    ),
     "commands": types,
-    "scans": lambda run: beside_redis(run, "Each figure is the elapsed time in µs that it takes to list all keys.", "time_us"),
+    "scans": lambda run: beside_redis(
+        run, "Each figure is the elapsed time in µs that it takes to list all keys.", "time_us"
+    ),
     "apps": lambda run: beside_redis(run, "Each figure is a number of jobs per second. More is better.", "rate"),
     "cache": cache,
     "latency": latency,
@@ -339,14 +538,23 @@ def verdicts(name, run):
     elif name == "zones":
         found = zones.targets(run)
     else:
-        found = [(f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, x, figure), limit)
-                 for workload, limit in TARGETS.get(name, {}).items() if workload in run.distinct("workload")]
-    return [(text, ratio, limit, ratio >= limit if figure == "rate" else ratio <= limit) for text, ratio, limit in found]
+        found = [
+            (f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, x, figure), limit)
+            for workload, limit in TARGETS.get(name, {}).items()
+            if workload in run.distinct("workload")
+        ]
+    return [
+        (text, ratio, limit, ratio >= limit if figure == "rate" else ratio <= limit) for text, ratio, limit in found
+    ]
 
 
 def variation(name, run):
     """State how far Ringfort's rounds were from their medians, at most."""
-    cases = [(RINGFORT, row["workload"], row["x"], FIGURES.get(name, "cpu_us")) for row in run.rows if row["system"] == RINGFORT]
+    cases = [
+        (RINGFORT, row["workload"], row["x"], FIGURES.get(name, "cpu_us"))
+        for row in run.rows
+        if row["system"] == RINGFORT
+    ]
     largest = max(abs(value / max(run.median(*case), 1e-3) - 1) for case in cases for value in run.values(*case))
     return f"Ringfort's rounds deviated by up to {largest:.0%}."
 
@@ -361,8 +569,14 @@ def for_manual(name, run, has_conditions):
 
 def section(name, run):
     """Return the tables of a section, the spread of its rounds, its targets and its caption."""
-    targets = [[text, f"{ratio:.2f}", f"{limit:g}", "met" if is_met else "**missed**"]
-               for text, ratio, limit, is_met in verdicts(name, run)]
-    parts = [TABLES[name](run), "" if name in ("latency", "interference", "nodes", "zones") else spread(name, run),
-             table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(name, run)]
+    targets = [
+        [text, f"{ratio:.2f}", f"{limit:g}", "met" if is_met else "**missed**"]
+        for text, ratio, limit, is_met in verdicts(name, run)
+    ]
+    parts = [
+        TABLES[name](run),
+        "" if name in ("latency", "interference", "nodes", "zones") else spread(name, run),
+        table(["Target", "Measured", "Limit", ""], targets) if targets else "",
+        caption(name, run),
+    ]
     return "\n\n".join(filter(None, parts))

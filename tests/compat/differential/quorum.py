@@ -2,8 +2,8 @@
 
 import random
 
-import scenarios
-from scenarios import Connection, Pair, as_words
+from tests.compat.differential import scenarios
+from tests.compat.differential.scenarios import Pair, TypedConnection, as_words
 
 # Every other command of these types must be refused.
 COMMANDS = """hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hstrlen hvals httl
@@ -24,8 +24,13 @@ OPTIONS = dict.fromkeys(ONLY, {"consistency": "quorum", "w": 3, "quorum-collecti
 def is_refused(words):
     """Return whether a `quorum` database lacks the command, or one of its options."""
     name, options = words[0].decode().lower(), {word.upper() for word in words[2:]}
-    return bool(name not in COMMANDS + GENERIC + IN_SCENARIOS or name in ("zadd", "geoadd") and options & CONDITIONS
-                or name.startswith("georadius") and options & {b"STORE", b"STOREDIST"})
+    return bool(
+        name not in COMMANDS + GENERIC + IN_SCENARIOS
+        or name in ("zadd", "geoadd")
+        and options & CONDITIONS
+        or name.startswith("georadius")
+        and options & {b"STORE", b"STOREDIST"}
+    )
 
 
 class QuorumPair(Pair):
@@ -36,7 +41,7 @@ class QuorumPair(Pair):
     def __init__(self, world):
         self.nodes = []
         super().__init__(world)
-        self.nodes = [self.ours] + [Connection(port) for port in world.ours]
+        self.nodes = [self.ours] + [TypedConnection(port) for port in world.ours]
         for node in self.nodes[1:]:
             node("HELLO", self.protocol)
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests Debian's unmodified PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm) clients.
 
     languages.py RINGFORT
@@ -11,10 +10,12 @@ and print their results.
 import json
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import END_WITH_PARENT, Cluster, arguments, check, count, main, wait_until
+from tests.support.cases import arguments, main
+from tests.support.checks import check, count
+from tests.support.cluster import Cluster
+from tests.support.processes import END_WITH_PARENT
+from tests.support.waiting import wait_until
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "languages")
 PROGRAMS = [["php", "client.php"], ["ruby", "client.rb"], ["perl", "client.pl"]]
@@ -23,8 +24,13 @@ KNOWN_S = 2  # After this time all clients know that the node is down, and no co
 
 
 def begin(program, script, ports):
-    return subprocess.Popen([*END_WITH_PARENT, "timeout", CLIENT_S, program, os.path.join(HERE, script), *ports],
-                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return subprocess.Popen(
+        [*END_WITH_PARENT, "timeout", CLIENT_S, program, os.path.join(HERE, script), *ports],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
 
 
 def until_ready(client):
@@ -39,8 +45,10 @@ def until_ready(client):
 
 def body():
     with Cluster(arguments().ringfort) as cluster:
-        ports = [",".join(str(port) for port in face) for face in (
-            [node.port for node in cluster], [node.cluster_port for node in cluster])]
+        ports = [
+            ",".join(str(port) for port in face)
+            for face in ([node.port for node in cluster], [node.cluster_port for node in cluster])
+        ]
         clients = [begin(*program, ports) for program in PROGRAMS]
         for client in clients:
             until_ready(client)
@@ -54,10 +62,15 @@ def body():
             output = client.communicate(timeout=60)[0]
             check(client.returncode == 0, output[-2000:])
             load = json.loads(output.splitlines()[-1])
-            print(f"killed under {load['client']}: {len(load['errors'])} errors in {load['count']} SETs, the longest "
-                  f"took {load['worst'] * 1000:.0f} ms", flush=True)
-            check(load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,
-                  f"errors until {load['last']:.1f} s: {load['errors'][:3]}")
+            print(
+                f"killed under {load['client']}: {len(load['errors'])} errors in {load['count']} SETs, the longest "
+                f"took {load['worst'] * 1000:.0f} ms",
+                flush=True,
+            )
+            check(
+                load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,
+                f"errors until {load['last']:.1f} s: {load['errors'][:3]}",
+            )
             count("client_sets_while_a_node_died", load["count"])
 
 

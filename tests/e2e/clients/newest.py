@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests the latest client releases from npm, downloaded on each run: newest.py RINGFORT DIRECTORY.
 
 This test is not part of `./dev test --all`, which uses pinned versions.
@@ -6,11 +5,12 @@ This test is not part of `./dev test --all`, which uses pinned versions.
 
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, main, run
-from npm_client import HERE, INSTALL_S, converse, node_program, with_ports
+from tests.e2e.clients.npm_client import HERE, INSTALL_S, converse, node_program, with_ports
+from tests.support.cases import arguments, main
+from tests.support.checks import check
+from tests.support.cluster import Cluster
+from tests.support.processes import run
 
 PACKAGES = ["@valkey/valkey-glide", "iovalkey", "ioredis", "redis"]
 
@@ -20,8 +20,19 @@ def body():
     node = node_program()
     check(shutil.which("npm"), "npm is missing: ./dev deps installs it")
     os.makedirs(given.directory, exist_ok=True)
-    run(["npm", "install", "--prefix", given.directory, "--ignore-scripts", "--no-audit", "--no-fund",
-         *[f"{name}@latest" for name in PACKAGES]], INSTALL_S)
+    run(
+        [
+            "npm",
+            "install",
+            "--prefix",
+            given.directory,
+            "--ignore-scripts",
+            "--no-audit",
+            "--no-fund",
+            *[f"{name}@latest" for name in PACKAGES],
+        ],
+        INSTALL_S,
+    )
     # Imports resolve only next to node_modules.
     for name in ("newest_client.mjs", "npm_claims.mjs"):
         shutil.copy(os.path.join(HERE, name), given.directory)

@@ -1,17 +1,16 @@
-#!/usr/bin/python3 -B
 """Kills the node that the Sentinels name, under unmodified redis-py, ioredis and node-redis:
 sentinel.py RINGFORT NPM_DIR.
 """
 
-import os
-import sys
-
 import redis
 from redis.sentinel import Sentinel
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check_equal, main, reserve_ports, run_claims, wait_until
-from npm_client import converse, prepare
+from tests.e2e.clients.npm_client import converse, prepare
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.ports import reserve_ports
+from tests.support.waiting import wait_until
 
 PASSWORD = "secret"
 SENTINEL_BASE = reserve_ports()
@@ -31,11 +30,13 @@ def start(node):
 
 def eventually(call, what):
     """Return the first true result of `call`, which may fail while the nodes disagree."""
+
     def attempt():
         try:
             return call()
         except redis.RedisError:
             return None
+
     return wait_until(attempt, what)
 
 
@@ -47,6 +48,7 @@ def agreed_master(cluster):
         ports = {sentinel.discover_master("mymaster")[1] for sentinel in sentinels}
         are_ready = all(len(sentinel.discover_slaves("mymaster")) == 2 for sentinel in sentinels)
         return are_ready and len(ports) == 1 and next(node for node in cluster if node.port in ports)
+
     return eventually(agreed, "all nodes name the same master")
 
 
@@ -63,15 +65,21 @@ def the_role_belongs_to_the_port(cluster, _):
 
 
 def redis_py_fails_over_when_the_master_is_killed(cluster, _):
-    on_client_ports = Sentinel([("127.0.0.1", node.port) for node in cluster], min_other_sentinels=2,
-                               sentinel_kwargs={"password": PASSWORD})
+    on_client_ports = Sentinel(
+        [("127.0.0.1", node.port) for node in cluster], min_other_sentinels=2, sentinel_kwargs={"password": PASSWORD}
+    )
     on_sentinel_ports = Sentinel([("127.0.0.1", sentinel_port(node)) for node in cluster])
     master = agreed_master(cluster)
     others = [node for node in cluster if node is not master]
-    clients = [on_client_ports.master_for("mymaster", password=PASSWORD),
-               on_sentinel_ports.master_for("mymaster", password=PASSWORD)]
+    clients = [
+        on_client_ports.master_for("mymaster", password=PASSWORD),
+        on_sentinel_ports.master_for("mymaster", password=PASSWORD),
+    ]
     replica_ports = {replica_port(node) for node in others}
-    eventually(lambda: {port for _, port in on_sentinel_ports.discover_slaves("mymaster")} == replica_ports, "both replicas are named")
+    eventually(
+        lambda: {port for _, port in on_sentinel_ports.discover_slaves("mymaster")} == replica_ports,
+        "both replicas are named",
+    )
     reader = on_sentinel_ports.slave_for("mymaster", password=PASSWORD)
     check_equal(reader.info("replication")["role"], "slave", "slave_for uses a replica")
     for client in clients:
@@ -109,7 +117,12 @@ def body():
             node.terminate()
         for node in cluster:
             start(node)
-        run_claims([the_role_belongs_to_the_port, redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over], cluster, given.directory)
+        run_steps(
+            [the_role_belongs_to_the_port, redis_py_fails_over_when_the_master_is_killed, npm_clients_fail_over],
+            cluster,
+            given.directory,
+        )
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,17 +1,18 @@
-#!/usr/bin/python3 -B
 """Tests the link between the regions of a demo, with one node in each of two regions.
 
     demo_regions.py RINGFORT
 """
 
 import json
-import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run_claims, served, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 ROUND_TRIP_MS = 40
 
@@ -44,7 +45,10 @@ def a_value_above_the_window_arrives_intact(cluster):
 
 def a_cut_stops_connections_and_gossip_until_it_is_healed(cluster):
     def other():
-        return next((member["connected"], member["gossip"]) for member in status(cluster[0])["members"] if not member["self"])
+        return next(
+            (member["connected"], member["gossip"]) for member in status(cluster[0])["members"] if not member["self"]
+        )
+
     check_equal(demo(cluster, "cut"), (0, "Region us is cut off.\n"), "cut")
     wait_until(lambda: other() in ((False, "suspect"), (False, "dead")), lambda: f"n2 is unreachable, not {other()}")
     check_equal(demo(cluster, "heal"), (0, "The regions are connected.\n"), "heal")
@@ -62,6 +66,7 @@ def mistakes_are_explained(cluster):
     def refused(words, expected_status, message):
         exit_status, output = demo(cluster, *words)
         check(exit_status == expected_status and message in output, f"{words}: status {exit_status}, {output}")
+
     refused(["cut", "tie"], 1, "the region must be eu or us")
     refused(["heal", "us"], 2, "us")
     refused(["--regions", "3", "--nodes", "4"], 2, "--nodes must be 3, or 5 to 9")
@@ -73,9 +78,17 @@ def mistakes_are_explained(cluster):
 
 def body():
     with Cluster(arguments().ringfort, 2, {"regions": 2, "round-trip-ms": ROUND_TRIP_MS, "partitions": 16}) as cluster:
-        run_claims([a_global_read_takes_a_round_trip, a_value_above_the_window_arrives_intact,
-                    a_cut_stops_connections_and_gossip_until_it_is_healed, a_restarted_node_is_behind_the_link_again,
-                    mistakes_are_explained], cluster)
+        run_steps(
+            [
+                a_global_read_takes_a_round_trip,
+                a_value_above_the_window_arrives_intact,
+                a_cut_stops_connections_and_gossip_until_it_is_healed,
+                a_restarted_node_is_behind_the_link_again,
+                mistakes_are_explained,
+            ],
+            cluster,
+        )
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Hosts that run several members under one service: three hosts of two members, and a fourth that joins and leaves."""
 
 import contextlib
@@ -6,12 +5,15 @@ import json
 import os
 import signal
 import socket
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (START_S, Connection, Node, arguments, check, check_equal, exit_of, main, read_text, remove_data,
-                     reserve_ports, run, run_claims, served, tail, wait_until)
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.node import Node, remove_data
+from tests.support.ports import reserve_ports
+from tests.support.processes import exit_of, read_text, run, tail
+from tests.support.resp import Connection, served
+from tests.support.waiting import START_S, wait_until
 
 KEYS = [f"key:{i}" for i in range(200)]
 
@@ -25,9 +27,24 @@ class Host(Node):
         self.directory = f"{root}/{name}"
         self.inbox = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.inbox.bind(f"{self.directory}.notify")
-        self.options = ["--node-name", name, "--data-dir", self.directory, "--partitions", "32", "--memory-bytes", "512mb",
-                        "--requirepass", "secret", "--client-listen", f"127.0.0.1:{self.port}",
-                        "--cluster-listen", f"127.0.0.1:{self.port + 100}", "--peer-listen", f"127.0.0.1:{self.port + 1000}"]
+        self.options = [
+            "--node-name",
+            name,
+            "--data-dir",
+            self.directory,
+            "--partitions",
+            "32",
+            "--memory-bytes",
+            "512mb",
+            "--requirepass",
+            "secret",
+            "--client-listen",
+            f"127.0.0.1:{self.port}",
+            "--cluster-listen",
+            f"127.0.0.1:{self.port + 100}",
+            "--peer-listen",
+            f"127.0.0.1:{self.port + 1000}",
+        ]
 
     def command(self, instances, *subcommand):
         return [arguments().ringfort, *(subcommand or ["server"]), *self.options, "--instances", str(instances)]
@@ -37,7 +54,9 @@ class Host(Node):
         with contextlib.suppress(BlockingIOError):
             while self.inbox.recv(4096):
                 pass
-        self.launch(self.command(instances, *subcommand), env={**os.environ, "NOTIFY_SOCKET": f"{self.directory}.notify"})
+        self.launch(
+            self.command(instances, *subcommand), env={**os.environ, "NOTIFY_SOCKET": f"{self.directory}.notify"}
+        )
 
     def expect(self, text):
         """Wait for a notification that contains `text`."""
@@ -75,10 +94,14 @@ def has_ended(pid):
 def wait_members(host, names):
     def is_settled():
         status = host.status()
-        return ({member["name"] for member in status["members"]} == set(names.split()) and status["ready"] and
-                status["partitions_under_replicated"] == 0 and
-                all(member["state"] in ("live", "self") for member in status["members"]) and
-                status["copies_left"] + status["partitions_moving"] == 0)
+        return (
+            {member["name"] for member in status["members"]} == set(names.split())
+            and status["ready"]
+            and status["partitions_under_replicated"] == 0
+            and all(member["state"] in ("live", "self") for member in status["members"])
+            and status["copies_left"] + status["partitions_moving"] == 0
+        )
+
     wait_until(is_settled, f"the members are {names}")
 
 
@@ -154,7 +177,9 @@ def a_killed_host_leaves_no_process_and_all_keys_available(a, b, *_):
     pids = [b.member_pid(member) for member in (0, 1)]
     b.kill()
     wait_until(lambda: all(map(has_ended, pids)), "the members end with their service")
-    wait_until(lambda: not any(member["live"] for member in a.status(0)["members"] if member["host"] == "b"), "b is down")
+    wait_until(
+        lambda: not any(member["live"] for member in a.status(0)["members"] if member["host"] == "b"), "b is down"
+    )
     wait_until(lambda: any("start it" in alert["text"] for alert in a.status(0)["alerts"]), "the port of b is closed")
     down = [alert["text"] for alert in a.status(0)["alerts"] if alert["kind"] == "member_down"]
     check(len(down) == 1 and "`ringfort replace b " in down[0], f"one alert for the host: {down}")
@@ -185,7 +210,9 @@ def a_host_joins_and_leaves_under_its_name(a, _, __, d):
 def the_members_of_a_former_host_are_not_restarted(a, _, __, d):
     command = d.command(2, "join", f"127.0.0.1:{a.port}")
     status, output = exit_of(command)
-    check(status == 2 and "d+1 has left the cluster and is not started" in output, f"systemd must not try again: {output}")
+    check(
+        status == 2 and "d+1 has left the cluster and is not started" in output, f"systemd must not try again: {output}"
+    )
     os.unlink(f"{d.directory}/instance-1/store/left")  # As if the member had been down when it left.
     status, output = exit_of(command)
     check(status == 0 and output.count("'d+1' has left this cluster") == 1, f"the member is started once: {output}")
@@ -208,8 +235,9 @@ def a_member_with_data_cannot_be_left_out(a, _, c, __):
 
 
 def a_service_that_is_not_admitted_gives_up(a, _, __, d):
-    status, output = exit_of(d.command(2, "replace", "nobody", "e", f"127.0.0.1:{a.port}") +
-                             ["--data-dir", f"{d.directory}-refused"])
+    status, output = exit_of(
+        d.command(2, "replace", "nobody", "e", f"127.0.0.1:{a.port}") + ["--data-dir", f"{d.directory}-refused"]
+    )
     check(status == 1 and "no member of this host can start" in output, output)
 
 
@@ -220,18 +248,28 @@ def body():
         for host in hosts[:3]:
             host.options += ["--initial-members", ",".join(f"{it.name}@127.0.0.1:{it.port + 1000}" for it in hosts[:3])]
         try:
-            run_claims([the_shared_port_says_why_nobody_serves, a_node_keeps_its_data_when_it_gains_a_member,
-                        the_members_share_a_port_and_the_memory, status_has_a_line_per_host,
-                        a_backup_through_the_shared_port_has_all_keys, repair_and_compact_cover_every_member_of_the_host,
-                        a_killed_member_is_started_again,
-                        a_killed_host_leaves_no_process_and_all_keys_available, a_host_joins_and_leaves_under_its_name,
-                        the_members_of_a_former_host_are_not_restarted,
-                        a_member_with_data_cannot_be_left_out, a_service_that_is_not_admitted_gives_up], *hosts)
+            run_steps(
+                [
+                    the_shared_port_says_why_nobody_serves,
+                    a_node_keeps_its_data_when_it_gains_a_member,
+                    the_members_share_a_port_and_the_memory,
+                    status_has_a_line_per_host,
+                    a_backup_through_the_shared_port_has_all_keys,
+                    repair_and_compact_cover_every_member_of_the_host,
+                    a_killed_member_is_started_again,
+                    a_killed_host_leaves_no_process_and_all_keys_available,
+                    a_host_joins_and_leaves_under_its_name,
+                    the_members_of_a_former_host_are_not_restarted,
+                    a_member_with_data_cannot_be_left_out,
+                    a_service_that_is_not_admitted_gives_up,
+                ],
+                *hosts,
+            )
             for host in hosts[:3]:
                 host.terminate()
             for host in hosts:
                 host.check_log()
-        except BaseException:
+        except Exception:
             print(*(f"--- {host.name}\n{tail(host.log)}" for host in hosts), sep="\n")
             raise
         finally:

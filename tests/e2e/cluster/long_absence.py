@@ -1,14 +1,12 @@
-#!/usr/bin/python3 -B
 """Tests that a node catches up from the dot logs that its peers have kept on disk.
 
 The peers are killed while the node is down, so nothing of their logs survives in memory.
 """
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 STORED = [f"stored:{i}" for i in range(2000)]
 MISSED = [f"missed:{i}" for i in range(3000)]
@@ -25,13 +23,15 @@ def figure(node, name):
 def send(node, commands, reply):
     with node.connect(30) as connection:
         for i in range(0, len(commands), 500):
-            check_equal(set(connection.pipeline(commands[i:i + 500])), {reply}, f"replies of {node.name}")
+            check_equal(set(connection.pipeline(commands[i : i + 500])), {reply}, f"replies of {node.name}")
 
 
 def missed_writes_move_to_the_disk(cluster):
     send(cluster[0], [("SET", key, "old") for key in STORED], "OK")
-    wait_until(lambda: all(figure(node, "log_entries") + figure(node, "log_archive_entries") == 0 for node in cluster),
-               "all replicas have all writes")
+    wait_until(
+        lambda: all(figure(node, "log_entries") + figure(node, "log_archive_entries") == 0 for node in cluster),
+        "all replicas have all writes",
+    )
     cluster[2].kill()
     with cluster[0].connect(30) as connection:
         wait_until(lambda: connection.call("SET", MISSED[0], "new") == "OK", "writes continue")
@@ -56,14 +56,17 @@ def the_node_fetches_only_what_it_missed(cluster):
             replicas = connection.explain(key)
             check(replicas["n3"] and replicas["n3"] == replicas["n1"], f"n3 holds {key}: {replicas}")
         for key in DELETED[::10]:
-            wait_until(lambda key=key: all(versions == [] for versions in connection.explain(key).values()),
-                       f"no replica holds {key}")
+            wait_until(
+                lambda key=key: all(versions == [] for versions in connection.explain(key).values()),
+                f"no replica holds {key}",
+            )
 
 
 def run_all():
     with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([missed_writes_move_to_the_disk, the_node_fetches_only_what_it_missed], cluster)
+        return run_steps([missed_writes_move_to_the_disk, the_node_fetches_only_what_it_missed], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

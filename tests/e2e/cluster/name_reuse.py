@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests scaling down and up as a StatefulSet does: a node goes, and later an empty node joins with
 the same name and the same addresses. The old data directory is refused whenever it comes back.
 """
@@ -6,10 +5,12 @@ the same name and the same addresses. The old data directory is refused whenever
 import json
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, run, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, run
+from tests.support.waiting import wait_until
 
 PARTITIONS = 8
 KEYS = 40
@@ -17,9 +18,21 @@ CHANGE_S = 120
 
 
 def join_command(cluster, node):
-    return [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name,
-            "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-            "--cluster-listen", "off", "--peer-listen", f"127.0.0.1:{node.peer_port}"]
+    return [
+        cluster.binary,
+        "join",
+        f"127.0.0.1:{cluster[0].port}",
+        "--node-name",
+        node.name,
+        "--data-dir",
+        node.directory,
+        "--client-listen",
+        f"127.0.0.1:{node.port}",
+        "--cluster-listen",
+        "off",
+        "--peer-listen",
+        f"127.0.0.1:{node.peer_port}",
+    ]
 
 
 def members(node):
@@ -38,16 +51,21 @@ def join(cluster, node):
     node.pid, node.command = None, join_command(cluster, node)
     node.start()
     node.wait_serving()
-    wait_until(lambda: (members(node) or {}).get(node.name) == PARTITIONS * 3 // 4,
-               lambda: f"{node.name} takes its share: {members(node)}", CHANGE_S)
+    wait_until(
+        lambda: (members(node) or {}).get(node.name) == PARTITIONS * 3 // 4,
+        lambda: f"{node.name} takes its share: {members(node)}",
+        CHANGE_S,
+    )
 
 
 def call(node, *command):
     """Repeat an idempotent command until it succeeds."""
+
     def attempt():
         with node.connect() as connection:
             reply = connection.call(*command)
         return [reply] if reply is None or reply == "OK" or isinstance(reply, bytes) else None
+
     return wait_until(attempt, f"{command} succeeds on {node.name}")[0]
 
 
@@ -63,8 +81,10 @@ def check_values(node, word):
 def check_refused(cluster, node, directory):
     """Start `node` on an old directory, with the command by which a new node joins."""
     status, message = exit_of([*join_command(cluster, node), "--data-dir", directory])
-    check(status == 2 and "has left this cluster or was removed" in message and "empty data-dir" in message,
-          f"the old directory of {node.name} is refused: status {status}, {message}")
+    check(
+        status == 2 and "has left this cluster or was removed" in message and "empty data-dir" in message,
+        f"the old directory of {node.name} is refused: status {status}, {message}",
+    )
 
 
 def set_aside(node, suffix):
@@ -110,8 +130,13 @@ def a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place(cluste
 def run_all():
     with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS}, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_removed_initial_member_is_succeeded_by_an_empty_node,
-                           a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place], cluster)
+        return run_steps(
+            [
+                a_removed_initial_member_is_succeeded_by_an_empty_node,
+                a_node_that_has_left_joins_again_and_no_old_directory_takes_its_place,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

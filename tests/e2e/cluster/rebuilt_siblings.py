@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Tests that a rebuild restores no replaced or deleted sibling, although each source has missed one of the two writes.
 
 The first source catches up in the middle of its copy, and the second still holds the old values when it is asked.
@@ -6,10 +5,12 @@ The first source catches up in the middle of its copy, and the second still hold
 
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check_equal, fields, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check_equal
+from tests.support.cluster import Cluster
+from tests.support.resp import Error, fields
+from tests.support.waiting import wait_until
 
 KEYS = [f"cart:{i}".ljust(150, ".") for i in range(600)]  # The names do not fit in the log.
 DELETED = set(KEYS[::3])
@@ -28,9 +29,13 @@ def call_for_each_key(node, command):
 
     def all_are_served():
         keys = [key for key in KEYS if key not in replies]
-        replies.update((key, reply) for key, reply in zip(keys, connection.pipeline([command(key) for key in keys]))
-                       if not isinstance(reply, Error) or reply.word() not in ("TRYAGAIN", "LOADING"))
+        replies.update(
+            (key, reply)
+            for key, reply in zip(keys, connection.pipeline([command(key) for key in keys]))
+            if not isinstance(reply, Error) or reply.word() not in ("TRYAGAIN", "LOADING")
+        )
         return len(replies) == len(KEYS)
+
     with node.connect(30) as connection:
         wait_until(all_are_served, f"{node.name} serves all keys")
     return replies
@@ -46,8 +51,14 @@ def two_replicas_miss_one_write_each(cluster):
     # At this rate, the copy to the rebuilt node outlasts the return of the second.
     first.start("--transfer-bytes-per-second", "64kb")
     first.wait_serving()
-    replies = call_for_each_key(third, lambda key: (*(("RF.DEL", key) if key in DELETED else ("RF.SET", key, "new".ljust(VALUE_BYTES, "."))),
-                                                    "CONTEXT", fields(read[key])["context"]))
+    replies = call_for_each_key(
+        third,
+        lambda key: (
+            *(("RF.DEL", key) if key in DELETED else ("RF.SET", key, "new".ljust(VALUE_BYTES, "."))),
+            "CONTEXT",
+            fields(read[key])["context"],
+        ),
+    )
     check_equal(set(replies.values()), {"OK", 1}, "the replies to the second writes")
 
 
@@ -58,7 +69,10 @@ def the_rebuilt_replica_has_only_the_new_values(cluster):
     third.start()
     wait_until(lambda: figure(first, "transfer_batches_sent") > 0, "the first source sends")
     second.start()
-    wait_until(lambda: all(node.is_serving() for node in cluster) and figure(third, "transfers_completed") > 0, "the rebuild ends")
+    wait_until(
+        lambda: all(node.is_serving() for node in cluster) and figure(third, "transfers_completed") > 0,
+        "the rebuild ends",
+    )
     first.kill()
     for key, reply in call_for_each_key(third, lambda key: ("RF.GET", key)).items():
         values = [fields(sibling)["value"][:3] for sibling in fields(reply)["siblings"]]
@@ -68,7 +82,8 @@ def the_rebuilt_replica_has_only_the_new_values(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
-        return run_claims([two_replicas_miss_one_write_each, the_rebuilt_replica_has_only_the_new_values], cluster)
+        return run_steps([two_replicas_miss_one_write_each, the_rebuilt_replica_has_only_the_new_values], cluster)
 
 
-main(run_all)
+if __name__ == "__main__":
+    main(run_all)

@@ -1,14 +1,13 @@
-#!/usr/bin/python3 -B
 """Writes a data set of 100,000 words and a few large values, and reads it back through every node.
 """
 
 import hashlib
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal, count
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 WORDS = "/usr/share/dict/words"  # Package wamerican.
 WORDS_COUNT = 100000
@@ -34,14 +33,13 @@ def value_of(word):
 
 
 def batches(words):
-    return [words[i:i + BATCH] for i in range(0, len(words), BATCH)]
+    return [words[i : i + BATCH] for i in range(0, len(words), BATCH)]
 
 
 def every_word_is_accepted(cluster, words):
     connections = [node.connect(30) for node in cluster]
     for i, batch in enumerate(batches(words)):
-        replies = connections[i % len(connections)].pipeline(
-            [("SET", word, value_of(word)) for word in batch])
+        replies = connections[i % len(connections)].pipeline([("SET", word, value_of(word)) for word in batch])
         check_equal(set(replies), {"OK"}, "replies to SET")
     count("dataset_words", len(words))
 
@@ -60,8 +58,10 @@ def every_word_is_read_through_another_node(cluster, words):
 def every_node_counts_every_word(cluster, words):
     for node in cluster:
         with node.connect() as connection:
-            wait_until(lambda connection=connection: connection.call("DBSIZE") == len(words),
-                       f"DBSIZE of {node.name} is {len(words)}")
+            wait_until(
+                lambda connection=connection: connection.call("DBSIZE") == len(words),
+                f"DBSIZE of {node.name} is {len(words)}",
+            )
     seen, cursor = set(), b"0"
     with cluster[1].connect() as connection:
         while True:
@@ -113,14 +113,19 @@ def body():
     given = arguments()
     words = read_words()
     with Cluster(given.ringfort, options={"request-timeout-ms": 10000}) as cluster:
-        run_claims([
-            every_word_is_accepted,
-            every_word_is_read_through_another_node,
-            every_node_counts_every_word,
-            large_values_round_trip,
-            a_value_over_the_limit_is_refused,
-            all_data_survives_a_graceful_restart,
-        ], cluster, words)
+        run_steps(
+            [
+                every_word_is_accepted,
+                every_word_is_read_through_another_node,
+                every_node_counts_every_word,
+                large_values_round_trip,
+                a_value_over_the_limit_is_refused,
+                all_data_survives_a_graceful_restart,
+            ],
+            cluster,
+            words,
+        )
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

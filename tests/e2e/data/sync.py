@@ -1,15 +1,16 @@
-#!/usr/bin/python3 -B
 """SYNC returns an RDB file of the whole cluster, to redis-cli and to clients that need its size."""
 
 import os
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal, encode, exit_of, main, read_text, run, run_claims,
-                     served, start_redis, stop, wait_until)
-from migrate import World, contents, fill
+from tests.e2e.data.migrate import World, contents, fill
+from tests.support.cases import arguments, main, run_steps
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import exit_of, read_text, run, start_redis, stop
+from tests.support.resp import Connection, encode, served
+from tests.support.waiting import wait_until
 
 ACCOUNTS = 20
 BALLAST_COUNT, BALLAST_SIZE = 300, 200000
@@ -79,8 +80,10 @@ def the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export(cluster):
     try:
         with cluster[0].connect() as client:
             served(client, "SET", marker, 1)
-            for command in (["export", "-p", str(cluster[0].port), path],
-                            ["import", "-p", str(target), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"]):
+            for command in (
+                ["export", "-p", str(cluster[0].port), path],
+                ["import", "-p", str(target), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"],
+            ):
                 status, output = exit_of([cluster.binary, *command])
                 check(status == 3 and "had not finished" in output, f"{command[0]} exits with {status}: {output}")
             with open(path, "rb") as file:
@@ -113,10 +116,14 @@ def a_replica_is_refused(cluster):
     log = os.path.join(directory, "replica.log")
     process, port = start_redis(directory, "--logfile", log, "--replicaof", "127.0.0.1", str(cluster[0].port))
     try:
-        wait_until(lambda: "aborted replication with an error: ERR Ringfort sends no replication stream" in read_text(log),
-                   lambda: f"the replica's log has the reason: {read_text(log)}")
+        wait_until(
+            lambda: "aborted replication with an error: ERR Ringfort sends no replication stream" in read_text(log),
+            lambda: f"the replica's log has the reason: {read_text(log)}",
+        )
         with Connection(port) as redis:
-            check_equal((redis.info("replication")["master_link_status"], redis.call("DBSIZE")), ("down", 0), "the replica")
+            check_equal(
+                (redis.info("replication")["master_link_status"], redis.call("DBSIZE")), ("down", 0), "the replica"
+            )
     finally:
         stop(process)
 
@@ -127,9 +134,17 @@ def transfers_balance_in_the_file(cluster):
     def transfer():
         with cluster[0].connect() as client:
             for i in range(1 << 30):
-                client.pipeline([("MULTI",), ("INCRBY", f"account:{i % ACCOUNTS}", i), ("DECRBY", f"account:{i * 7 % 19}", i), ("EXEC",)])
+                client.pipeline(
+                    [
+                        ("MULTI",),
+                        ("INCRBY", f"account:{i % ACCOUNTS}", i),
+                        ("DECRBY", f"account:{i * 7 % 19}", i),
+                        ("EXEC",),
+                    ]
+                )
                 if stopped.is_set():
                     return
+
     thread = threading.Thread(target=transfer)
     thread.start()
     try:
@@ -164,12 +179,17 @@ def a_client_that_leaves_frees_the_snapshots(cluster):
 
 def a_slow_client_holds_the_transfer_back_and_a_member_may_fail(cluster):
     with cluster[0].connect() as observer:
+
         def sent():
             return int(observer.info("stats")["total_net_output_bytes"])
+
         before = sent()
         client, mark = stalled(cluster[0])
         fetch(cluster[1])  # The stalled transfer would have ended meanwhile.
-        check(sent() - before < BALLAST_COUNT * BALLAST_SIZE / 2, f"{sent() - before} bytes were sent to a client that reads none")
+        check(
+            sent() - before < BALLAST_COUNT * BALLAST_SIZE / 2,
+            f"{sent() - before} bytes were sent to a client that reads none",
+        )
     cluster[2].kill()
     data = bytearray()
     while not data.endswith(mark):
@@ -177,7 +197,7 @@ def a_slow_client_holds_the_transfer_back_and_a_member_may_fail(cluster):
         check(part, "the file is complete")
         data += part
     client.close()
-    for data in (data[:-len(mark)], fetch(cluster[1])):
+    for data in (data[: -len(mark)], fetch(cluster[1])):
         with Loaded(cluster, data) as port, Connection(port) as redis:
             check_equal(len(redis.call("KEYS", "ballast:*")), BALLAST_COUNT, "the keys")
 
@@ -207,7 +227,17 @@ def an_import_copies_a_cluster_once(cluster):
     try:
         with cluster[0].connect() as client:
             served(client, "DEL", *(f"ballast:{i}" for i in range(BALLAST_COUNT)))
-        run([cluster.binary, "import", "-p", str(port), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"])
+        run(
+            [
+                cluster.binary,
+                "import",
+                "-p",
+                str(port),
+                "--temp-dir",
+                cluster.root,
+                f"redis://127.0.0.1:{cluster[0].port}",
+            ]
+        )
         check(contents(port) == contents(cluster[0].port), "Redis has the cluster's keys")
         status, output = exit_of([cluster.binary, "import", "-p", str(port), f"redis://127.0.0.1:{port}"])
         check(status == 1 and "not a Ringfort node" in output, f"an import from Redis into Redis: {output}")
@@ -217,11 +247,22 @@ def an_import_copies_a_cluster_once(cluster):
 
 def body():
     with Cluster(arguments().ringfort, long_timeout=True) as cluster:
-        run_claims([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
-                    the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export,
-                    a_replica_is_refused, transfers_balance_in_the_file, a_client_that_leaves_frees_the_snapshots,
-                    a_slow_client_holds_the_transfer_back_and_a_member_may_fail, a_transfer_without_a_quorum_is_cut_off,
-                    a_stalled_client_does_not_keep_a_node_from_stopping, an_import_copies_a_cluster_once], cluster)
+        run_steps(
+            [
+                both_forms_have_every_key_and_library,
+                the_libraries_can_be_fetched_alone,
+                a_user_needs_only_sync,
+                the_marker_of_a_restore_is_reported_and_left_out_as_in_an_export,
+                a_replica_is_refused,
+                transfers_balance_in_the_file,
+                a_client_that_leaves_frees_the_snapshots,
+                a_slow_client_holds_the_transfer_back_and_a_member_may_fail,
+                a_transfer_without_a_quorum_is_cut_off,
+                a_stalled_client_does_not_keep_a_node_from_stopping,
+                an_import_copies_a_cluster_once,
+            ],
+            cluster,
+        )
 
 
 if __name__ == "__main__":

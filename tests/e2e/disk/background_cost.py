@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Checks that background work costs the same with little and with much stored data.
 
 Two clusters, of which one holds eight times as much data, do the same things. The test counts the bytes that their
@@ -9,11 +8,14 @@ holds half of it, would be counted. Scrubbing, which reads everything by design,
 import os
 import random
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import rdb_strings
-from cluster import Cluster, arguments, check, check_equal, main, read_text, run, served, stop, wait_until
+from tests.support import rdb_strings
+from tests.support.cases import arguments, main
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.processes import read_text, run, stop
+from tests.support.resp import served
+from tests.support.waiting import wait_until
 
 SMALL, LARGE = 5000, 40000  # Keys.
 VALUE_SIZE = 1000
@@ -49,14 +51,18 @@ class Meter:
 
 def totals(cluster, field):
     """Return a field of INFO for each node."""
+
     def value(node):
         with node.connect() as connection:
             return int(connection.info("everything")[field])
+
     return [value(node) for node in cluster]
 
 
 def settle(cluster):
-    wait_until(lambda: not any(totals(cluster, "log_entries") + totals(cluster, "log_archive_entries")), "the replicas agree")
+    wait_until(
+        lambda: not any(totals(cluster, "log_entries") + totals(cluster, "log_archive_entries")), "the replicas agree"
+    )
 
 
 def write(cluster, commands, database=0):
@@ -70,8 +76,10 @@ def write(cluster, commands, database=0):
 def wait_for_increase(cluster, field, action, increase=CHANGED):
     before = totals(cluster, field)
     action()
-    wait_until(lambda: all(now >= then + increase for then, now in zip(before, totals(cluster, field))),
-               lambda: f"{field} grows by {increase} from {before}, not only to {totals(cluster, field)}")
+    wait_until(
+        lambda: all(now >= then + increase for then, now in zip(before, totals(cluster, field))),
+        lambda: f"{field} grows by {increase} from {before}, not only to {totals(cluster, field)}",
+    )
 
 
 def restart(cluster, meter, keys_count, end):
@@ -94,12 +102,19 @@ def a_start_after_a_stop(cluster, meter, keys_count):
 
 
 def expiry_in_the_large_slot(cluster, *_):
-    wait_for_increase(cluster, "versions_expired", lambda: write(
-        cluster, [("SET", f"{{tag}}:session:{number}", "x", "PX", 3000 + 5 * number) for number in range(CHANGED)]))
+    wait_for_increase(
+        cluster,
+        "versions_expired",
+        lambda: write(
+            cluster, [("SET", f"{{tag}}:session:{number}", "x", "PX", 3000 + 5 * number) for number in range(CHANGED)]
+        ),
+    )
 
 
 def deletes(cluster, *_):
-    wait_for_increase(cluster, "tombstones_collected", lambda: write(cluster, [("DEL", key(number)) for number in range(CHANGED)]))
+    wait_for_increase(
+        cluster, "tombstones_collected", lambda: write(cluster, [("DEL", key(number)) for number in range(CHANGED)])
+    )
 
 
 def a_flush_of_another_database(cluster, *_):
@@ -126,8 +141,15 @@ def a_catch_up(cluster, meter, _):
     check_equal(totals(cluster, "transfers_started"), [0] * 3, "partition transfers")
 
 
-TASKS = [a_start_after_kill, a_start_after_a_stop, expiry_in_the_large_slot, deletes, a_flush_of_another_database,
-         a_deleted_collection, a_catch_up]
+TASKS = [
+    a_start_after_kill,
+    a_start_after_a_stop,
+    expiry_in_the_large_slot,
+    deletes,
+    a_flush_of_another_database,
+    a_deleted_collection,
+    a_catch_up,
+]
 
 
 def measure(binary, keys_count):
@@ -151,9 +173,15 @@ def body():
     binary = arguments().ringfort
     rows = list(zip(TASKS, measure(binary, SMALL), measure(binary, LARGE)))
     for task, small, large in rows:
-        print(f"{task.__name__:30} reads {small[0] >> 10:6} and {large[0] >> 10:6} KB, writes {small[1] >> 10:6} and {large[1] >> 10:6} KB")
+        print(
+            f"{task.__name__:30} reads {small[0] >> 10:6} and {large[0] >> 10:6} KB, writes {small[1] >> 10:6} and {large[1] >> 10:6} KB"
+        )
     for task, small, large in rows:
-        check(all(much <= little + EXCESS_MAX for little, much in zip(small, large)), f"{task.__name__} costs more with more data")
+        check(
+            all(much <= little + EXCESS_MAX for little, much in zip(small, large)),
+            f"{task.__name__} costs more with more data",
+        )
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

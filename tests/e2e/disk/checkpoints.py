@@ -1,12 +1,10 @@
-#!/usr/bin/python3 -B
 """Checks that a start reads checkpoints instead of the data, and that a scrub continues where it stopped.
 """
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import check, check_equal
+from tests.support.cluster import Cluster
+from tests.support.waiting import wait_until
 
 KEYS = 20000
 PARTITIONS = 16
@@ -42,7 +40,9 @@ def dbsize_is_exact_at_once_after_a_kill(cluster):
 def a_scrub_continues_after_a_kill(cluster):
     node = cluster[0]
     with node.connect() as connection:
-        check_equal(connection.call("CONFIG", "SET", "scrub-bytes-per-second", "2mb", "scrub-period-s", 1), "OK", "rate")
+        check_equal(
+            connection.call("CONFIG", "SET", "scrub-bytes-per-second", "2mb", "scrub-period-s", 1), "OK", "rate"
+        )
         wait_until(lambda: figure(node, "repair", "scrub_scanned_partitions") >= PARTITIONS // 2, "half is read")
         check_equal(connection.call("CONFIG", "SET", "scrub-bytes-per-second", "4kb"), "OK", "rate")
         if figure(node, "repair", "scrub_scanned_partitions") >= PARTITIONS - 2:
@@ -55,9 +55,11 @@ def a_scrub_continues_after_a_kill(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, 1, {"partitions": PARTITIONS, "write-buffer-bytes": "512kb"},
-                 long_timeout=True) as cluster:
-        run_claims([dbsize_is_exact_at_once_after_a_kill, a_scrub_continues_after_a_kill], cluster)
+    with Cluster(
+        arguments().ringfort, 1, {"partitions": PARTITIONS, "write-buffer-bytes": "512kb"}, long_timeout=True
+    ) as cluster:
+        run_cases([dbsize_is_exact_at_once_after_a_kill, a_scrub_continues_after_a_kill], cluster)
 
 
-main(body)
+if __name__ == "__main__":
+    main(body)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """Record what a newer server sends to a replica, so that ../migrate.py needs no such server.
 
 Usage: record.py PORT NAME     The server at PORT is emptied. NAME begins with redis or valkey.
@@ -10,8 +9,9 @@ import pprint
 import socket
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from migrate import FAR_MS, Connection, Error, Reader, check, contents, encode
+from tests.e2e.data.migrate import FAR_MS, contents
+from tests.support.checks import check
+from tests.support.resp import Connection, Error, Reader, encode
 
 
 def writes(prefix, is_redis):
@@ -35,7 +35,8 @@ def writes(prefix, is_redis):
         XADD @stream 4-1 f 4
         XGROUP CREATE @stream g 0
         XREADGROUP GROUP g c STREAMS @stream >"""
-    text += f"""
+    text += (
+        f"""
         SET @one 4 IFDNE 0000000000000000
         DELEX @two IFEQ 2
         XACKDEL @stream g DELREF IDS 1 1-1
@@ -49,8 +50,11 @@ def writes(prefix, is_redis):
         HSETEX @late FIELDS 2 a 1 fields 2 FNX PXAT {FAR_MS}
         HPEXPIREAT @late {FAR_MS + 1} FIELDS 1 a GT
         XCFGSET @produced IDMP-MAXSIZE 50
-        XADD @produced KEEPREF IDMP producer other MAXLEN ~ 5 * f 3""" if is_redis else """
+        XADD @produced KEEPREF IDMP producer other MAXLEN ~ 5 * f 3"""
+        if is_redis
+        else """
         DELIFEQ @two 2"""
+    )
     return [[word.strip("'") for word in line.replace("@", prefix).split()] for line in text.splitlines()]
 
 
@@ -62,8 +66,7 @@ def main(port, name):
     path = os.path.join(os.path.dirname(os.path.abspath(__file__)), name)
     with Connection(port) as client, socket.create_connection(("127.0.0.1", port)) as link:
         write([("FLUSHALL",), *writes("saved:", name.startswith("redis"))])
-        reader = Reader()
-        reader.file = link.makefile("rb")
+        reader = Reader(link.makefile("rb"))
         link.sendall(encode("REPLCONF", "version", "9.0.0"))
         reader.read()
         link.sendall(encode("SYNC"))
@@ -76,4 +79,5 @@ def main(port, name):
         pprint.pprint((commands, contents(port)), file, width=125, compact=True)
 
 
-main(int(sys.argv[1]), sys.argv[2])
+if __name__ == "__main__":
+    main(int(sys.argv[1]), sys.argv[2])

@@ -1,0 +1,274 @@
+"""Runs every campaign on one commit, and writes docs/internals/qualification.md.
+
+The same command resumes after an interruption, and a larger --minutes continues a finished run. After any change of the
+code, the qualification must begin again. The exit status is 0 if every step has run and none has failed.
+"""
+
+import argparse
+import contextlib
+import datetime
+import os
+import pathlib
+import random
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+
+from tools.qualify import campaigns, report
+from tools.qualify.record import Record
+
+PAGE = "docs/internals/qualification.md"
+# What the project's own measurements write is not code: these files, and these blocks of any page.
+MEASURED_FILES = rf"{PAGE}|docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
+MEASURED_BLOCK = r"(?s)<!-- bench:\w+ -->.*?<!-- /bench -->"
+MARK = "RINGFORT_QUALIFICATION"  # The processes of a step inherit this variable.
+RUN_MIN_S = 60
+IDLE_WINDOW_S, IDLE_CORES = 5, 0.25
+PROGRESS_S = 30
+HANG_FACTOR, HANG_MARGIN_S = 4, 600  # A command that takes so much longer than expected has failed.
+STOP_S = 20
+
+
+class Refusal(Exception):
+    pass
+
+
+def git(root, *words):
+    return subprocess.run(["git", "-C", root, *words], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+
+
+def machine():
+    model = re.search(r"^model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    system = re.search(r'^PRETTY_NAME="(.*)"', pathlib.Path("/etc/os-release").read_text(), re.MULTILINE)
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    return (
+        f"{os.cpu_count()} cores of {model[1] if model else os.uname().machine}, {memory:.0f} GB, "
+        f"{system[1] if system else os.uname().sysname}, Linux {os.uname().release}"
+    )
+
+
+def busy_seconds():
+    """Return the CPU time that all processes of the machine have used."""
+    user, nice, system = map(int, pathlib.Path("/proc/stat").read_text().split()[1:4])
+    return (user + nice + system) / os.sysconf("SC_CLK_TCK")
+
+
+def wait_until_idle():
+    while True:
+        before = busy_seconds()
+        time.sleep(IDLE_WINDOW_S)  # This sleep is the measurement window.
+        cores = (busy_seconds() - before) / IDLE_WINDOW_S
+        if cores <= IDLE_CORES:
+            return
+        print(f"   This step waits for an idle machine, and other processes use {cores:.1f} cores.", flush=True)
+
+
+def stop(process):
+    """End a command and its process group."""
+    for number in (signal.SIGTERM, signal.SIGKILL):
+        with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
+            os.killpg(process.pid, number)
+            process.wait(STOP_S)
+
+
+class Qualification:
+    def __init__(self, root, steps):
+        self.root, self.steps = root, steps
+        self.directory = root / "build/qualify"
+        self.path = self.directory / "record.json"
+        self.record = None
+
+    # -- The commit.
+
+    def is_code(self, commit, path):
+        """Return whether a file differs from its state in `commit` by more than measured results."""
+        if re.fullmatch(MEASURED_FILES, path):
+            return False
+        if not path.endswith(".md") or not (self.root / path).exists() or not git(self.root, "ls-tree", commit, path):
+            return True
+        before, now = git(self.root, "show", f"{commit}:{path}"), (self.root / path).read_text().strip()
+        return re.sub(MEASURED_BLOCK, "", before) != re.sub(MEASURED_BLOCK, "", now)
+
+    def check_tree(self, commit):
+        paths = (
+            git(self.root, "diff", "--name-only", "--no-renames", commit).splitlines()
+            + git(self.root, "ls-files", "--others", "--exclude-standard").splitlines()
+        )
+        changed = [path for path in paths if self.is_code(commit, path)]
+        if changed:
+            raise Refusal(
+                f"the working tree differs from commit {commit[:12]} in {', '.join(changed[:10])}. "
+                + ("Undo that, or commit it and use --restart." if self.record else "Commit or undo that first.")
+            )
+
+    def begin(self):
+        """Start a new record of the current commit."""
+        head = git(self.root, "rev-parse", "HEAD")
+        self.check_tree(head)
+        shutil.rmtree(self.directory, ignore_errors=True)
+        self.directory.mkdir(parents=True)
+        self.record = Record(head, machine(), datetime.date.today().isoformat())
+
+    def load(self):
+        try:
+            self.record = Record.load(self.path)
+        except (OSError, TypeError, ValueError) as problem:
+            raise Refusal(f"cannot read the record ({problem}); --restart begins a new one") from problem
+
+    # -- The schedule.
+
+    def next_run(self, total_s):
+        """Return the next step and its expected seconds, or None if the work is done."""
+        for step in self.steps:
+            if not self.record.runs_of(step):
+                return step, 60 * step.minutes
+        left_s = total_s - self.record.seconds()
+        # A step that fails at once would otherwise repeat until the time is up.
+        timed = [
+            step
+            for step in self.steps
+            if step.is_timed() and not any(run.failures for run in self.record.runs_of(step))
+        ]
+        if left_s <= 0 or not timed:
+            return None
+        step = min(timed, key=lambda step: len(self.record.runs_of(step)))
+        return step, min(60 * step.minutes, max(left_s, RUN_MIN_S))
+
+    def remaining(self, total_s):
+        return max(
+            total_s - self.record.seconds(),
+            sum(60 * step.minutes for step in self.steps if not self.record.runs_of(step)),
+        )
+
+    # -- Running.
+
+    def kill_leftovers(self):
+        """Kill the processes of earlier steps that have left their process group, or have outlived an interruption."""
+        mark = f"{MARK}={self.directory}".encode()
+        for path in pathlib.Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                if mark in (path / "environ").read_bytes().split(b"\0"):
+                    os.kill(int(path.name), signal.SIGKILL)
+
+    def execute(self, command, log, expected_s, left_s):
+        """Run a command with its output in `log`. Return how it has failed, or an empty string."""
+        began = time.monotonic()
+        with log.open("w") as output:
+            process = subprocess.Popen(
+                command,
+                shell=True,
+                cwd=self.root,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+                env={**os.environ, MARK: str(self.directory)},
+            )
+        try:
+            while True:
+                try:
+                    return (
+                        f"The command has ended with status {process.returncode}." if process.wait(PROGRESS_S) else ""
+                    )
+                except subprocess.TimeoutExpired:
+                    took = time.monotonic() - began
+                if took > HANG_FACTOR * expected_s + HANG_MARGIN_S:
+                    return f"The command was stopped after {report.duration(took)}."
+                with log.open("rb") as output:
+                    output.seek(max(log.stat().st_size - 1000, 0))
+                    last = "".join(output.read().decode(errors="replace").strip().splitlines()[-1:])
+                print(
+                    f"   {report.duration(took)}, and {report.duration(left_s - min(took, expected_s))} left in all: {last[:90]}",
+                    flush=True,
+                )
+        finally:
+            stop(process)
+            self.kill_leftovers()
+
+    def run(self, total_s):
+        self.check_tree(self.record.commit)
+        self.kill_leftovers()
+        while (planned := self.next_run(total_s)) is not None:
+            step, seconds = planned
+            command = step.command_for(seconds, random.randrange(1 << 30))
+            log = self.directory / f"{len(self.record.runs) + 1:03}-{step.name.replace('/', '-')}.log"
+            left_s = self.remaining(total_s)
+            print(
+                f"{step.name}, for about {report.duration(seconds)} of the remaining {report.duration(left_s)}: {command}",
+                flush=True,
+            )
+            if step.is_alone:
+                wait_until_idle()
+            began = time.monotonic()
+            problem = self.execute(command, log, seconds, left_s)
+            took = time.monotonic() - began
+            self.check_tree(self.record.commit)
+            run = self.record.add(
+                step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", "")
+            )
+            self.save()
+            numbers = ", ".join(str(failure.number) for failure in run.failures)
+            print(
+                f"   {f'FAILED ({numbers}); see {log.relative_to(self.root)}' if numbers else 'passed'} "
+                f"after {report.duration(took)}. {report.amount([run])}",
+                flush=True,
+            )
+
+    def save(self):
+        self.record.save(self.path)
+        (self.root / PAGE).write_text(report.page(self.record, self.steps))
+
+
+def arguments(words):
+    parser = argparse.ArgumentParser(
+        prog="./dev qualify", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--minutes",
+        type=float,
+        default=120,
+        help="repeat the timed steps until all steps together have taken this long (default: %(default)s)",
+    )
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument(
+        "--restart", action="store_true", help="discard the record, and begin again on the current commit"
+    )
+    action.add_argument("--list", action="store_true", help="show the steps and their commands")
+    return parser.parse_args(words)
+
+
+def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
+    given = arguments(words)
+    if given.list:
+        for step in steps:
+            print(f"{step.name:24} {step.minutes:2g} min  {step.command_for(60 * step.minutes, 'SEED')}")
+        print(
+            f"The steps take about {sum(step.minutes for step in steps):g} minutes on two cores, "
+            f"of which {sum(step.minutes for step in steps if step.is_timed()):g} are for the timed ones."
+        )
+        return 0
+    try:
+        qualification = Qualification(root, steps)
+        if given.restart or not qualification.path.exists():
+            qualification.begin()
+        else:
+            qualification.load()
+        qualification.run(60 * given.minutes)
+    except Refusal as refusal:
+        print(f"qualify: {refusal}", file=sys.stderr)
+        return 2
+    except KeyboardInterrupt:
+        print("\nInterrupted. The same command resumes with this step.", file=sys.stderr)
+        return 130
+    qualification.save()
+    sentence, has_passed = report.verdict(qualification.record, steps)
+    print(f"{sentence} See {PAGE}.")
+    return 0 if has_passed else 1
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    sys.exit(main(sys.argv[1:]))

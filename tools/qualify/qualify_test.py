@@ -1,0 +1,150 @@
+"""Tests `./dev qualify` in a scratch repository, with steps that end at once."""
+
+import pathlib
+import subprocess
+import tempfile
+import unittest
+from unittest import mock
+
+from tools.qualify import qualify
+from tools.qualify.campaigns import STEPS, Step
+from tools.qualify.record import Record
+
+GOOD = Step("good/one", "Passes", "echo ran >>build/good; echo 3 passed, 0 failed", 1, summary=r"^\d+ passed.*")
+FIXABLE = Step("fixable", "Needs a fix", "test -f fix || (echo FAILED: a; echo FAILED: b; exit 1)", 1)
+SILENT = Step("silent", "Fails without a report", "echo the last words; exit 3", 1)
+IDLE = Step("idle", "Does nothing", "true", 1, counts={"seeds": r"(\d+) seeds"})
+INTERRUPTED = Step(
+    "interrupted", "Is interrupted once", "test -f build/once || (touch build/once; kill -INT $PPID; sleep 60)", 1
+)
+
+
+class QualifyTest(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.root / "docs/images").mkdir(parents=True)
+        (self.root / "docs/internals").mkdir()
+        subprocess.run(["git", "init", "-q", self.root], check=True)
+        self.commit(".gitignore", "build\n")
+
+    def commit(self, name, text=""):
+        (self.root / name).write_text(text)
+        qualify.git(self.root, "add", "-A")
+        qualify.git(
+            self.root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", f"add {name}"
+        )
+
+    def qualify(self, steps, *words):
+        return qualify.main(list(words), self.root, steps)
+
+    def page(self):
+        return (self.root / qualify.PAGE).read_text()
+
+    def test_an_interrupted_run_resumes_without_repeating_a_step(self):
+        qualify.signal.signal(qualify.signal.SIGINT, qualify.signal.default_int_handler)
+        self.assertEqual(self.qualify([GOOD, INTERRUPTED]), 130)
+        self.assertIn("have not run: interrupted", self.page())
+        self.assertEqual(self.qualify([GOOD, INTERRUPTED]), 0)
+        self.assertEqual((self.root / "build/good").read_text(), "ran\n")
+        self.assertIn("| 3 passed, 0 failed | Passed |", self.page())
+
+    def test_each_failure_is_reported_and_stays(self):
+        steps = [FIXABLE, SILENT, IDLE]
+        self.assertEqual(self.qualify(steps), 1)
+        for text in (
+            "FAILED: a",
+            "FAILED: b",
+            "status 3.\nthe last words",
+            "did nothing",
+            "have failed: " + ", ".join(step.name for step in steps),
+        ):
+            self.assertIn(text, self.page())
+        self.assertEqual(self.qualify(steps), 1)
+
+    def test_a_change_of_the_code_needs_a_new_record(self):
+        steps = [GOOD, FIXABLE]
+        self.assertEqual(self.qualify(steps), 1)
+        first = qualify.git(self.root, "rev-parse", "HEAD")[:12]
+        (self.root / "fix").touch()
+        self.assertEqual([self.qualify(steps), self.qualify(steps, "--restart")], [2, 2])
+        self.commit("fix")
+        self.assertEqual([self.qualify(steps), self.qualify(steps, "--restart")], [2, 0])
+        self.assertEqual((self.root / "build/good").read_text(), "ran\nran\n")
+        self.assertIn(f"**Commit:** {qualify.git(self.root, 'rev-parse', 'HEAD')[:12]}", self.page())
+        for text in (first, "Failure"):
+            self.assertNotIn(text, self.page())
+
+    def test_a_step_during_which_the_code_changes_does_not_count(self):
+        self.assertEqual(self.qualify([GOOD, Step("edit", "", "echo x >>.gitignore", 1)]), 2)
+        self.assertIn("have not run: edit", self.page())
+
+    def test_measured_results_are_not_code(self):
+        readme = "{}\n<!-- bench:summary -->\n{}\n<!-- /bench -->\n"
+        self.commit("README.md", readme.format("Fast", 1))
+        self.assertEqual(self.qualify([GOOD]), 0)
+        self.commit("README.md", readme.format("Fast", 2))
+        for name in ("docs/benchmarks.json", "docs/images/bench-keys.svg", "docs/images/console.png"):
+            self.commit(name)
+        self.assertEqual(self.qualify([GOOD]), 0)
+        self.commit("README.md", readme.format("Faster", 2))
+        self.assertEqual(self.qualify([GOOD]), 2)
+
+    def schedule(self, steps, total_s, overrun):
+        """Return the names and minutes of all runs, if the fixed steps take `overrun` times their estimate."""
+        qualification, runs = qualify.Qualification(self.root, steps), []
+        qualification.record = Record("", "", "")
+        while (planned := qualification.next_run(total_s)) is not None:
+            step, seconds = planned
+            qualification.record.add(
+                step, "", seconds * (1 if step.is_timed() else overrun), "Failed." * (step.name == "bad"), ""
+            )
+            runs.append(f"{step.name} {seconds / 60:g}")
+        return ", ".join(runs)
+
+    def test_every_step_runs_and_timed_steps_fill_the_time(self):
+        steps = [GOOD, Step("a", "", "{minutes}", 2), Step("bad", "", "{minutes}", 1), Step("b", "", "{seconds}", 3)]
+        self.assertEqual(self.schedule(steps, 780, 1), "good/one 1, a 2, bad 1, b 3, a 2, b 3, a 1")
+        self.assertEqual(self.schedule(steps, 780, 100), "good/one 1, a 2, bad 1, b 3")
+
+    def test_no_process_outlives_its_step(self):
+        leave = Step(
+            "leave",
+            "",
+            "mkfifo build/up; setsid flock build/lock sh -c 'echo >build/up; exec sleep 1000' & cat build/up",
+            1,
+        )
+        self.assertEqual(self.qualify([leave, Step("lock", "", "flock -w 100 build/lock true", 1)]), 0)
+
+    def test_a_step_that_runs_alone_waits_for_an_idle_machine(self):
+        with mock.patch.object(qualify, "busy_seconds", side_effect=[0, 9, 9, 18, 18, 18]) as busy, mock.patch.object(
+            qualify, "IDLE_WINDOW_S", 0.01
+        ):
+            self.assertEqual(self.qualify([Step("alone", "", "true", 1, is_alone=True)]), 0)
+        self.assertEqual(busy.call_count, 6)
+
+    def test_a_real_step_fails_if_it_has_tested_nothing(self):
+        totals = "{0} passed, 0 failed\n{0} passed, 0 failed, 3 skipped\n0 tests failed out of {0}\nkilled {0} of {0}\n"
+        for step in STEPS:
+            for output in [] if step.name.startswith("build/") else ["", totals.format(0)]:
+                self.assertTrue(Record("", "", "").add(step, "", 1, "", output).failures, step.name)
+            if step.summary or step.counts == qualify.campaigns.CASES:
+                self.assertFalse(
+                    Record("", "", "").add(step, "", 1, "", totals.format(10) + "ok a_case (0.1 s)").failures, step.name
+                )
+
+    def test_the_timed_steps_have_half_an_hour(self):
+        self.assertGreaterEqual(sum(step.minutes for step in STEPS if step.is_timed()), 30)
+
+    def test_the_real_steps_have_commands(self):
+        help_text = subprocess.run(
+            [qualify.campaigns.ROOT / "dev", "help", "--all"], capture_output=True, text=True, check=True
+        ).stdout
+        for step in STEPS:
+            words = step.command_for(60, 1).split()
+            self.assertTrue(
+                f"\n  {words[1]} " in help_text if words[0] == "./dev" else (qualify.campaigns.ROOT / words[0]).exists()
+            )
+
+
+if __name__ == "__main__":
+    unittest.main(buffer=True)
