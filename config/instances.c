@@ -219,8 +219,8 @@ void instances_derive(struct options *options, unsigned index)
     shift(options->advertise_sentinel, OPTIONS_TEXT_MAX, index);
     if (replica_port_is_set(options)) {
         shift(options->replica_listen, OPTIONS_TEXT_MAX, index);
-        shift(options->advertise_replica, OPTIONS_TEXT_MAX, index);
     }
+    shift(options->advertise_replica, OPTIONS_TEXT_MAX, index);
     for (size_t i = 0; i < ARRAY_COUNT(DIVIDED_KEYS); i++) {
         options_divide_size(options, DIVIDED_KEYS[i], options->instances);
     }

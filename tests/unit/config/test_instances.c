@@ -77,6 +77,16 @@ TEST(a_further_member_joins_through_the_first)
     ck_assert_str_eq(options.members[1].address, "b:8381");
 }
 
+TEST(each_member_advertises_its_own_replica_port)
+{
+    derive(2, PAIRS("sentinel-listen", "127.0.0.1:26379", "advertise-replica", "b:30000"));
+    ck_assert_str_eq(options.replica_listen, "auto");
+    ck_assert_str_eq(options.advertise_replica, "b:30002");
+    derive(2, PAIRS("replica-listen", "127.0.0.1:27379", "advertise-replica", "b:30000"));
+    ck_assert_str_eq(options.replica_listen, "127.0.0.1:27381");
+    ck_assert_str_eq(options.advertise_replica, "b:30002");
+}
+
 TEST(sizes_describe_the_whole_host)
 {
     derive(1, PAIRS("memory-bytes", "3gb", "pubsub-max-bytes", "3mb", "maxmemory-clients", "0",
@@ -117,4 +127,5 @@ TEST(auto_leaves_enough_partitions_for_twelve_large_hosts)
 
 UNIT_MAIN(auto_leaves_enough_partitions_for_twelve_large_hosts,
           the_first_member_keeps_the_identity_of_the_host, a_further_member_joins_through_the_first,
-          sizes_describe_the_whole_host, ports_that_collide_are_refused)
+          each_member_advertises_its_own_replica_port, sizes_describe_the_whole_host,
+          ports_that_collide_are_refused)
