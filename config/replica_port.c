@@ -29,6 +29,15 @@ static bool is_translated(const struct options *options, uint16_t sentinel_port)
     return address_parse(options->advertise_sentinel, host, &port) && port != sentinel_port;
 }
 
+/* A node without peers opens this port only when another node joins it. */
+static bool is_peer_port(const struct options *options, unsigned port)
+{
+    char host[128];
+    uint16_t peer_port;
+
+    return address_parse(options->peer_listen, host, &peer_port) && peer_port == port;
+}
+
 bool replica_port_derive(const struct options *options, struct replica_port *out)
 {
     char client_host[128], sentinel_host[128];
@@ -47,6 +56,9 @@ bool replica_port_derive(const struct options *options, struct replica_port *out
         return false;
     }
     unsigned port = (unsigned)sentinel_port + SENTINEL_DISTANCE;
+    if (is_peer_port(options, port)) {
+        return false;
+    }
     with_port(options->client_listen, port, out->listen);
     memcpy(out->advertise, options->advertise_replica, sizeof(out->advertise));
     if (out->advertise[0] == '\0' && options->advertise_client[0] != '\0') {

@@ -51,6 +51,14 @@ TEST(data_without_a_password_gets_no_further_port)
 }
 END_TEST
 
+TEST(the_peer_port_is_left_free_for_a_node_that_has_no_peers_yet)
+{
+    ck_assert(!DERIVE("sentinel-listen", "127.0.0.1:7379"));
+    ck_assert(DERIVE("sentinel-listen", "127.0.0.1:7379", "peer-listen", "127.0.0.1:9379"));
+    ck_assert(DERIVE("sentinel-listen", "127.0.0.1:7379", "peer-listen", "off"));
+}
+END_TEST
+
 TEST(translated_ports_need_an_advertised_address)
 {
     ck_assert(!DERIVE(SENTINEL, "advertise-sentinel", "gateway:30001"));
@@ -62,4 +70,6 @@ END_TEST
 
 UNIT_MAIN(the_port_follows_sentinel_listen_on_the_host_of_client_listen,
           nothing_is_derived_without_sentinel_listen_or_against_the_operator,
-          data_without_a_password_gets_no_further_port, translated_ports_need_an_advertised_address)
+          data_without_a_password_gets_no_further_port,
+          the_peer_port_is_left_free_for_a_node_that_has_no_peers_yet,
+          translated_ports_need_an_advertised_address)
