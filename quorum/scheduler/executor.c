@@ -266,6 +266,21 @@ static bool is_late(const struct txn_executor *executor, struct txn_job *job)
     return job->deadline_ns <= executor->env->now.ns;
 }
 
+/* Take back the time of the job's declared keys, and leave it at most txn-max-time-ms of the rest.
+ * It could otherwise gain minutes before the moment from which it must gain nothing. */
+static void fix_deadline(struct env *env, struct txn_job *job)
+{
+    if (job->has_fixed_deadline) {
+        return;
+    }
+    uint64_t declared_ns = MIN(txn_allowance_ns(job->keys_count), job->deadline_ns);
+    uint64_t latest_ns = env->now.ns + env->config->txn_time_max_ms * NS_PER_MS;
+
+    job->has_fixed_deadline = true;
+    txn_job_set_deadline(job, env,
+                         MIN(MAX(job->deadline_ns - declared_ns, env->now.ns), latest_ns));
+}
+
 static enum outcome on_wait(void *context, enum txn_wait_event event)
 {
     struct txn_executor *executor = context;
@@ -279,7 +294,7 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
         return OUTCOME_DONE;
     }
     if (event == TXN_WAIT_FIXED_DEADLINE) {
-        job->has_fixed_deadline = true;
+        fix_deadline(executor->env, job);
         return OUTCOME_DONE;
     }
     if (event == TXN_WAIT_UNTIL_APPLIED) {

@@ -731,6 +731,18 @@ bool acl_has_read_only_keys(const struct acl_user *user)
     return false;
 }
 
+bool acl_may_write_key(const struct acl_user *user, struct bytes key)
+{
+    uint64_t budget = GLOB_STEPS;
+
+    LIST_FOR (item, &user->selectors) {
+        if (acl_selector_writes_key(CONTAINER_OF(item, struct acl_selector, link), key, &budget)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget)
 {

@@ -126,6 +126,8 @@ bool acl_may_read_all_keys(const struct acl_user *user, const struct command *co
 bool acl_may_write_keys(const struct acl_user *user);
 /* Return whether one selector has keys that it does not allow to write. */
 bool acl_has_read_only_keys(const struct acl_user *user);
+/* Return whether one selector allows a command that writes keys, and allows it to write `key`. */
+bool acl_may_write_key(const struct acl_user *user, struct bytes key);
 /* Return whether the user may subscribe to a channel, or to a pattern, which must equal one in
  * the rules. Matching consumes `*budget` (base/glob.h); the result is false if the budget
  * runs out. */

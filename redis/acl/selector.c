@@ -543,6 +543,13 @@ bool acl_selector_writes_keys(const struct acl_selector *selector)
     return false;
 }
 
+bool acl_selector_writes_key(const struct acl_selector *selector, struct bytes key,
+                             uint64_t *budget)
+{
+    return (selector->any_key || allows_key(selector, key, ACL_WRITE, budget)) &&
+           acl_selector_writes_keys(selector);
+}
+
 bool acl_selector_has_read_only_keys(const struct acl_selector *selector)
 {
     struct acl_entry entry = {0};

@@ -68,6 +68,10 @@ bool acl_selector_is_unconfined(const struct acl_selector *selector);
 bool acl_selector_reads_all_keys(const struct acl_selector *selector);
 /* Return whether the selector allows a command that writes keys, and a key for it to write. */
 bool acl_selector_writes_keys(const struct acl_selector *selector);
+/* Return whether the selector allows a command that writes keys, and allows it to write `key`.
+ * Matching consumes `*budget`; the result is false if the budget runs out. */
+bool acl_selector_writes_key(const struct acl_selector *selector, struct bytes key,
+                             uint64_t *budget);
 /* Return whether the selector has a key pattern whose keys it does not allow to write, because of
  * the pattern's own permissions or because it allows no command that writes. */
 bool acl_selector_has_read_only_keys(const struct acl_selector *selector);

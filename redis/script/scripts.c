@@ -26,7 +26,6 @@ struct execution {
     struct vm *vm;           /* NULL until the command has started. */
     struct buf output, call_output;
     uint32_t keys_count; /* Those that the program had used before the latest time slice. */
-    bool gains_time;     /* Keys and the wait for records extend the time limits. */
     bool killable, killed;
 };
 
@@ -144,17 +143,6 @@ static void run_free(void *state)
     mem_free(run);
 }
 
-/* Other writers wait for a script, and its keys can give it minutes. Only a user that could write
- * all those keys itself may keep them waiting for so long. */
-static bool may_gain_time(const struct data_context *context)
-{
-    if (!context->restricted) {
-        return true;
-    }
-    const struct acl_user *user = acl_find(context->host.acl, context->user);
-    return user != NULL && !acl_has_read_only_keys(user);
-}
-
 static struct execution *run_new(const struct data_call *call)
 {
     struct execution *run = mem_alloc_zero(1, sizeof(*run));
@@ -164,7 +152,6 @@ static struct execution *run_new(const struct data_call *call)
     run->shared.call_reply = (struct reply){.buf = &run->call_output, .resp = 2};
     run->shared.read_only = !call->command->traits.access.writes;
     (void)txn_view_used(call->context->view, &run->keys_count);
-    run->gains_time = may_gain_time(call->context);
     arena_init(&run->shared.arena, 1024);
     buf_init(&run->output, SIZE_MAX / 2);
     buf_init(&run->call_output, SIZE_MAX / 2);
@@ -268,11 +255,9 @@ static enum vm_status run_slice(struct execution *run, struct data_call *call,
     if (run->vm == NULL && !run_start(run, call, task)) {
         return VM_WAITING;
     }
-    if (run->gains_time) {
-        uint32_t earlier_count = run->keys_count;
-        (void)txn_view_used(context->view, &run->keys_count);
-        vm_allow_time(run->vm, (uint64_t)(run->keys_count - earlier_count) * TIME_PER_KEY_NS);
-    }
+    uint32_t earlier_count = run->keys_count;
+    (void)txn_view_used(context->view, &run->keys_count);
+    vm_allow_time(run->vm, (uint64_t)(run->keys_count - earlier_count) * TIME_PER_KEY_NS);
     uint64_t used_ns = vm_used_ns(run->vm);
     context->suspender = (struct data_suspender){vm_suspend, run->vm};
     enum vm_status status = vm_resume(run->vm, slice_ns(&context->host));
@@ -294,9 +279,6 @@ void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
 
     context->cleanup = (struct txn_continuation){run, run_free};
     txn_view_set_has_script(context->view);
-    if (!run->gains_time) {
-        txn_view_fix_deadline(context->view);
-    }
     while ((status = run_slice(run, call, task)) == VM_WAITING || status == VM_PREEMPTED ||
            data_has_failed(context)) {
         context->host.scripts->unyielded_ns = 0;

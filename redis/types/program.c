@@ -4,6 +4,7 @@
 #include "base/time_units.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
+#include "redis/acl/acl.h"
 #include "redis/types/blocking.h"
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
@@ -103,7 +104,8 @@ struct execution {
     struct buf effects, uses;
     size_t outcome_at; /* The offset of the outcome in the output. */
     uint64_t resumed_ns,
-        used_ns; /* The start of this time slice, and the sum of the earlier ones. */
+        used_ns;            /* The start of this time slice, and the sum of the earlier ones. */
+    uint32_t checked_count; /* The entries of the view that check_read_only_keys has passed. */
     bool watch_changed, reports_writes;
 };
 
@@ -337,6 +339,37 @@ static enum txn_execution end_without_results(const struct execution *execution,
     return TXN_EXECUTION_ABORT;
 }
 
+static bool is_read_only_for(const struct acl_user *user, struct bytes key)
+{
+    struct key_parts parts;
+
+    return !key_is_internal(key) && key_decode(key, &parts) == OK && parts.tag == KEY_TAG_STRING &&
+           !acl_may_write_key(user, parts.user);
+}
+
+/* Other writers wait for a script, and its keys can give it minutes. Only a user that could write
+ * all those keys itself may keep them waiting for so long. The whole view is checked, because the
+ * keys of the other commands in a MULTI are held for just as long. */
+static void check_read_only_keys(struct execution *execution)
+{
+    const struct data_context *context = &execution->context;
+    const struct acl_user *user = acl_find(context->host.acl, context->user);
+
+    if (user == NULL) {
+        txn_view_fix_deadline(context->view);
+        return;
+    }
+    if (!acl_has_read_only_keys(user)) {
+        return;
+    }
+    for (; execution->checked_count < txn_view_count(context->view); execution->checked_count++) {
+        if (is_read_only_for(user, txn_view_entry(context->view, execution->checked_count)->key)) {
+            txn_view_fix_deadline(context->view);
+            return;
+        }
+    }
+}
+
 enum txn_execution program_execute(const struct data_host *host, struct bytes program,
                                    struct txn_view *view, struct buf *output)
 {
@@ -374,6 +407,9 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
     bool has_ended = data_has_failed(context) || runner_resume(execution->runner);
     execution->used_ns += read_clock(execution) - execution->resumed_ns;
     if (!has_ended && !data_has_failed(context)) {
+        if (context->restricted && txn_view_has_script(view)) {
+            check_read_only_keys(execution);
+        }
         /* Until here the program could still fail, which would free the state of the handler. */
         if (context->awaits_handler && txn_view_begin_wait(view)) {
             context->awaits_handler = false;

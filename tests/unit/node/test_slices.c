@@ -170,7 +170,69 @@ TEST(a_reader_cannot_keep_a_writer_waiting_with_a_loop_over_new_keys)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(a_large_transaction_is_checked_and_applied_in_slices,
+/* Send `request` as a user with `rules`, while each read of a record takes 10 ms. */
+static void send_as(const char *rules, const char *request)
+{
+    start(4);
+    for (unsigned node = 0; node < NODES; node++) {
+        cluster.hosts[node].read_ns = 10 * NS_PER_MS;
+    }
+    (void)cluster_call(&cluster, 0, 0, "ACL SETUSER app on nopass %s", rules);
+    cluster_run(&cluster, 1000 * NS_PER_MS);
+    cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                 bytes_of(arena_printf(&cluster.arena, "AUTH app x\r\n%s\r\n", request)));
+}
+
+/* The script waits for its records for longer than txn-max-time-ms. */
+TEST(a_script_gains_time_unless_its_transaction_has_a_read_only_key)
+{
+#define LOOP "for i = 1, 1500 do redis.call('GET', 'app:' .. i) end "
+#define FINISH "redis.call('SET', 'app:done', 1)\" 1 app:done"
+    static const struct {
+        const char *rules, *request;
+        int64_t finishes;
+    } ROWS[] = {
+        {"+@all -@dangerous ~app:*", "EVAL \"" LOOP FINISH, 1},
+        {"+@all ~app:* %R~config:*", "EVAL \"" LOOP FINISH, 1},
+        {"+@all ~app:* (~* +get)", "EVAL \"" LOOP FINISH, 1},
+        {"+@all ~app:* %R~config:*", "EVAL \"" LOOP "redis.call('GET', 'config:1') " FINISH, 1},
+        {"+@all ~app:* %R~config:*", "EVAL \"redis.call('GET', 'config:1') " LOOP FINISH, 0},
+        {"+@all ~app:* (~* +get)", "EVAL \"redis.call('GET', 'config:1') " LOOP FINISH, 0},
+        {"+@all ~app:* %R~config:*",
+         "EVAL \"" LOOP "redis.call('GET', 'config:1') for i = 1501, 3000 do "
+         "redis.call('GET', 'app:' .. i) end " FINISH,
+         0},
+        {"+@all ~app:* %R~config:*", "MULTI\r\nEVAL \"" LOOP FINISH "\r\nGET config:1\r\nEXEC", 0},
+    };
+
+    for (unsigned i = 0; i < ARRAY_COUNT(ROWS); i++) {
+        send_as(ROWS[i].rules, ROWS[i].request);
+        cluster_run(&cluster, 40 * NS_PER_SECOND);
+        ck_assert_msg(cluster_call(&cluster, 0, 0, "EXISTS app:done").integer == ROWS[i].finishes,
+                      "row %u", i);
+        cluster_release(&cluster);
+    }
+}
+
+TEST(declared_keys_give_a_reader_no_time)
+{
+    struct buf request;
+
+    buf_init(&request, 1 << 20);
+    buf_printf(&request, "EVAL \"for i = 1, 1e9 do redis.call('GET', -i) end\" 8001 queue");
+    for (unsigned i = 0; i < 8000; i++) {
+        buf_printf(&request, " %u", i);
+    }
+    buf_put_u8(&request, 0);
+    send_as("~* +@read +@scripting", (const char *)request.data);
+    buf_release(&request);
+    cluster_run(&cluster, 1000 * NS_PER_MS);
+    ck_assert_int_eq(cluster_call(&cluster, 0, 0, "RPUSH queue job").integer, 1);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(a_script_gains_time_unless_its_transaction_has_a_read_only_key,
+          declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,
           reads_and_scans_wait_for_a_long_commit,
           a_reader_cannot_keep_a_writer_waiting_with_a_loop_over_new_keys,
           the_tombstones_of_one_partition_are_collected_in_slices,

@@ -560,32 +560,6 @@ TEST(each_distinct_key_adds_time_and_an_endless_script_is_still_stopped)
     fixture_free(f);
 }
 
-TEST(keys_add_time_only_for_a_user_that_may_write_all_its_keys)
-{
-    static const char *const ROWS[][2] = {
-        {"user u ~* +@all -flushall", ":1"},
-        {"user u ~k* +@scripting +get +del", ":1"},
-        {"user u ~* +@scripting +@read", "script-max-time-ms"},
-        {"user u %R~k* ~own:* +@all", "script-max-time-ms"},
-        {"user u ~own:* +@all (~k* +get)", "script-max-time-ms"},
-    };
-
-    for (size_t i = 0; i < ARRAY_COUNT(ROWS); i++) {
-        struct fixture *f = fixture_new(false);
-        struct acl *acl = acl_new(&COMMAND_TABLE, "");
-        struct buf error = arena_buf(&f->host.arena, 1024);
-        ck_assert(acl_load(acl, bytes_of(ROWS[i][0]), &error));
-        f->host.context.host.acl = acl;
-        f->host.context.restricted = true;
-        f->host.context.user = BYTES_LITERAL("u");
-        expect_part(ROWS[i][0],
-                    EVAL(f, "for i = 1, 1e4 do redis.call('GET', 'k' .. i) end return 1"),
-                    ROWS[i][1]);
-        fixture_free(f);
-        acl_free(acl);
-    }
-}
-
 TEST(no_error_handler_runs_inside_the_parser)
 {
     struct fixture *f = fixture_new(false);
@@ -953,7 +927,6 @@ UNIT_MAIN(the_list_of_functions_has_a_size_limit,
           the_buffer_of_a_library_counts_as_memory_of_the_script,
           a_reply_of_few_large_elements_is_built_in_slices, a_sort_by_long_weights_runs_in_slices,
           each_distinct_key_adds_time_and_an_endless_script_is_still_stopped,
-          keys_add_time_only_for_a_user_that_may_write_all_its_keys,
           no_error_handler_runs_inside_the_parser, a_large_heap_is_freed_in_slices,
           a_large_reply_of_short_elements_raises_the_memory_limit,
           the_log_of_scripts_is_limited_in_lines_and_bytes,
