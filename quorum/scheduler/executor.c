@@ -266,19 +266,21 @@ static bool is_late(const struct txn_executor *executor, struct txn_job *job)
     return job->deadline_ns <= executor->env->now.ns;
 }
 
-/* Take back the time of the job's declared keys, and leave it at most txn-max-time-ms of the rest.
- * It could otherwise gain minutes before the moment from which it must gain nothing. */
-static void fix_deadline(struct env *env, struct txn_job *job)
+/* Take back the time of the job's declared keys and of the earlier jobs in its view, and leave it
+ * at most txn-max-time-ms. It could otherwise gain minutes before it is known to deserve none. */
+static void fix_deadline(const struct txn_executor *executor, struct txn_job *job)
 {
+    struct env *env = executor->env;
+
     if (job->has_fixed_deadline) {
         return;
     }
-    uint64_t declared_ns = MIN(txn_allowance_ns(job->keys_count), job->deadline_ns);
+    uint64_t gained_ns =
+        MIN(txn_allowance_ns(job->keys_count) + executor->inherited_ns, job->deadline_ns);
     uint64_t latest_ns = env->now.ns + env->config->txn_time_max_ms * NS_PER_MS;
 
     job->has_fixed_deadline = true;
-    txn_job_set_deadline(job, env,
-                         MIN(MAX(job->deadline_ns - declared_ns, env->now.ns), latest_ns));
+    txn_job_set_deadline(job, env, MIN(MAX(job->deadline_ns - gained_ns, env->now.ns), latest_ns));
 }
 
 static enum outcome on_wait(void *context, enum txn_wait_event event)
@@ -294,7 +296,7 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
         return OUTCOME_DONE;
     }
     if (event == TXN_WAIT_FIXED_DEADLINE) {
-        fix_deadline(executor->env, job);
+        fix_deadline(executor, job);
         return OUTCOME_DONE;
     }
     if (event == TXN_WAIT_UNTIL_APPLIED) {
@@ -583,6 +585,9 @@ static bool execute(struct txn_executor *executor)
                                    txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
         evict_job(executor);
         return true;
+    }
+    if (is_new_job) {
+        executor->inherited_ns = job->allowed_ns;
     }
     if (job->route == TXN_ROUTE_INQUIRY) {
         fail_job(executor, OUTCOME_SCRIPT_LOST, partition_of_key(executor->env, job->id));

@@ -85,6 +85,7 @@ struct txn_executor {
     struct txn_access *ids;
     struct txn_access access;        /* The one that was last made from an entry. */
     uint32_t access_index;           /* Its index, or UINT32_MAX. */
+    uint64_t inherited_ns;           /* The `allowed_ns` of the current job when it began. */
     bool awaits_applied;             /* A program has called txn_view_await_applied. */
     uint64_t written_size;           /* Of the keys and values that the commit writes. */
     struct txn_job *first_publisher; /* Has the commit's first publication. May be NULL. */

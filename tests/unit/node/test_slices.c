@@ -231,7 +231,28 @@ TEST(declared_keys_give_a_reader_no_time)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(a_script_gains_time_unless_its_transaction_has_a_read_only_key,
+TEST(the_scripts_of_readers_give_each_other_no_time)
+{
+    static const char SCRIPT[] = "EVAL \"for i = 1, 1e9 do redis.call('GET', i) end\" 1 queue";
+
+    send_as("~* +@read +@scripting", SCRIPT);
+    for (unsigned node = 0; node < NODES; node++) {
+        cluster.hosts[node].read_ns = 2 * NS_PER_MS;
+    }
+    for (unsigned i = 0; i < 5; i++) {
+        cluster_run(&cluster, 300 * NS_PER_MS);
+        cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                     bytes_of(arena_printf(&cluster.arena, "AUTH app x\r\n%s\r\n", SCRIPT)));
+    }
+    cluster_run(&cluster, 1000 * NS_PER_MS);
+    uint64_t asked_ns = cluster.now_ns;
+    ck_assert_int_eq(cluster_call(&cluster, 0, 0, "RPUSH queue job").integer, 1);
+    ck_assert_uint_le(cluster.now_ns - asked_ns, cluster.options->txn_time_max_ms * NS_PER_MS);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(the_scripts_of_readers_give_each_other_no_time,
+          a_script_gains_time_unless_its_transaction_has_a_read_only_key,
           declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,
           reads_and_scans_wait_for_a_long_commit,
           a_reader_cannot_keep_a_writer_waiting_with_a_loop_over_new_keys,
