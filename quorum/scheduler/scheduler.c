@@ -51,6 +51,12 @@ static bool would_crowd_link(const struct env *env, const struct txn_job *job)
 {
     const struct quorum_io *io = &env->options.io;
 
+    /* Later messages wait for a publication of this run, and a new run would have another id. */
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].publication != 0) {
+            return false;
+        }
+    }
     return job->read_only &&
            message_size_is_large(job->output.size, env->config->large_value_bytes) &&
            io->link_room != NULL && io->link_room(io->context, job->origin.member) == 0;
