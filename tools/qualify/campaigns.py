@@ -124,6 +124,13 @@ STEPS = [
         failure=r"^  NOT PASSED: .*",
     ),
     Step(
+        "coverage",
+        "The code that the deterministic tests reach",
+        "./dev coverage",
+        8,
+        summary=r"^[\d.]+% of [1-9][\d,]* lines ran; .*",
+    ),
+    Step(
         "damage",
         "Disks that lose synced data",
         "./dev damage --seconds {seconds} --seed {seed}",
