@@ -349,6 +349,11 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         cluster_set_replicas(&world->cluster, node, &world->replicas);
         return true;
     }
+    if (line_is(line, "recover", 2) && !up && host->directory.has_marker) {
+        print_line(world, "an operator accepts the data loss of %s", it->name);
+        host->directory.marker.recovered = true;
+        return true;
+    }
     if (line_is(line, "wipe", 2)) {
         print_line(world, "%s loses power and its disk", it->name);
         world_kill(world, node, true);

@@ -54,6 +54,7 @@
  *     restore n2 store          restore only the store
  *     restore n2 commit-marker  restore only the commit marker file
  *     lose n2 commit-marker     delete the commit marker file
+ *     recover n2                accept a data loss, as `ringfort recover --data-dir` does
  *     lose n2 sums              mark the slot checksums as unreliable, so that they hide a loss
  *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
  *     vanish n2 k               silently lose the record of k

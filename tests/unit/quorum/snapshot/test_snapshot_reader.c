@@ -834,6 +834,41 @@ TEST(an_increment_has_only_the_changes_even_if_a_tombstone_was_collected)
     txn_cluster_free(cluster);
 }
 
+TEST(a_cursor_has_the_version_vector_of_its_partition)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct chain it = {0};
+    unsigned written_count = 0;
+
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00. whole");
+    for (uint32_t p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
+        const struct dotset *vector = &cluster->nodes[A].quorum->vnode.vnodes.partitions[p].vector;
+        struct buf expected = arena_buf(&cluster->arena, 1024);
+        dotset_encode(vector, &expected);
+        ck_assert(bytes_equal(snapshot_cursor_vector(it.cursors[p]), buf_bytes(&expected)));
+        written_count += vector->count > 0;
+    }
+    ck_assert_uint_gt(written_count, 0);
+    struct buf empty = arena_buf(&cluster->arena, 16);
+    dotset_encode(&(struct dotset){0}, &empty);
+    ck_assert(bytes_equal(snapshot_cursor_vector(BYTES_LITERAL("damaged")), buf_bytes(&empty)));
+    txn_cluster_free(cluster);
+}
+
+TEST(a_reader_tells_whether_it_has_lost_a_source)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct backup backup;
+
+    for (unsigned fails = 0; fails <= 1; fails++) {
+        backup_init(&backup, cluster, (struct plan){.failing = fails << A});
+        ck_assert(backup_scan(&backup));
+        ck_assert(snapshot_reader_has_lost_source(&backup.reader) == fails);
+        backup_release(&backup);
+    }
+    txn_cluster_free(cluster);
+}
+
 TEST(a_flush_replaces_only_its_database)
 {
     struct txn_cluster *cluster = cluster_with_x_and_y(3);
@@ -933,6 +968,8 @@ UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others
           a_stale_replica_hides_no_write_and_revives_no_key,
           a_range_tombstone_deletes_the_keys_of_a_replica_that_missed_it,
           a_corrupt_record_counts_toward_no_quorum,
+          a_cursor_has_the_version_vector_of_its_partition,
+          a_reader_tells_whether_it_has_lost_a_source,
           a_malformed_repeated_or_foreign_description_is_refused,
           one_wrong_clock_does_not_move_the_time_of_a_snapshot,
           a_handoff_needs_both_sets_in_the_latest_epoch)
