@@ -614,6 +614,85 @@ TEST(a_large_attempt_is_read_from_all_its_parts_and_is_in_memory_once)
     txn_cluster_free(cluster);
 }
 
+/* Return the head of a hash whose root is an inner node with one child (redis/types/tree/node.h).
+ */
+static struct bytes head_with_pages(struct arena *arena, const struct collection_id *id)
+{
+    /* No header; version 1; next page 3; level 1; one child with an empty key, page 1, version 1,
+     * and 2 elements of 20 bytes. */
+    static const uint8_t ROOT[] = {0, 1, 3, 1, 1, 0, 1, 1, 2, 20};
+    struct buf head = arena_buf(arena, 64);
+
+    page_head_begin(&head, id);
+    buf_put(&head, ROOT, sizeof(ROOT));
+    return buf_bytes(&head);
+}
+
+/* Ask for the pages 2, 9 and 1 of a collection, of which page 9 does not exist. */
+static void expect_pages(struct backup *backup, const struct collection_id *id)
+{
+    struct arena *arena = &backup->cluster->arena;
+    const struct bytes keys[] = {page_key(arena, id, 2), page_key(arena, id, 9),
+                                 page_key(arena, id, 1)};
+    struct object pages[ARRAY_COUNT(keys)];
+
+    ck_assert(snapshot_reader_get(&backup->reader, keys, ARRAY_COUNT(keys), arena, pages));
+    ck_assert_int_eq(value_of(backup, &pages[0]), '2');
+    ck_assert_int_eq(value_of(backup, &pages[1]), '-');
+    ck_assert_int_eq(value_of(backup, &pages[2]), '1');
+}
+
+static unsigned requests_count(const struct backup *backup)
+{
+    return backup->nodes[A].sent + backup->nodes[B].sent + backup->nodes[C].sent;
+}
+
+static bool visit_head(void *context, struct bytes key, const struct object *object)
+{
+    struct backup *backup = context;
+    struct reader in = reader_of(object_top(object)->payload);
+    struct collection_id id;
+    unsigned before = requests_count(backup);
+
+    (void)key;
+    ck_assert(page_head_read(&in, &id));
+    expect_pages(backup, &id);
+    ck_assert_uint_eq(requests_count(backup), before);
+    backup->others_count++;
+    return true;
+}
+
+TEST(a_scan_has_read_the_pages_of_a_collection_when_it_visits_the_head)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct arena *arena = &cluster->arena;
+    const struct bytes key = txn_cluster_key(cluster, "h");
+    const struct collection_id id = collection_id_make(key_slot(key), 1, 2);
+    const struct bytes keys[] = {key, page_key(arena, &id, 1), page_key(arena, &id, 2)};
+    const struct bytes values[] = {head_with_pages(arena, &id), BYTES_LITERAL("1"),
+                                   BYTES_LITERAL("2")};
+    struct txn_access accesses[ARRAY_COUNT(keys)];
+    struct backup backup;
+
+    for (unsigned i = 0; i < ARRAY_COUNT(keys); i++) {
+        accesses[i] = (struct txn_access){.read.key = keys[i],
+                                          .blind = true,
+                                          .writes = true,
+                                          .write = {.live = true, .value = values[i]}};
+    }
+    accesses[0].write.type = VALUE_HASH;
+    ck_assert(await(cluster, txn_cluster_commit(cluster, A, accesses, ARRAY_COUNT(keys)))->ok);
+    backup_init(&backup, cluster, (struct plan){0});
+    ck_assert(snapshot_reader_scan(&backup.reader, (struct snapshot_visitor){visit_head, &backup}));
+    ck_assert_uint_eq(backup.others_count, 1);
+    /* Outside the scan, the same pages must be requested. */
+    unsigned before = requests_count(&backup);
+    expect_pages(&backup, &id);
+    ck_assert_uint_gt(requests_count(&backup), before);
+    backup_release(&backup);
+    txn_cluster_free(cluster);
+}
+
 TEST(a_copy_without_its_log_counts_toward_no_quorum)
 {
     struct txn_cluster *cluster = cluster_with_x_and_y(3);
@@ -968,6 +1047,7 @@ UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others
           a_stale_replica_hides_no_write_and_revives_no_key,
           a_range_tombstone_deletes_the_keys_of_a_replica_that_missed_it,
           a_corrupt_record_counts_toward_no_quorum,
+          a_scan_has_read_the_pages_of_a_collection_when_it_visits_the_head,
           a_cursor_has_the_version_vector_of_its_partition,
           a_reader_tells_whether_it_has_lost_a_source,
           a_malformed_repeated_or_foreign_description_is_refused,

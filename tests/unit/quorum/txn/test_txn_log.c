@@ -139,6 +139,18 @@ TEST(a_recovery_detects_a_missing_segment_and_continues_the_numbers)
     end();
 }
 
+TEST(only_the_names_of_segments_are_recognized)
+{
+    uint8_t name[TXN_LOG_NAME_SIZE];
+
+    ck_assert(txn_log_is_name(txn_log_name(7, name)));
+    ck_assert(!txn_log_is_name((struct bytes){name, sizeof(name) - 1}));
+    ck_assert(!txn_log_is_name((struct bytes){NULL, 0}));
+    name[0] = 0x3f; /* The highest byte with which the key of a record can begin. */
+    ck_assert(!txn_log_is_name((struct bytes){name, sizeof(name)}));
+}
+
 UNIT_MAIN(the_slots_of_a_batch_share_a_segment_that_is_always_synced, segments_are_deleted_in_order,
           a_little_garbage_stays_for_a_minute,
-          a_recovery_detects_a_missing_segment_and_continues_the_numbers)
+          a_recovery_detects_a_missing_segment_and_continues_the_numbers,
+          only_the_names_of_segments_are_recognized)

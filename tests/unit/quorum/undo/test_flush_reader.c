@@ -12,7 +12,7 @@
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
 
-enum { NODES = 3, FIELDS = 12, PAGES_MAX = 32, NOBODY = NODES };
+enum { NODES = 3, FIELDS = 60, VALUE_SIZE = 200, PAGES_MAX = 32, NOBODY = NODES };
 
 /* The live pages on one disk, without the descriptor. */
 struct pages {
@@ -53,11 +53,12 @@ static struct pages pages_of(unsigned node)
     return pages;
 }
 
-/* Set all fields of the hash to values of 1,000 bytes that end with `number`. */
+/* Set all fields of the hash to values that end with `number`. */
 static void write_hash(unsigned node, unsigned number)
 {
     for (unsigned i = 0; i < FIELDS; i++) {
-        struct resp_value reply = cluster_call(&cluster, node, 0, "HSET h f%u %01000u", i, number);
+        struct resp_value reply =
+            cluster_call(&cluster, node, 0, "HSET h f%u %0*u", i, VALUE_SIZE, number);
         ck_assert_int_eq(reply.type, RESP_INTEGER);
     }
     cluster_run(&cluster, NS_PER_SECOND);
@@ -138,7 +139,6 @@ TEST(pages_are_found_before_and_after_the_collector_deletes_them)
     expect_pages(before, NOBODY);
     finish();
 }
-END_TEST
 
 TEST(pages_are_found_although_a_member_stops_responding)
 {
@@ -150,7 +150,6 @@ TEST(pages_are_found_although_a_member_stops_responding)
     }
     finish();
 }
-END_TEST
 
 static void copy_page(void *context, struct bytes key, struct bytes record)
 {
@@ -187,7 +186,6 @@ TEST(the_newest_version_of_a_page_wins)
         finish();
     }
 }
-END_TEST
 
 TEST(a_refresh_shows_that_the_sweep_has_ended)
 {
@@ -205,7 +203,6 @@ TEST(a_refresh_shows_that_the_sweep_has_ended)
     flush_sources_close(&reader);
     finish();
 }
-END_TEST
 
 static void report_free_bytes(unsigned node, uint64_t free_bytes)
 {
@@ -228,12 +225,11 @@ TEST(a_refresh_shows_that_a_member_has_given_up_its_copy)
     flush_sources_close(&reader);
     finish();
 }
-END_TEST
 
 /* The same part stands for many. They may take half of what the fullest disk has to spare. */
 TEST(parts_take_room_until_one_disk_is_full)
 {
-    enum { SPARE_BYTES = 1000000, PART_BYTES_MIN = FIELDS * 1000 };
+    enum { SPARE_BYTES = 1000000, PART_BYTES_MIN = FIELDS * VALUE_SIZE };
     unsigned taken = 0;
 
     start();
@@ -251,7 +247,6 @@ TEST(parts_take_room_until_one_disk_is_full)
     flush_sources_close(&reader);
     finish();
 }
-END_TEST
 
 /* The requests that each member has received, and how many replies the reader has yet to take. */
 static struct {
@@ -300,7 +295,6 @@ TEST(a_keep_alive_is_one_scan_of_each_member)
     flush_sources_close(&reader);
     finish();
 }
-END_TEST
 
 static void note_number(void *context, const struct kept_flush *flush)
 {
@@ -325,11 +319,24 @@ TEST(a_released_part_is_given_up_on_every_member)
     flush_sources_close(&reader);
     finish();
 }
-END_TEST
+
+TEST(the_summary_has_one_row_for_the_copies_of_all_members)
+{
+    start();
+    ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "RF.FLUSHED SUMMARY").items_count, 0);
+    flush_all(0);
+    cluster_run(&cluster, 3 * NS_PER_SECOND);
+    struct resp_value rows = cluster_call(&cluster, 1, 0, "RF.FLUSHED SUMMARY");
+    ck_assert_uint_eq(rows.items_count, 1);
+    ck_assert_int_eq(rows.items[0].items[1].integer, -1); /* All databases. */
+    ck_assert_int_eq(rows.items[0].items[3].integer, 1);  /* The number of keys. */
+    finish();
+}
 
 UNIT_MAIN(pages_are_found_before_and_after_the_collector_deletes_them,
           pages_are_found_although_a_member_stops_responding, the_newest_version_of_a_page_wins,
           a_refresh_shows_that_the_sweep_has_ended,
           a_refresh_shows_that_a_member_has_given_up_its_copy,
           parts_take_room_until_one_disk_is_full, a_keep_alive_is_one_scan_of_each_member,
-          a_released_part_is_given_up_on_every_member)
+          a_released_part_is_given_up_on_every_member,
+          the_summary_has_one_row_for_the_copies_of_all_members)
