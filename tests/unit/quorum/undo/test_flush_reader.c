@@ -64,17 +64,24 @@ static void write_hash(unsigned node, unsigned number)
     cluster_run(&cluster, NS_PER_SECOND);
 }
 
-static void start(void)
+static void start_with(uint32_t partitions, uint32_t replicas)
 {
     arena_init(&arena, 4096);
     cluster_init(&cluster, NODES);
     cluster_set_members(&cluster, NODES);
-    cluster.options->partitions = 1;
+    cluster.options->partitions = partitions;
+    cluster.options->n = replicas;
+    cluster.options->r = cluster.options->w = replicas / 2 + 1;
     for (unsigned i = 0; i < NODES; i++) {
         cluster_start(&cluster, i);
     }
     cluster_run(&cluster, 3 * NS_PER_SECOND);
     write_hash(0, 1);
+}
+
+static void start(void)
+{
+    start_with(1 /* partitions */, NODES);
 }
 
 static void finish(void)
@@ -98,7 +105,7 @@ static void open_reader(void)
         hosts[i] = (struct flush_host){host->core, host->directory.storage, .entries_max = 8};
     }
     flush_sources_open(&reader, hosts, NODES);
-    ck_assert_uint_eq(reader.flushes_count, 1);
+    ck_assert_uint_ge(reader.flushes_count, 1);
 }
 
 /* Read the pages from all nodes except `silent`, as an undo does, and compare them. A page that has
@@ -333,10 +340,55 @@ TEST(the_summary_has_one_row_for_the_copies_of_all_members)
     finish();
 }
 
+/* Give a kept flush a label of release 2.0, to which no record of a flush belongs. */
+static void relabel(void *context, const struct kept_flush *flush)
+{
+    *(bool *)context = true;
+    ((struct kept_flush *)(uintptr_t)flush)->range.label |= 1ULL << 63;
+}
+
+/* The record with the former label is listed as a second flush, of which nothing is kept. */
+static bool kept_flush_may_lack_parts(void)
+{
+    bool may_lack_parts = false;
+
+    open_reader();
+    for (uint32_t i = 0; i < reader.flushes_count; i++) {
+        if (reader.flushes[i].is_kept) {
+            may_lack_parts = reader.flushes[i].may_lack_parts;
+        }
+    }
+    flush_sources_close(&reader);
+    return may_lack_parts;
+}
+
+/* Each partition has one replica, and only one partition has a copy. The others were empty, but
+ * that is certain only while every member answers. */
+TEST(a_flush_without_a_record_is_complete_unless_a_replica_set_may_be_missing)
+{
+    unsigned other = NOBODY;
+
+    start_with(8 /* partitions */, 1 /* replicas */);
+    flush_all(0);
+    for (unsigned i = 0; i < NODES; i++) {
+        bool has_copy = false;
+        kept_flushes_visit(&node_quorum(cluster.hosts[i].core)->kept, relabel, &has_copy);
+        if (!has_copy) {
+            other = i;
+        }
+    }
+    ck_assert_uint_ne(other, NOBODY);
+    ck_assert(!kept_flush_may_lack_parts());
+    cluster_kill(&cluster, other, false /* power */);
+    ck_assert(kept_flush_may_lack_parts());
+    finish();
+}
+
 UNIT_MAIN(pages_are_found_before_and_after_the_collector_deletes_them,
           pages_are_found_although_a_member_stops_responding, the_newest_version_of_a_page_wins,
           a_refresh_shows_that_the_sweep_has_ended,
           a_refresh_shows_that_a_member_has_given_up_its_copy,
           parts_take_room_until_one_disk_is_full, a_keep_alive_is_one_scan_of_each_member,
           a_released_part_is_given_up_on_every_member,
-          the_summary_has_one_row_for_the_copies_of_all_members)
+          the_summary_has_one_row_for_the_copies_of_all_members,
+          a_flush_without_a_record_is_complete_unless_a_replica_set_may_be_missing)
