@@ -2,25 +2,27 @@
 
 import contextlib
 import io
+import pathlib
 import re
 import sys
+import tempfile
 import unittest
 
 from tools import coverage
 from tools.coverage import Function
 from tools.qualify.campaigns import STEPS
 
-UNUSED = Function("quorum/a.c", 7, "unused")
+UNUSED = Function("quorum/quorum.c", 7, "unused")
 FILES = [
     {
-        "file": "quorum/a.c",
+        "file": "quorum/quorum.c",
         "functions": [
             {"name": "used", "lineno": 1, "execution_count": 3},
             {"name": "unused", "lineno": 7, "execution_count": 0},
         ],
         "lines": [{"count": 3}, {"count": 0, "gcovr/noncode": True}, {"count": 0, "gcovr/noncode": False}],
     },
-    {"file": "redis/b.c", "functions": [], "lines": [{"count": 1}, {"count": 2}]},
+    {"file": "base/bytes.c", "functions": [], "lines": [{"count": 1}, {"count": 2}]},
 ]
 
 
@@ -37,7 +39,7 @@ class CoverageTest(unittest.TestCase):
 
     def test_a_function_needs_a_reason(self):
         (problem,) = coverage.judge([UNUSED], {})
-        self.assertIn("unused (quorum/a.c:7) never ran", problem)
+        self.assertIn("unused (quorum/quorum.c:7) never ran", problem)
         self.assertEqual(coverage.judge([UNUSED], {"unused": "Why."}), [])
 
     def test_a_needless_reason_fails(self):
@@ -45,12 +47,12 @@ class CoverageTest(unittest.TestCase):
         self.assertIn("used has run or no longer exists", problem)
 
     def test_other_folders_need_no_reason_and_keep_none_alive(self):
-        other = Function("redis/b.c", 1, "unused")
+        other = Function("base/bytes.c", 1, "unused")
         self.assertEqual(coverage.judge([other], {}), [])
         self.assertEqual(len(coverage.judge([other], {"unused": "Why."})), 1)
 
     def test_a_reason_does_not_cover_a_second_function_of_the_same_name(self):
-        self.assertEqual(len(coverage.judge([UNUSED, Function("ring/c.c", 1, "unused")], {"unused": "Why."})), 2)
+        self.assertEqual(len(coverage.judge([UNUSED, Function("ring/ring.c", 1, "unused")], {"unused": "Why."})), 2)
 
     def test_a_line_has_one_name_and_its_reason(self):
         self.assertEqual(coverage.parse_reasons("# A comment\n\na: Why: so.\n"), {"a": "Why: so."})
@@ -62,6 +64,15 @@ class CoverageTest(unittest.TestCase):
         source = "".join(path.read_text() for path in paths)
         for name in coverage.parse_reasons((coverage.ROOT / coverage.REASONS).read_text()):
             self.assertTrue(f"{name}(" in source, f"{name} no longer exists")
+
+    def test_a_new_run_forgets_old_counters_and_moved_files(self):
+        build = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        folder = build / "CMakeFiles" / "rf_ring.dir" / "ring"
+        folder.mkdir(parents=True)
+        for name in ("ring.c.gcda", "ring.c.gcno", "moved.c.gcno"):
+            (folder / name).touch()
+        coverage.delete_counters(build)
+        self.assertEqual([path.name for path in folder.iterdir()], ["ring.c.gcno"])
 
     def test_a_failed_test_is_a_problem(self):
         tests = {"good": [sys.executable, "-c", ""], "bad": [sys.executable, "-c", "exit('the cause')"]}
