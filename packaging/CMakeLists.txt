@@ -32,6 +32,9 @@ foreach(package chaos support)
   list(FILTER modules EXCLUDE REGEX "/(alarms|long_cut|smoke|[a-z_]+_test)\\.py$") # The tests of these packages.
   install(FILES ${modules} DESTINATION ${chaos}/tests/${package})
 endforeach()
+install(DIRECTORY ../tests/chaos/page DESTINATION ${chaos}/tests/chaos)
+file(REAL_PATH ${CHART_JS} chart_js) # Each report of a chaos test contains a copy.
+install(FILES ${chart_js} DESTINATION ${chaos} RENAME chart.min.js)
 file(CREATE_LINK ../${chaos}/ringfort-chaos ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos SYMBOLIC)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos DESTINATION bin)
 

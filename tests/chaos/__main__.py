@@ -6,8 +6,9 @@ import signal
 import sys
 import time
 
-from tests.chaos.base import CHECKER, COMMAND, RINGFORT
+from tests.chaos.base import CHECKER, COMMAND, REPORTS, RINGFORT
 from tests.chaos.copies import has_redis
+from tests.chaos.folder import new_folder, save
 from tests.chaos.lab import CannotBuild, enter_user_namespace
 from tests.chaos.nodes import can_freeze
 from tests.chaos.runner import own_cluster, run_script
@@ -54,7 +55,7 @@ def arguments():
     users.add_argument(
         "--i-own-this-machine", action="store_true", help="allow nftables rules on this machine's loopback device"
     )
-    parser.add_argument("--report", metavar="FILE", help="also append the reports to FILE")
+    parser.add_argument("--report", metavar="DIR", help="folder for the report (default: a new one in chaos-reports)")
     parser.add_argument("--ringfort", default=RINGFORT, help="path of the server binary")
     parser.add_argument("--checker", default=CHECKER, help="path of the linearizability checker")
     given = parser.parse_args()
@@ -99,11 +100,13 @@ def chosen(given):
 
 
 def print_report(given, run):
-    text = "\n".join(run.lines()) + "\n"
-    print(text, flush=True)
-    if given.report:
-        with open(given.report, "a", encoding="utf-8") as file:
-            file.write(text + "\n")
+    """Print a run and write its folder. Call before the cluster is removed."""
+    if given.report and len(given.scripts) == 1 and given.minutes is None:
+        folder = given.report
+    else:
+        folder = new_folder(given.report or REPORTS, run.script.name)
+    given.saved += save(run, folder)
+    print("\n".join(run.lines()) + "\n", flush=True)
 
 
 def run_on_existing(given, name, seed):
@@ -148,7 +151,6 @@ def run_one(given, name, seed):
     with own_cluster(
         given.ringfort, size, script.needs, options, given.checker, script.spares, script.regions
     ) as cluster:
-        is_linearizable = options.get("consistency") != "quorum"
         run = run_script(
             script,
             cluster,
@@ -157,8 +159,7 @@ def run_one(given, name, seed):
             given.checker,
             how,
             again,
-            transactions=is_linearizable,
-            collections=is_linearizable,
+            collections=True,
         )
         print_report(given, run)
         return run
@@ -177,7 +178,7 @@ def main():
         given.seed = random.SystemRandom().randrange(1 << 31)
     if not given.nodes:
         enter_user_namespace()
-    failed, done = [], 0
+    failed, done, given.saved = [], 0, []
     for number, name in enumerate(chosen(given)):
         run = run_one(given, name, given.seed + number)
         done += 1
@@ -187,6 +188,7 @@ def main():
     for run in failed:
         print(f"FAILED: {run.script.name}; replay: {run.again}")
     print(f"{done} scripts, {len(failed)} failed, seed {given.seed}")
+    print("\n".join(given.saved))
     return 1 if failed or not done else 0
 
 

@@ -46,7 +46,7 @@ class Evidence:
         finding = Finding("")
         path = os.path.join(self.chaos.cluster.directory, "lie")
         check_linearizable(histories, self.checker, path, finding)
-        return any("NOT LINEARIZABLE" in message for message in finding.objections)
+        return any("is not linearizable" in message and message.times for message in finding.objections)
 
     def histories(self):
         return copy.deepcopy(self.load.registers.histories)
@@ -247,7 +247,7 @@ def an_id_is_returned_twice(evidence):
 @lie
 def a_transfer_is_half_visible(evidence):
     """An MGET shows one side of a transfer."""
-    return is_rejected(check_totals, [*evidence.load.transactions.totals, (1, "n1")])
+    return is_rejected(check_totals, [*evidence.load.transactions.totals, (1, "n1", 0)])
 
 
 def list_history_with(evidence, *transactions):

@@ -5,21 +5,28 @@ The audit has three steps:
    the same dots on all replicas.
 2. Every key is read through every node and compared with the clients' records.
 3. All keys must converge, including those with uncertain writes.
+
+The configured consistency decides whether a stale read during the run is a violation (consistency.py).
 """
 
+import collections
+import contextlib
 import math
 import os
+import re
 import subprocess
 import time
 
-from tests.chaos.client import ERRORS, OK, UNREACHED, outcome_of
+from tests.chaos.client import ERRORS, OK, UNREACHED, operation_of, outcome_of
 from tests.chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from tests.chaos.collection_load import names_of, unpadded
+from tests.chaos.consistency import TIMESTAMP_SLACK_NS, check_weak_registers
 from tests.chaos.copy_checks import CopyAudit
+from tests.chaos.counters import read_info
 from tests.chaos.finding import Finding
 from tests.chaos.records import Members, history_text
 from tests.chaos.transactions import check_holds, check_ids, check_totals, total_of
-from tests.chaos.workload import elements_of
+from tests.chaos.workload import elements_of, siblings_text
 from tests.support.checks import Failed, shown
 from tests.support.resp import Error, fields
 
@@ -54,7 +61,7 @@ def disagreement(replicas):
 
 
 def converge(node, keys, finding, seconds=CONVERGE_S):
-    """Poll until the replicas of all keys agree. Return the elapsed seconds."""
+    """Poll until the replicas of all keys agree."""
     begin = time.monotonic()
     left = sorted(keys)
     finding.looked += len(left)
@@ -77,10 +84,40 @@ def converge(node, keys, finding, seconds=CONVERGE_S):
                 time.sleep(0.1)
     finally:
         link.close()
-    return time.monotonic() - begin
+
+
+def check_hints(nodes, finding, seconds=CONVERGE_S):
+    """Poll until no node has a hint left. A write that exists only as a hint is invisible until then."""
+    deadline = time.monotonic() + seconds
+    for node in nodes:
+        finding.looked += 1
+        with contextlib.closing(node.link(10)) as link:
+            while pending := int(read_info(link, ["hints"])["hints_pending"]):
+                if time.monotonic() > deadline:
+                    finding.object(f"{node.name} has not delivered {pending} hints within {seconds} s")
+                    break
+                time.sleep(0.1)
 
 
 # --- reads through every node
+
+# What the settings and the faults of a run excuse in the values that remain after convergence.
+#   slack_ns  two writes within this time may take effect in either order; -infinity if they never may
+#   may_lose  W disks were lost, so guarantee 1 does not apply
+#   prefix    the words before each read
+Terms = collections.namedtuple("Terms", "slack_ns may_lose prefix")
+STRICT = Terms(-math.inf, False, ())
+
+
+def terms_of(chaos):
+    """Return the Terms for a run whose faults have ended."""
+    if not chaos.consistency.allows_stale():
+        return STRICT
+    copies, _, _ = chaos.cluster_quorum()
+    spread_s = max(chaos.clock_offsets_s) - min(chaos.clock_offsets_s)
+    # A read that asks every replica also repairs what an uncertain write has left on some of them.
+    prefix = ("RF.WITH", "SCOPE", "global", "R", copies)
+    return Terms(TIMESTAMP_SLACK_NS + spread_s * 1e9, chaos.disks_lost >= chaos.consistency.w, prefix)
 
 
 def read_all(node, commands):
@@ -89,10 +126,10 @@ def read_all(node, commands):
     try:
         out = []
         for i in range(0, len(commands), BATCH):
-            invoked = time.monotonic_ns()
+            starts = [time.monotonic_ns() for _ in commands[i : i + BATCH]]  # Each request is known by its time.
             replies = link.pipeline(commands[i : i + BATCH])
             answered = time.monotonic_ns()
-            for command, reply in zip(commands[i : i + BATCH], replies):
+            for command, invoked, reply in zip(commands[i : i + BATCH], starts, replies):
                 if outcome_of(reply) != OK:
                     raise Failed(f"after healing {' '.join(map(str, command))} through {node.name} failed: " f"{reply}")
                 out.append((invoked, answered, reply))
@@ -101,92 +138,108 @@ def read_all(node, commands):
         link.close()
 
 
-def audit_registers(load, nodes, finding):
+def read_finally(load, node, commands, terms=STRICT):
+    """Like read_all(), but also add the reads to the history of `load`."""
+    answers = read_all(node, [(*terms.prefix, *command) for command in commands])
+    for command, (invoked, answered, reply) in zip(commands, answers):
+        text = siblings_text(reply) if command[0] == "RF.GET" else reply
+        load.final_reads.append(operation_of(invoked, answered, node, OK, [command], text))
+    return answers
+
+
+def judge_final(finding, problem, subject, invoked, is_excused):
+    """Record the problem, if any, of the read that was sent at `invoked` after convergence."""
+    finding.judge(problem and problem.about(subject, invoked), is_excused)
+
+
+def audit_registers(load, nodes, finding, terms):
     """Append a read of every register through every node to the histories."""
     keys = sorted(load.registers.histories)
     for index, node in enumerate(nodes):
-        answers = read_all(node, [("GET", key) for key in keys])
+        answers = read_finally(load, node, [("GET", key) for key in keys], terms)
         for key, (invoked, answered, reply) in zip(keys, answers):
             load.registers.histories[key].append(["get", 0, int(reply or 0), invoked, answered, "done", READER + index])
             finding.looked += 1
 
 
-def audit_members(load, nodes, lost, returned):
+def audit_members(load, nodes, lost, returned, terms):
     """Check that no acknowledged set member is lost and that no deleted or refused one exists."""
     records = [(client.members, key) for client in load.clients for key in client.members.states]
     seen = {}
     for node in nodes:
-        answers = read_all(node, [("GET", key) for _, key in records])
-        for (members, key), (_, _, reply) in zip(records, answers):
+        answers = read_finally(load, node, [("GET", key) for _, key in records], terms)
+        for (members, key), (invoked, _, reply) in zip(records, answers):
             value = reply and reply.decode()
-            judge_member(members, key, value, f"through {node.name}", lost, returned)
-            if seen.setdefault(key, value) != value:
-                lost.object(f"{key} is {seen[key]} through {nodes[0].name} and {value} through {node.name}")
+            judge_member(members, key, value, f"through {node.name}", lost, returned, invoked, terms)
+            first, first_invoked = seen.setdefault(key, (value, invoked))
+            if first != value:
+                lost.object(
+                    f"{key} is {first} through {nodes[0].name} and {value} through {node.name}", first_invoked, invoked
+                )
 
 
-def judge_member(members, key, value, where, lost, returned):
+def judge_member(members, key, value, where, lost, returned, invoked=None, terms=STRICT):
     finding = returned if members.states[key][0] == Members.ABSENT else lost
     finding.looked += 1
-    problem = members.problem(key, value)
-    if problem is not None:
-        finding.object(f"{key} {where} {problem}")
+    is_excused = terms.may_lose or members.may_outrank(key, terms.slack_ns)
+    judge_final(finding, members.problem(key, value), f"{key} {where}", invoked, is_excused)
 
 
-def audit_causal(load, nodes, finding):
+def audit_causal(load, nodes, finding, terms):
     causal = load.causal
     for node in nodes:
         keys = sorted(causal.acknowledged)
-        answers = read_all(node, [("RF.GET", key) for key in keys])
-        for key, (_, _, reply) in zip(keys, answers):
-            judge_causal(causal, key, elements_of(reply)[1], f"through {node.name}", finding)
+        answers = read_finally(load, node, [("RF.GET", key) for key in keys], terms)
+        for key, (invoked, _, reply) in zip(keys, answers):
+            judge_causal(causal, key, elements_of(reply)[1], f"through {node.name}", finding, invoked, terms)
 
 
-def judge_causal(causal, key, elements, where, finding):
+def judge_causal(causal, key, elements, where, finding, invoked=None, terms=STRICT):
     finding.looked += len(causal.acknowledged[key])
     problem = causal.problem(key, elements, causal.acknowledged[key])
-    if problem is not None:
-        finding.object(f"{key} {where} {problem}")
+    judge_final(finding, problem, f"{key} {where}", invoked, terms.may_lose)
 
 
-def audit_sequences(load, nodes, finding):
+def audit_sequences(load, nodes, finding, terms):
     for node in nodes:
         sequences = [client.sequence for client in load.clients if client.sequence.sent]
-        answers = read_all(node, [("GET", sequence.key) for sequence in sequences])
-        for sequence, (_, _, reply) in zip(sequences, answers):
+        answers = read_finally(load, node, [("GET", sequence.key) for sequence in sequences], terms)
+        for sequence, (invoked, _, reply) in zip(sequences, answers):
             finding.looked += 1
-            problem = sequence.problem(int(reply or 0), sequence.acknowledged, "an acknowledged write is not read")
+            number = int(reply or 0)
+            problem = sequence.problem(number, sequence.acknowledged, "an acknowledged write is not read")
             if problem is not None:
-                finding.object(f"{sequence.key} through {node.name} {problem}")
+                is_excused = terms.may_lose or sequence.may_outrank(number, terms.slack_ns)
+                judge_final(finding, problem, f"{sequence.key} through {node.name}", invoked, is_excused)
 
 
-def audit_counters(load, nodes, finding):
+def audit_counters(load, nodes, finding, terms):
     for node in nodes:
-        answers = read_all(node, [("GET", counter.key) for counter in load.counters])
-        for counter, (_, _, reply) in zip(load.counters, answers):
-            judge_counter(counter, int(reply or 0), f"through {node.name}", finding)
+        answers = read_finally(load, node, [("GET", counter.key) for counter in load.counters], terms)
+        for counter, (invoked, _, reply) in zip(load.counters, answers):
+            judge_counter(counter, int(reply or 0), f"through {node.name}", finding, invoked, terms)
 
 
-def judge_counter(counter, number, where, finding):
+def judge_counter(counter, number, where, finding, invoked=None, terms=STRICT):
     finding.looked += 1
     problem = counter.problem(number, counter.acknowledged)
-    if problem is not None:
-        finding.object(f"{counter.key} {where} {problem}")
+    judge_final(finding, problem, f"{counter.key} {where}", invoked, terms.may_lose)
 
 
 # --- collections
 
 
-def audit_lists(records, nodes, finding):
+def audit_lists(load, records, nodes, finding):
     """Append a read of every list that was created to the history, and check the history."""
     created = sorted(records.lists | records.deleted)
     for node in nodes:
         for name in created:
-            (invoked, answered, first), (_, _, second) = read_all(
-                node, [("LRANGE", key, 0, -1) for key in names_of(name)]
+            (invoked, answered, first), (_, _, second) = read_finally(
+                load, node, [("LRANGE", key, 0, -1) for key in names_of(name)]
             )
             elements = list(map(unpadded, first + second))
             if not elements and name not in records.deleted:
-                finding.object(f"{name} was never deleted, but is missing through {node.name}")
+                finding.object(f"{name} was never deleted, but is missing through {node.name}", invoked)
             records.history.append(
                 ListTransaction(invoked, answered, [], [(name, len(elements) or math.inf, elements)])
             )
@@ -274,17 +327,22 @@ def check_regional_phases(chaos, rows, finding):
 
 
 def check_linearizable(histories, checker, path, finding):
-    """Run check_history over the registers."""
+    """Write the histories of the registers to `path`, and run check_history over them."""
     finding.looked += sum(map(len, histories.values()))
     with open(path, "w", encoding="ascii") as file:
         file.write(history_text(histories))
     result = subprocess.run(
         [checker, path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, timeout=300
     )
-    if result.returncode != 0:
-        kept = path + ".kept"
-        os.rename(path, kept)
-        finding.object(f"check_history {kept} (exit status {result.returncode}):\n{result.stdout[-6000:]}")
+    _, *parts = re.split(r"^(NOT LINEARIZABLE|GAVE UP) (\S+): ", result.stdout, flags=re.MULTILINE)
+    for verdict, key, text in zip(parts[::3], parts[1::3], parts[2::3]):
+        if verdict == "GAVE UP":
+            finding.object(f"the history of {key} has too many concurrent operations to be checked")
+        else:
+            times = map(int, re.findall(r"^  \[(\d+), ", text, flags=re.MULTILINE))
+            finding.object(f"{key} is not linearizable: no order of these operations explains their replies", *times)
+    if result.returncode != 0 and not parts:
+        finding.object(f"check_history has ended with status {result.returncode}:\n{result.stdout[-2000:]}")
 
 
 def check_phases(chaos, rows, finding):
@@ -299,13 +357,14 @@ def check_phases(chaos, rows, finding):
             )
         for node in phase.refuses:
             finding.looked += 1
-            wrong = sum(
-                row[2] == node and row[4] == OK and phase.applied < row[0] and row[1] < phase.end for row in rows
-            )
+            wrong = [
+                row for row in rows if row[2] == node and row[4] == OK and phase.applied < row[0] and row[1] < phase.end
+            ]
             if wrong:
                 finding.object(
-                    f"'{phase.description}': {chaos.name(node)} has no quorum, but acknowledged {wrong} "
-                    "requests that were sent after the cut"
+                    f"'{phase.description}': {chaos.name(node)} has no quorum, but acknowledged {len(wrong)} "
+                    "requests that were sent after the cut",
+                    wrong[0][0],
                 )
 
 
@@ -331,7 +390,8 @@ def check_bystanders(chaos, rows, finding):
                 finding.object(
                     f"'{phase.description}': a {'write' if is_write else 'read'} at {chaos.name(node)} was {outcome} "
                     f"after {(answered - invoked) / 1e9:.2f} s, at {(answered - chaos.began) / 1e9:.2f} s "
-                    f"({ERRORS.get(invoked, 'no reply')})"
+                    f"({ERRORS.get(invoked, 'no reply')})",
+                    invoked,
                 )
 
 
@@ -341,7 +401,10 @@ class Audit:
     def __init__(self, chaos, load, checker, is_timed):
         self.is_timed = is_timed  # The machine is fast enough that no request times out without a fault.
         self.chaos, self.load, self.checker = chaos, load, checker
+        self.allows_stale = False
+        self.terms = STRICT
         self.findings = []
+        self.converged = None  # Monotonic time in ns at which the replicas agreed, before the audit's own reads.
         self.converged_s = 0.0
         self.pages = {}  # The pages of each node before the collections were deleted.
 
@@ -351,49 +414,60 @@ class Audit:
 
     def run(self):
         load, nodes, chaos = self.load, self.chaos.cluster.members(), self.chaos
-        self.check_replies(chaos.began)
+        self.allows_stale, self.terms = chaos.consistency.allows_stale(), terms_of(chaos)
+        self.check_replies()
         check_phases(
             chaos,
             load.rows(),
             self.finding("nodes with a quorum served reads and writes; nodes without one acknowledged nothing"),
         )
         copies, need_most, _ = chaos.cluster_quorum()
-        if self.is_timed and need_most < copies:
+        if self.is_timed and need_most < copies and not self.allows_stale:
             check_bystanders(chaos, load.rows(), self.finding("while only one node failed, the others gave no error"))
         self.check_data(nodes, chaos.cluster.directory)
         self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))
         if chaos.copies:
             CopyAudit(chaos.copies, self.finding).run()
 
-    def check_replies(self, began_ns):
+    def check_replies(self):
         load = self.load
         during = self.finding("no reply contradicted an earlier one (sessions, sets, causal sets, counters)")
         during.looked = len(load.rows())
-        for when, message in load.problems:
-            during.object(f"at {(when - began_ns) / 1e9:.2f} s {message}")
+        for problem in load.problems:
+            during.judge(problem, self.allows_stale)
         for client in load.clients:
             late = client.sequence.late_problem()
             if late is not None:
-                during.object(f"{client.sequence.key} {late}")
+                during.object(late.about(client.sequence.key))
 
     def check_data(self, nodes, directory):
         """Read all keys through `nodes`, and check the history, which is written to `directory`."""
-        load = self.load
-        self.converged_s = converge(
+        load, terms = self.load, self.terms
+        began = time.monotonic_ns()
+        if self.allows_stale:
+            check_hints(nodes, self.finding("every hint was delivered"))
+        converge(
             nodes[0],
             self.certain_keys(),
             self.finding("replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)"),
         )
-        audit_registers(load, nodes, self.finding("registers can be read through every node"))
+        self.converged = time.monotonic_ns()
+        self.converged_s = (self.converged - began) / 1e9
+        audit_registers(load, nodes, self.finding("registers can be read through every node"), terms)
         audit_members(
             load,
             nodes,
             self.finding("no acknowledged write was lost (sets, every node)"),
             self.finding("no deleted or refused value reappeared (sets, every node)"),
+            terms,
         )
-        audit_causal(load, nodes, self.finding("no acknowledged causal update was lost (every node)"))
-        audit_sequences(load, nodes, self.finding("each session's last acknowledged write is visible (every node)"))
-        audit_counters(load, nodes, self.finding("every acknowledged increment counts exactly once (every node)"))
+        audit_causal(load, nodes, self.finding("no acknowledged causal update was lost (every node)"), terms)
+        audit_sequences(
+            load, nodes, self.finding("each session's last acknowledged write is visible (every node)"), terms
+        )
+        audit_counters(
+            load, nodes, self.finding("every acknowledged increment counts exactly once (every node)"), terms
+        )
         if load.transactions:
             self.check_transactions(load.transactions, nodes)
         if load.collections:
@@ -401,23 +475,33 @@ class Audit:
         if load.regional:
             self.check_regional(load.regional, nodes)
         converge(nodes[-1], self.all_keys(), self.finding("replicas hold the same versions of every key (RF.EXPLAIN)"))
-        check_linearizable(
-            load.registers.histories,
-            self.checker,
-            os.path.join(directory, "history"),
-            self.finding("SET, GET and DEL are linearizable (check_history)"),
-        )
+        if self.allows_stale:
+            check_weak_registers(
+                load.registers.histories,
+                began,
+                self.finding("GET returned only values that were written"),
+                self.finding("every register ends with a write that no acknowledged write had replaced"),
+                terms.slack_ns,
+                terms.may_lose,
+            )
+        else:
+            check_linearizable(
+                load.registers.histories,
+                self.checker,
+                os.path.join(directory, "history"),
+                self.finding("SET, GET and DEL are linearizable (check_history)"),
+            )
 
     def check_transactions(self, records, nodes):
         for node in nodes:
-            ((_, _, balances),) = read_all(node, [("MGET", *records.accounts)])
-            records.totals.append((total_of(balances), node.name))
+            ((invoked, _, balances),) = read_finally(self.load, node, [("MGET", *records.accounts)])
+            records.totals.append((total_of(balances), node.name, invoked))
         check_holds(records.holds, self.finding("the lock never had two holders"))
         check_ids(records.ids, self.finding("INCR returned unique, increasing ids"))
         check_totals(records.totals, self.finding("transfers kept the total of the accounts"))
 
     def check_collections(self, records, nodes):
-        audit_lists(records, nodes, self.finding("transactions on lists are strictly serializable"))
+        audit_lists(self.load, records, nodes, self.finding("transactions on lists are strictly serializable"))
         audit_queue(records, nodes[-1], self.finding("the queue delivered each element at most once and lost none"))
         self.findings.append(records.set_finding)
         audit_sets(records, nodes, records.set_finding)
@@ -461,6 +545,10 @@ class Audit:
         finding.looked = self.chaos.count
         if not self.chaos.cluster.is_whole():
             finding.object("; ".join(f"{node.name}: {node.status()}" for node in self.chaos.cluster.members()))
+
+    def stale_reads(self):
+        """Return the problems that the configured consistency allows."""
+        return [problem for finding in self.findings for problem in finding.allowed]
 
     def is_passed(self):
         return bool(self.findings) and all(finding.is_passed() for finding in self.findings)

@@ -11,7 +11,8 @@ import subprocess
 import time
 
 from tests.chaos.client import OK
-from tests.support.checks import Failed, check
+from tests.chaos.consistency import read_consistency
+from tests.support.checks import check
 from tests.support.processes import tail
 from tests.support.resp import served
 from tests.support.waiting import wait_until
@@ -65,6 +66,9 @@ class Chaos:
         self.phase_s = phase_s
         self.calm_s = phase_s  # Duration of fault-free phases.
         self.began = time.monotonic_ns()
+        self.consistency = None  # The settings by which the run is judged (consistency.py).
+        self.clock_offsets_s = {0}  # Every offset that a wall clock has had.
+        self.disks_lost = 0
         self.events = []
         self.phases = []
         self.cuts = {}
@@ -107,12 +111,9 @@ class Chaos:
         return serves, refuses
 
     def cluster_quorum(self):
-        """Return (N, max(R, W), min(R, W)) as reported by RF.STATUS."""
-        status = next(filter(None, (node.status() for node in self.nodes)), None)
-        if status is None:
-            raise Failed("no node answers RF.STATUS")
-        r_w = (status["r"], status["w"])
-        return status["n"], max(r_w), min(r_w)
+        """Return (N, max(R, W), min(R, W)) as they apply to the clients now."""
+        now = read_consistency(self.nodes)
+        return now.n, max(now.r, now.w), min(now.r, now.w)
 
     # --- phases
 
@@ -295,6 +296,7 @@ class Chaos:
         """Remove dead nodes, all at the same time."""
         self.hit()
         self.everyone = self.others(*gone)
+        self.disks_lost += len(gone)
         names = {self.name(index) for index in gone}
 
         def are_down():
@@ -321,6 +323,7 @@ class Chaos:
         self.hit()
         self.nodes[index].set_clock(seconds)
         self.skewed.add(index)
+        self.clock_offsets_s.add(seconds)
         self.say(f"the wall clock of {self.name(index)} is set {seconds:+.1f} s off")
         if index not in self.dead | self.paused | self.frozen:
             check(self.nodes[index].obeys_clock(), f"{self.name(index)} has not loaded the clock skew library")

@@ -37,8 +37,7 @@ struct part {
     struct history history;
 };
 
-/* Print the operations that contradict each other. DEL results are ignored here because they are
- * exact only without concurrent operations, so there may be nothing to print. */
+/* Print the operations that contradict each other. tests/chaos/audit.py reads these lines. */
 static void explain(const struct history *history, struct arena *arena)
 {
     struct lin_op *ops = ARENA_ARRAY(arena, struct lin_op, history->count + 1);
@@ -53,7 +52,7 @@ static void explain(const struct history *history, struct arena *arena)
         ops[count++] = (struct lin_op){
             .kind = op->kind,
             .value = op->value,
-            .result = op->kind == LIN_GET ? op->result : LIN_ANY,
+            .result = op->result,
             .invoke = op->invoke,
             .ret = op->ret,
         };

@@ -8,6 +8,7 @@
 Requests are never retried, because a retry would hide the outcome of the first attempt.
 """
 
+import collections
 import json
 import time
 
@@ -21,6 +22,29 @@ ERRORS = {}  # The command and the reply of each request that got an error, by t
 # Errors that guarantee that nothing was applied. Any other error but -UNCERTAIN fails the test.
 REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
 FULL = "too many siblings"
+TEXT_MAX = 160  # Characters that an Operation keeps of its command and of its reply.
+
+# One request as the report shows it. The times are monotonic nanoseconds, `node` is a name, and the rest is text.
+Operation = collections.namedtuple("Operation", "invoked answered node outcome command reply")
+
+
+def text_of(value):
+    """Return a command or a reply as one line of at most TEXT_MAX characters."""
+    if isinstance(value, (list, tuple)):
+        text = " ".join(map(text_of, value[:16])) + " ..." * (len(value) > 16) if value else "(empty)"
+    elif isinstance(value, (bytes, str)):
+        text = value[: TEXT_MAX + 1]
+        text = text if isinstance(text, str) else text.decode(errors="backslashreplace")
+        text = text.replace("\n", "\\n")
+    else:
+        text = "(nil)" if value is None else str(value)
+    return text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 3] + "..."
+
+
+def operation_of(invoked, answered, node, outcome, commands, reply):
+    """Return the Operation for a request that consisted of `commands`."""
+    shown = "(no reply)" if outcome != OK and reply is None else text_of(reply)
+    return Operation(invoked, answered, node.name, outcome, text_of("; ".join(map(text_of, commands[:8]))), shown)
 
 
 class Link:
@@ -85,8 +109,10 @@ class Session:
     """One client's connections, at most one per node. request() does not raise on network faults."""
 
     def __init__(self, nodes, password, timeout):
+        self.nodes = nodes
         self.links = [Link(node.host, node.port, password, timeout) for node in nodes]
         self.rows = []  # (invoked ns, answered ns, node index, is a write, outcome)
+        self.operations = []
         self.answered = 0  # Monotonic time in ns at which the last request ended.
 
     def request(self, node, is_write, *arguments):
@@ -111,9 +137,18 @@ class Session:
                 outcome = UNCERTAIN
         self.answered = time.monotonic_ns()
         self.rows.append((invoked, self.answered, node, is_write, outcome))
+        self.operations.append(operation_of(invoked, self.answered, self.nodes[node], outcome, commands, reply))
         if isinstance(reply, Error):
             ERRORS[invoked] = f"{' '.join(map(str, commands[0][:4]))[:80]}: {reply}"
         return outcome, reply, invoked
+
+    def reword(self, **texts):
+        """Replace the `command` or the `reply` that the report shows for the last request."""
+        self.operations[-1] = self.operations[-1]._replace(**{name: text_of(text) for name, text in texts.items()})
+
+    def span(self):
+        """Return the times at which the last request was sent and answered."""
+        return self.rows[-1][:2]
 
     def close(self):
         for link in self.links:

@@ -23,20 +23,27 @@ def list_contents(history, finding):
     """Return {(list, element): position from 1}, and report the replies that contradict each other."""
     sent = {(name, element) for transaction in history for name, element, _ in transaction.appends}
     elements, positions = {}, {}
+    first = {}  # The transaction that first showed each (list, element).
     for transaction in history:
         seen = [append for append in transaction.appends if append[2] is not None]
         for name, length, tail in transaction.reads:
             seen += [(name, element, length - back) for back, element in enumerate(reversed(tail))]
         for name, element, position in seen:
+            now = transaction.invoked
+            first.setdefault((name, element), now)
             if (name, element) not in sent:
-                finding.object(f"{name} holds {element}, which was refused or never appended")
-            elif elements.setdefault((name, position), element) != element:
-                finding.object(f"position {position} of {name} held {elements[name, position]} and {element}")
-            elif positions.setdefault((name, element), position) != position:
-                finding.object(f"{name} held {element} at {positions[name, element]} and at {position}")
+                finding.object(f"{name} holds {element}, which was refused or never appended", now)
+            elif (other := elements.setdefault((name, position), element)) != element:
+                finding.object(f"position {position} of {name} held {other} and {element}", first[name, other], now)
+            elif (other := positions.setdefault((name, element), position)) != position:
+                finding.object(f"{name} held {element} at {other} and at {position}", first[name, element], now)
     for (name, element), position in positions.items():
         if position > positions.get((name, DELETED), math.inf):
-            finding.object(f"{name} was deleted without {element}, which it held at {position}")
+            finding.object(
+                f"{name} was deleted without {element}, which it held at {position}",
+                first[name, element],
+                first[name, DELETED],
+            )
     return positions
 
 
@@ -81,11 +88,8 @@ def check_list_history(history, finding):
     except graphlib.CycleError as error:
         cycle = [history[step] for step in error.args[1][1:] if isinstance(step, int)]
         finding.object(
-            "each of these transactions must precede the next, and the last the first:\n"
-            + "\n".join(
-                f"{one.invoked} to {one.answered}: appends {one.appends}, reads {[read[:2] for read in one.reads]}"
-                for one in cycle
-            )
+            "these transactions on lists form a cycle, so they cannot have run one at a time",
+            *(one.invoked for one in cycle),
         )
 
 

@@ -1,18 +1,21 @@
 """Records the replies that clients received, and decides which later results are consistent with
 them.
 
-Each `problem` method returns a description of a violation, or None. The classes use no clock and no
-socket, so alarms.py can test them with injected violations.
+Each `problem` method returns a Problem, or None. It is a Stale if the reply has only missed a write. The classes use no
+clock and no socket, so alarms.py can test them with injected violations. A `span` is the pair of times at which a
+request was sent and answered.
 
 Registers have many writers, and their histories go to check_history, the simulator's
 linearizability checker. Each set member, increment and sequence has a single writer, whose replies
 determine its state.
 """
 
+import bisect
 import itertools
 import threading
 
 from tests.chaos.client import OK, REFUSED, UNCERTAIN, UNREACHED
+from tests.chaos.finding import Problem, Stale
 
 DONE, REFUSED_STATUS, UNKNOWN = "done", "refused", "unknown"
 
@@ -56,12 +59,13 @@ class Registers:
         self.histories[key].append(operation)
         return operation
 
-    def end(self, key, operation, outcome, result, now):
+    def end(self, key, operation, outcome, result, span):
         """Record the outcome. `result` is the value that GET read (0 for nil) or the count from
         DEL."""
+        operation[3] = span[0]
         if outcome == OK:
             operation[2] = result
-            operation[4] = now
+            operation[4] = span[1]
             operation[5] = DONE
         elif outcome in (REFUSED, UNREACHED):
             operation[5] = REFUSED_STATUS
@@ -97,13 +101,15 @@ class Members:
         self.prefix = f"{prefix}member:{client}:"
         self.states = {}
         self.present = []  # Keys in state PRESENT.
+        self.added, self.removed = {}, {}  # The span of each key's SET, and of its acknowledged DEL.
 
     def add_begin(self):
         key = f"{self.prefix}{len(self.states) + 1}"
         self.states[key] = (self.MAYBE, "its SET was not answered")
         return key
 
-    def add_end(self, key, outcome):
+    def add_end(self, key, outcome, span):
+        self.added[key] = span
         if outcome == OK:
             self.states[key] = (self.PRESENT, "its SET was acknowledged")
             self.present.append(key)
@@ -114,12 +120,15 @@ class Members:
         self.states[key] = (self.MAYBE, "its DEL was not answered")
         self.present.remove(key)
 
-    def remove_end(self, key, outcome, removed):
+    def remove_end(self, key, outcome, removed, span):
         """Record the outcome of a DEL. Return a message if the reply is impossible."""
         if outcome == OK:
             self.states[key] = (self.ABSENT, "its DEL was acknowledged")
-            return None if removed == 1 else f"DEL {key} removed {removed} keys, not 1"
-        if outcome in (REFUSED, UNREACHED):
+            self.removed[key] = span
+            if removed != 1:
+                kind = Stale if removed == 0 else Problem
+                return kind(f"was counted {removed} times by its DEL, not once", self.added[key][0])
+        elif outcome in (REFUSED, UNREACHED):
             self.states[key] = (self.PRESENT, "its SET was acknowledged and its DEL refused")
             self.present.append(key)
         return None
@@ -128,12 +137,18 @@ class Members:
         """Return a message if `key` must not hold `value` (None for a missing key)."""
         state, why = self.states[key]
         if value is not None and value != key:
-            return f"holds {value!r}, which was never written to it"
+            return Problem(f"holds {value!r}, which was never written to it", self.added[key][0])
         if state == self.PRESENT and value is None:
-            return f"is missing, although {why}"
+            return Stale(f"is missing, although {why}", self.added[key][0])
         if state == self.ABSENT and value is not None:
-            return f"exists, although {why}"
+            if key in self.removed:
+                return Stale(f"exists, although {why}", self.added[key][0], self.removed[key][0])
+            return Problem(f"exists, although {why}", self.added[key][0])
         return None
+
+    def may_outrank(self, key, slack_ns):
+        """Return whether the DEL of `key` followed its SET so closely that the SET may have the higher timestamp."""
+        return key in self.removed and self.added[key][1] + slack_ns >= self.removed[key][0]
 
 
 class Causal:
@@ -148,6 +163,7 @@ class Causal:
         self.lock = threading.Lock()
         self.names = itertools.count(1)
         self.acknowledged, self.unknown, self.refused = {}, {}, {}
+        self.sent = {}  # When the write of each element was sent.
         self.key = None
         self._fresh()
 
@@ -167,7 +183,8 @@ class Causal:
         with self.lock:
             self.unknown[key].add(element)
 
-    def end(self, key, element, outcome):
+    def end(self, key, element, outcome, span):
+        self.sent[element] = span[0]
         if outcome == UNCERTAIN:
             return
         with self.lock:
@@ -177,16 +194,17 @@ class Causal:
     def problem(self, key, elements, acknowledged_before):
         """Return a message if a read must not return `elements`, given those acknowledged before
         it."""
-        lost = acknowledged_before - elements
-        if lost:
-            return f"lacks the acknowledged {', '.join(sorted(lost)[:5])}"
         with self.lock:
             unexpected = elements - self.acknowledged[key] - self.unknown[key]
             refused = unexpected & self.refused[key]
         if refused:
-            return f"shows {', '.join(sorted(refused)[:5])}, which was refused"
+            return Problem(f"shows {', '.join(sorted(refused)[:5])}, which was refused", self.sent[min(refused)])
         if unexpected:
-            return f"shows {', '.join(sorted(unexpected)[:5])}, which was never written"
+            return Problem(f"shows {', '.join(sorted(unexpected)[:5])}, which was never written")
+        lost = sorted(acknowledged_before - elements)
+        if lost:
+            more = f" and {len(lost) - 1} more" if len(lost) > 1 else ""
+            return Stale(f"lacks the acknowledged element {lost[0]}{more}", self.sent[lost[0]])
         return None
 
 
@@ -199,6 +217,7 @@ class Counter:
         self.lock = threading.Lock()
         self.acknowledged = 0
         self.unknown = 0
+        self.totals = [(0, None)]  # The acknowledged total after each increment, and when that increment was sent.
 
     def begin(self, amount):
         """Record an increment (0 for a read) before it is sent. Return the acknowledged total."""
@@ -206,11 +225,13 @@ class Counter:
             self.unknown += amount
             return self.acknowledged
 
-    def end(self, amount, outcome):
+    def end(self, amount, outcome, span):
         if outcome != UNCERTAIN:
             with self.lock:
                 self.unknown -= amount
-                self.acknowledged += amount if outcome == OK else 0
+                if outcome == OK and amount > 0:
+                    self.acknowledged += amount
+                    self.totals.append((self.acknowledged, span[0]))
 
     def problem(self, number, least):
         """Return a message if `number` is below `least` or above the possible total. Call before
@@ -218,8 +239,11 @@ class Counter:
         with self.lock:
             most = self.acknowledged + self.unknown
         if number < least:
-            return f"shows {number}, but {least} was acknowledged"
-        return f"shows {number}, but the increments total at most {most}" if number > most else None
+            _, sent = self.totals[bisect.bisect_right(self.totals, least, key=lambda total: total[0]) - 1]
+            return Stale(f"shows {number}, but the acknowledged increments total {least}", sent)
+        if number > most:
+            return Problem(f"shows {number}, but the increments total at most {most}")
+        return None
 
 
 class Sequence:
@@ -236,13 +260,15 @@ class Sequence:
         self.unknown = set()
         self.refused = set()
         self.seen = set()
+        self.spans = {}  # The span of the write of each number.
 
     def begin(self):
         self.sent += 1
         self.unknown.add(self.sent)
         return self.sent
 
-    def end(self, number, outcome):
+    def end(self, number, outcome, span):
+        self.spans[number] = span
         if outcome == UNCERTAIN:
             return
         self.unknown.discard(number)
@@ -251,21 +277,33 @@ class Sequence:
         else:
             self.refused.add(number)
 
-    def problem(self, number, floor, promise):
+    def problem(self, number, floor, promise, floor_read=None):
         """Return a message if a read must not return `number` (0 for nil).
 
         `floor` is the highest number read or acknowledged earlier. `promise` describes the
-        violation if `number` is lower."""
+        violation if `number` is lower. `floor_read` is the time of the read that returned `floor`, if a read did."""
         self.seen.add(number)
         if number in self.refused:
-            return f"shows {number}, which was refused"
+            return Problem(f"shows {number}, which was refused", self.sent_at(number))
         if number > self.sent:
-            return f"shows {number}, but only {self.sent} was written"
+            return Problem(f"shows {number}, but only {self.sent} was written")
         if number < floor and number not in self.unknown:
-            return f"shows {number} after {floor}: {promise}"
+            return Stale(
+                f"shows {number} after {floor}: {promise}", self.sent_at(number), self.sent_at(floor), floor_read
+            )
         return None
+
+    def sent_at(self, number):
+        return self.spans[number][0] if number in self.spans else None
+
+    def may_outrank(self, number, slack_ns):
+        """Return whether the last acknowledged write followed that of `number` so closely that it may have the lower
+        timestamp."""
+        return 0 < number < self.acknowledged and self.spans[number][1] + slack_ns >= self.sent_at(self.acknowledged)
 
     def late_problem(self):
         """Return a message if a number was read and its write was refused afterwards."""
         wrong = self.seen & self.refused
-        return f"showed {sorted(wrong)[:5]}, which were refused afterwards" if wrong else None
+        if wrong:
+            return Problem(f"showed {sorted(wrong)[:5]}, which were refused afterwards", self.sent_at(min(wrong)))
+        return None

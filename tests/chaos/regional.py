@@ -42,16 +42,18 @@ def check_elements(adds, removals, reads, lost, finding):
         where = f"in {read.region}" if read.region else "at the end"
         for element in read.reply:
             if element not in adds:
-                finding.object(f"{element} is shown {where}, but no add of it was accepted")
-            elif any(one.reply == 1 and must_see(read, one, lost) for one in removals.get(element, ())):
-                finding.object(f"{element} has returned {where} after its removal")
+                finding.object(f"{element} is shown {where}, but no add of it was accepted", read.invoked)
+            elif seen := [one for one in removals.get(element, ()) if one.reply == 1 and must_see(read, one, lost)]:
+                finding.object(f"{element} has returned {where} after its removal", seen[0].invoked, read.invoked)
         for element, add in adds.items():
             if (
                 element not in read.reply
                 and must_see(read, add, lost)
                 and not any(one.invoked < read.answered for one in removals.get(element, ()))
             ):
-                finding.object(f"{element}, added in {add.region} and never removed, is missing {where}")
+                finding.object(
+                    f"{element}, added in {add.region} and never removed, is missing {where}", add.invoked, read.invoked
+                )
 
 
 def check_total(increments, reads, lost, finding):
@@ -61,7 +63,9 @@ def check_total(increments, reads, lost, finding):
         least = sum(must_see(read, one, lost) for one in increments)
         most = sum(one.invoked < read.answered for one in increments)
         if not least <= read.reply <= most:
-            finding.object(f"the total is {read.reply} in {read.region or 'the end'}, not from {least} to {most}")
+            finding.object(
+                f"the total is {read.reply} in {read.region or 'the end'}, not from {least} to {most}", read.invoked
+            )
 
 
 class RegionalClient(threading.Thread):

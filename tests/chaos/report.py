@@ -1,4 +1,4 @@
-"""Formats the report of a run: the faults, the client results per phase, a timeline and the checks.
+"""Formats a run for the terminal: the faults, the client results per phase, a timeline and the checks.
 
 The timeline has one row per node and one character per time bucket:
 
@@ -12,17 +12,21 @@ A denser character means more successful requests, `!` only failed requests, and
 import textwrap
 
 from tests.chaos.client import OK, OUTCOMES, REFUSED, UNCERTAIN, UNREACHED
+from tests.chaos.facts import Facts, longest_stall_ms, verdict_of
+from tests.chaos.finding import printable
 
 BUCKETS_MAX = 100
 BUCKET_MS_MIN = 100
 SHADES = ".:-=+*#"
 WIDTH = 110
-
-
-def longest_stall_ms(rows, begin, end):
-    """Return the longest interval within [begin, end] without a successful request."""
-    marks = [begin] + sorted(row[1] for row in rows if row[4] == OK and begin <= row[1] <= end) + [end]
-    return max((b - a for a, b in zip(marks, marks[1:])), default=0) / 1e6
+REPAIR_COLUMNS = {
+    "stale_reads": "stale reads",
+    "hints_stored": "hints stored",
+    "hints_delivered": "hints delivered",
+    "read_repairs": "read repairs",
+    "anti_entropy_keys": "anti-entropy keys",
+    "reads_with_siblings": "reads with siblings",
+}
 
 
 def phase_table(chaos, rows):
@@ -41,6 +45,15 @@ def phase_table(chaos, rows):
                 f"{'':9}{chaos.name(index):30}{counts[OK]:8}{counts[REFUSED]:9}{counts[UNCERTAIN]:11}"
                 f"{counts[UNREACHED]:11}{longest_stall_ms(mine, phase.begin, phase.end):12.0f} ms"
             )
+
+
+def repair_table(phases):
+    """Yield the stale reads, hints, repairs and siblings of each of `phases` (see Facts.phases)."""
+    yield "  phase" + "".join(f"  {title}" for title in REPAIR_COLUMNS.values())
+    for number, phase in enumerate(phases, 1):
+        cells = "".join(f"{phase['total'][name]:{len(title) + 2}}" for name, title in REPAIR_COLUMNS.items())
+        silent = [name for name, node in phase["nodes"].items() if node["silent"]]
+        yield f"{number:6}.{cells}" + f"  ({', '.join(silent)} did not answer)" * bool(silent)
 
 
 def timeline(chaos, rows):
@@ -85,10 +98,12 @@ def totals(rows):
 def report(script, run, again):
     """Yield the lines of the report for a runner.Run. `again` is the command that replays the run."""
     chaos, audit = run.chaos, run.audit
-    rows = run.load.rows()
+    facts = Facts(run)
+    rows = facts.rows
     counts = totals(rows)
     yield f"== {script.name}: {script.description}"
     yield f"{run.how}; replay: {again}"
+    yield f"Judged as {chaos.consistency}. {chaos.consistency.rule()}"
     yield ""
     yield "Events"
     for when, message in chaos.events:
@@ -101,6 +116,9 @@ def report(script, run, again):
         yield "Regional requests"
         yield from phase_table(chaos, run.load.regional.rows())
         yield ""
+    yield "Hints, repairs and siblings"
+    yield from repair_table(facts.phases())
+    yield ""
     yield "Throughput per node"
     yield from timeline(chaos, rows)
     yield ""
@@ -112,5 +130,6 @@ def report(script, run, again):
     yield ""
     yield "Checks"
     for finding in audit.findings:
-        yield from finding.lines()
-    yield f"{script.name}: {'PASSED' if audit.is_passed() else 'FAILED'}"
+        yield from finding.lines(facts.journal, chaos.began)
+    verdict, summary = verdict_of(run)
+    yield printable(f"{script.name}: {verdict.upper()}. {summary}")

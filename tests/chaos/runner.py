@@ -4,11 +4,15 @@
 import contextlib
 import os
 import secrets
+import time
 
 from tests.chaos.audit import Audit
 from tests.chaos.chaos import WHOLE_S, Chaos
+from tests.chaos.consistency import read_consistency
 from tests.chaos.copies import Copies
 from tests.chaos.copy_load import OPTIONS as COPY_OPTIONS
+from tests.chaos.counters import Counters
+from tests.chaos.finding import printable
 from tests.chaos.nodes import Cluster
 from tests.chaos.report import report
 from tests.chaos.workload import PACE_S, Load
@@ -23,7 +27,9 @@ class Run:
         self.script = script
         self.seed = seed
         self.how = how
-        self.chaos = self.load = self.audit = None
+        self.chaos = self.load = self.audit = self.counters = None
+        self.started = time.time()
+        self.ended = None  # Monotonic time in ns at which the audit ended.
         self.again = ""
         self.failure = None  # Error message if the run was aborted.
 
@@ -34,7 +40,7 @@ class Run:
         if self.chaos is not None and self.audit is not None and self.chaos.phases:
             yield from report(self.script, self, self.again)
         if self.failure is not None:
-            yield f"{self.script.name}: FAILED: {self.failure}; replay: {self.again}"
+            yield f"{self.script.name}: FAILED: {printable(self.failure)}; replay: {self.again}"
 
 
 def own_cluster(binary, count, needs, options, checker, spares=0, regions=None):
@@ -64,7 +70,6 @@ def run_script(
     how,
     again,
     calm_s=None,
-    transactions=True,
     collections=False,
     pace_s=PACE_S,
     slowdown=1,
@@ -73,6 +78,8 @@ def run_script(
     raised. `slowdown` multiplies the clients' timeout, and is passed to Load."""
     run = Run(script, seed, how)
     run.again = again
+    consistency = read_consistency(cluster.members())
+    has_transactions = not consistency.allows_stale()  # A `quorum` database rejects them.
     timeout = 3.0 * slowdown
     pace_s *= 5 if "copies" in script.needs else 1  # Leave CPU for the tools and their clients.
     run.load = Load(
@@ -81,17 +88,21 @@ def run_script(
         cluster.password,
         timeout,
         prefix=f"chaos:{secrets.token_hex(4)}:",
-        transactions=transactions,
-        collections=collections,
+        transactions=has_transactions,
+        collections=collections and has_transactions,
         pace_s=pace_s,
         regional=bool(script.regions),
         slowdown=slowdown,
     )
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
+    chaos.consistency = consistency
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
+    run.counters = Counters(cluster.nodes)
     try:
-        with Copies(cluster, run.load) if "copies" in script.needs else contextlib.nullcontext() as chaos.copies:
+        with run.counters, Copies(
+            cluster, run.load
+        ) if "copies" in script.needs else contextlib.nullcontext() as chaos.copies:
             run.load.start()
             try:
                 script.function(chaos)
@@ -108,4 +119,5 @@ def run_script(
         cluster.check_logs()
     except (Failed, OSError) as problem:
         run.failure = str(problem)
+    run.ended = time.monotonic_ns()
     return run

@@ -15,7 +15,7 @@ class Transactions:
         self.accounts = [f"{prefix}account:{number}" for number in range(ACCOUNTS)]
         self.holds = []  # (acquired ns, release sent ns, client). The lock has no TTL.
         self.ids = []  # (id, invoked ns, answered ns)
-        self.totals = []  # (sum of all accounts, node name). A missing account counts as 0.
+        self.totals = []  # (sum of all accounts, node name, invoked ns). A missing account counts as 0.
 
     def keys(self):
         """Return the keys of the three workloads."""
@@ -28,7 +28,9 @@ def check_holds(holds, finding):
     ordered = sorted(holds)
     for earlier, later in zip(ordered, ordered[1:]):
         if later[0] < earlier[1]:
-            finding.object(f"client {later[2]} acquired the lock while client {earlier[2]} held it")
+            finding.object(
+                f"client {later[2]} acquired the lock while client {earlier[2]} held it", *earlier[:2], later[0]
+            )
 
 
 def check_ids(ids, finding):
@@ -38,18 +40,20 @@ def check_ids(ids, finding):
     latest_invocation = 0
     for index, (number, invoked, answered) in enumerate(ordered):
         if index > 0 and number == ordered[index - 1][0]:
-            finding.object(f"INCR returned {number} twice")
+            finding.object(f"INCR returned {number} twice", ordered[index - 1][1], invoked)
         elif answered < latest_invocation:
-            finding.object(f"INCR returned {number} before a call began that returned a lower id")
+            finding.object(
+                f"INCR returned {number} before a call began that returned a lower id", invoked, latest_invocation
+            )
         latest_invocation = max(latest_invocation, invoked)
 
 
 def check_totals(totals, finding):
     """Transfers keep the sum of all accounts at zero."""
     finding.looked += len(totals)
-    for total, node in totals:
+    for total, node, invoked in totals:
         if total != 0:
-            finding.object(f"MGET through {node} returned the total {total}")
+            finding.object(f"MGET through {node} returned the total {total}", invoked)
 
 
 def total_of(balances):

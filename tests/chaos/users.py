@@ -135,10 +135,6 @@ class UsersCluster:
         status = self.nodes[0].status()
         if len(status["members"]) != len(self.nodes):
             raise Refused(f"the cluster has {len(status['members'])} members: name all of them in --nodes")
-        if status["consistency"] != "linearizable":
-            raise Refused(
-                f"the cluster's consistency is '{status['consistency']}', but the checks require " "'linearizable'"
-            )
         self.has_pids = bool(pids)
         self.has_cuts = False
         self.proxy = None  # Set only for scripts that need the proxy.

@@ -25,6 +25,7 @@ class Demo:
     def __init__(self, cluster, binary, checker):
         self.cluster = cluster
         self.tools = ["--ringfort", binary, "--checker", checker, "--phase", "2.5", "--seed", "3"]
+        self.tools += ["--report", os.path.join(cluster.root, "reports")]
         self.nodes = ["--nodes", ",".join(f"127.0.0.1:{node.port}" for node in cluster)]
         self.pids = [node.pid for node in cluster]
         self.started = []

@@ -2,7 +2,7 @@
 
 A home client uses one node, which makes per-node figures meaningful. A roaming client picks a
 random node for each operation, so its session crosses nodes. Each reply is checked immediately
-where possible. A violation is recorded with its time and fails the run.
+where possible, and the audit judges the problems by the configured consistency.
 """
 
 import random
@@ -40,6 +40,12 @@ def elements_of(reply):
     return answer["context"], elements
 
 
+def siblings_text(reply):
+    """Return the values of an RF.GET, without its context and dots."""
+    values = [fields(sibling)["value"].decode() for sibling in fields(reply)["siblings"]]
+    return " ".join(f"{{{value}}}" for value in values) or "(nil)"
+
+
 class Client(threading.Thread):
     """One client thread. Registers, causal sets, counters and sequences are shared between clients."""
 
@@ -52,7 +58,7 @@ class Client(threading.Thread):
         self.session = Session(load.nodes, load.password, load.timeout)
         self.members = Members(load.prefix, number)
         self.sequence = Sequence(load.prefix, number)
-        self.floors = {}  # Highest number seen of each sequence.
+        self.floors = {}  # Highest number seen of each sequence, and the time of that read.
         self.elements = 0
         self.failure = None
         self.locked_ns = None  # When this client acquired the lock that it holds.
@@ -77,15 +83,11 @@ class Client(threading.Thread):
     def node(self):
         return self.random.randrange(len(self.load.nodes)) if self.home is None else self.home
 
-    def object(self, node, key, message):
-        """Record a violation unless `message` is None."""
-        if message is not None:
-            self.load.problems.append(
-                (
-                    time.monotonic_ns(),
-                    f"{key} read through " f"{self.load.nodes[node].name} by client {self.number} {message}",
-                )
-            )
+    def object(self, node, key, problem):
+        """Record a Problem with the last reply, unless `problem` is None. The audit decides whether it is allowed."""
+        if problem is not None:
+            subject = f"{key} through {self.load.nodes[node].name}"
+            self.load.problems.append(problem.about(subject, self.session.span()[0]))
 
     def do_register(self, node):
         registers = self.load.registers
@@ -99,7 +101,7 @@ class Client(threading.Thread):
         result = "-"
         if outcome == OK and kind != "set":
             result = int(reply or 0)
-        registers.end(key, operation, outcome, result, self.session.answered)
+        registers.end(key, operation, outcome, result, self.session.span())
 
     def do_member(self, node):
         members = self.members
@@ -107,12 +109,12 @@ class Client(threading.Thread):
         if dice < 0.5 or not members.present:
             key = members.add_begin()
             outcome, _, _ = self.session.request(node, True, "SET", key, key)
-            members.add_end(key, outcome)
+            members.add_end(key, outcome, self.session.span())
         elif dice < 0.62:
             key = self.random.choice(members.present)
             members.remove_begin(key)
             outcome, removed, _ = self.session.request(node, True, "DEL", key)
-            self.object(node, key, members.remove_end(key, outcome, removed))
+            self.object(node, key, members.remove_end(key, outcome, removed, self.session.span()))
         else:
             key = self.random.choice(list(members.states))
             outcome, reply, _ = self.session.request(node, False, "GET", key)
@@ -126,14 +128,17 @@ class Client(threading.Thread):
         if outcome != OK:
             return
         context, elements = elements_of(reply)
+        self.session.reword(reply=siblings_text(reply))
+        self.load.siblings.append((self.session.answered, node, len(fields(reply)["siblings"])))
         self.object(node, key, causal.problem(key, elements, surely))
         self.elements += 1
         element = f"{self.number}-{self.elements}"
         causal.begin(key, element)
         value = " ".join(sorted(elements | {element}))
         outcome, _, invoked = self.session.request(node, True, "RF.SET", key, value, "CONTEXT", context)
+        self.session.reword(command=f"RF.SET {key} (adds {element})")
         self.load.causal_writes.add(invoked)
-        causal.end(key, element, outcome)
+        causal.end(key, element, outcome, self.session.span())
 
     def do_counter(self, node):
         counter = self.random.choice(self.load.counters)
@@ -143,16 +148,16 @@ class Client(threading.Thread):
         outcome, reply, _ = self.session.request(node, amount > 0, *command)
         if outcome == OK:
             self.object(node, counter.key, counter.problem(int(reply or 0), least))
-        counter.end(amount, outcome)
+        counter.end(amount, outcome, self.session.span())
 
     def do_lock(self, node):
         """Acquire the lock, or release it if it may be held. Each attempt has its own token."""
         records = self.load.transactions
         if self.may_hold:
+            outcome, _, invoked = self.session.request(node, True, "DELIFEQ", records.lock_key, self.token())
             if self.locked_ns is not None:
-                records.holds.append((self.locked_ns, time.monotonic_ns(), self.number))
+                records.holds.append((self.locked_ns, invoked, self.number))
                 self.locked_ns = None
-            outcome, _, _ = self.session.request(node, True, "DELIFEQ", records.lock_key, self.token())
             self.may_hold = outcome != OK
             return
         self.attempts += 1
@@ -179,9 +184,9 @@ class Client(threading.Thread):
         dice, amount = self.random.random(), self.random.randint(1, AMOUNT_MAX)
         source, target = self.random.sample(records.accounts, 2)
         if dice < 0.4:
-            outcome, balances, _ = self.session.request(node, False, "MGET", *records.accounts)
+            outcome, balances, invoked = self.session.request(node, False, "MGET", *records.accounts)
             if outcome == OK:
-                records.totals.append((total_of(balances), self.load.nodes[node].name))
+                records.totals.append((total_of(balances), self.load.nodes[node].name, invoked))
             return
         writes = [("DECRBY", source, amount), ("INCRBY", target, amount)]
         if dice < 0.7:
@@ -198,19 +203,23 @@ class Client(threading.Thread):
         if self.random.random() < 0.4:
             number = self.sequence.begin()
             outcome, _, _ = self.session.request(node, True, "SET", self.sequence.key, number)
-            self.sequence.end(number, outcome)
+            self.sequence.end(number, outcome, self.session.span())
             return
         own = self.random.random() < 0.5
         sequence = self.sequence if own else self.random.choice(self.load.clients).sequence
-        seen = self.floors.get(sequence.key, 0)
+        seen, seen_at = self.floors.get(sequence.key, (0, None))
         written = sequence.acknowledged if sequence is self.sequence else 0
         outcome, reply, _ = self.session.request(node, False, "GET", sequence.key)
         if outcome != OK:
             return
         number = int(reply or 0)
-        promise = "this session's own write is not read" if written > seen else "a read went backwards"
-        self.object(node, sequence.key, sequence.problem(number, max(seen, written), promise))
-        self.floors[sequence.key] = max(seen, number)
+        if written > seen:
+            problem = sequence.problem(number, written, "this client's own write is not read")
+        else:
+            problem = sequence.problem(number, seen, "a read went backwards", seen_at)
+        self.object(node, sequence.key, problem)
+        if number > seen:
+            self.floors[sequence.key] = (number, self.session.span()[0])
 
 
 class Load:
@@ -242,6 +251,8 @@ class Load:
         self.stopping = threading.Event()
         self.stopped = None  # Monotonic time in seconds at which the last client ended.
         self.problems = []
+        self.siblings = []  # (answered ns, node index, number of siblings) for each RF.GET.
+        self.final_reads = []  # The operations of the audit.
         self.registers = Registers(prefix, REGISTERS)
         self.causal = Causal(prefix)
         self.causal_writes = set()  # When each RF.SET was invoked.
@@ -269,6 +280,15 @@ class Load:
         for client in self.threads:
             if client.failure is not None:
                 raise client.failure
+
+    def operations(self):
+        """Return the requests of all clients and of the audit, in the order in which they were sent."""
+        return sorted([one for client in self.threads for one in client.session.operations] + self.final_reads)
+
+    def journal(self):
+        """Return a dictionary that finds an Operation by the time at which it was sent or answered."""
+        operations = self.operations()
+        return {one.answered: one for one in operations} | {one.invoked: one for one in operations}
 
     def rows(self):
         """Return the requests of all clients (see Session.rows), ordered by reply time."""

@@ -69,10 +69,15 @@ def bash_completes_subcommands_flags_and_values(prefix):
 def chaos_scripts_need_no_source_tree(prefix):
     check("isolate-one" in run([prefix / "bin/ringfort-chaos", "--list"], cwd="/"), "the scripts are listed")
     paths = run(
-        [sys.executable, "-Bc", "from tests.chaos import base; print(base.RINGFORT, base.CHECKER)"],
+        [sys.executable, "-Bc", "from tests.chaos import base; print(base.RINGFORT, base.CHECKER, base.CHART_JS)"],
         cwd=prefix / "libexec/ringfort/chaos",
     )
     check(all(path.startswith(str(prefix)) and os.path.exists(path) for path in paths.split()), paths)
+    page = run(
+        [sys.executable, "-Bc", "from tests.chaos import folder; print(ascii(folder.page_of({})))"],
+        cwd=prefix / "libexec/ringfort/chaos",
+    )
+    check("Chart.js" in page, "the page of a report can be made")
 
 
 class Service(Node):

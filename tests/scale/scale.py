@@ -194,10 +194,11 @@ class Campaign:
     def audit(self):
         self.load.stop()
         audit = Audit(None, self.load, self.options.checker, is_timed=False)
-        audit.check_replies(int(self.began * 1e9))
+        audit.check_replies()
         audit.check_data([*self.steady[:2], self.paused, self.rack[0], self.fleet.nodes[-1]], self.fleet.root)
+        journal = self.load.journal()
         for finding in audit.findings:
-            check(finding.is_passed(), "\n".join(finding.lines()))
+            check(finding.is_passed(), "\n".join(finding.lines(journal, int(self.began * 1e9))))
         count("scale_requests", len(self.load.rows()))
 
     def steps(self):
