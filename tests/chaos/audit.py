@@ -20,7 +20,7 @@ import time
 from tests.chaos.client import ERRORS, OK, UNREACHED, operation_of, outcome_of
 from tests.chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from tests.chaos.collection_load import names_of, unpadded
-from tests.chaos.consistency import TIMESTAMP_SLACK_NS, check_weak_registers
+from tests.chaos.consistency import TIMESTAMP_SLACK_NS, check_weak_registers, simplest_contradiction
 from tests.chaos.copy_checks import CopyAudit
 from tests.chaos.counters import read_info
 from tests.chaos.finding import Finding
@@ -339,8 +339,8 @@ def check_linearizable(histories, checker, path, finding):
         if verdict == "GAVE UP":
             finding.object(f"the history of {key} has too many concurrent operations to be checked")
         else:
-            times = map(int, re.findall(r"^  \[(\d+), ", text, flags=re.MULTILINE))
-            finding.object(f"{key} is not linearizable: no order of these operations explains their replies", *times)
+            times = list(map(int, re.findall(r"^  \[(\d+), ", text, flags=re.MULTILINE)))
+            finding.object(simplest_contradiction(histories[key], times).about(f"{key} is not linearizable:"))
     if result.returncode != 0 and not parts:
         finding.object(f"check_history has ended with status {result.returncode}:\n{result.stdout[-2000:]}")
 

@@ -1,4 +1,4 @@
-"""The consistency that a cluster has configured, and the check of registers that are not linearizable.
+"""The consistency that a cluster has configured, and the checks of single reads of a register.
 
 With `linearizable` consistency, every read must see every earlier write. With `quorum` consistency, which includes
 R + W <= N and sloppy quorums, a read may be stale. But no read may return what nobody wrote, and once the replicas
@@ -88,13 +88,26 @@ class RegisterWrites:
         source = max(sources, key=lambda write: write.answered, default=None)
         if source is not None and source.answered + slack_ns >= newest.invoked:
             return None
-        missed = f"SET {newest.value}" if newest.kind == "set" else "DEL"
+        missed = f"SET of {newest.value}" if newest.kind == "set" else "DEL"
         return Stale(
             f"shows {shown}, although a later {missed} was acknowledged",
             source and source.invoked,
             newest.invoked,
             read.invoked,
         )
+
+
+def simplest_contradiction(operations, times):
+    """Return the Problem of a register whose operations at `times` are not linearizable.
+
+    The checker's counterexample may use reads to show that writes took effect. They are needless if one read
+    contradicts the acknowledged writes by itself."""
+    accesses = [Access(*operation) for operation in operations]
+    writes = RegisterWrites(accesses)
+    for read in accesses:
+        if read.invoked in times and read.kind == "get" and read.status == DONE and (problem := writes.problem(read)):
+            return problem.about("a GET")
+    return Problem("no order of these operations explains their replies", *times)
 
 
 def check_weak_registers(histories, ended, reading, keeping, slack_ns, may_lose=False):

@@ -16,6 +16,7 @@ SECTIONS = ("server", "ringfort", "repair", "hints")
 # The name in the report, and the field of INFO.
 FIELDS = {
     "hints_stored": "hints_stored",
+    "hints_merged": "hints_merged",
     "hints_delivered": "hints_delivered",
     "read_repairs": "read_repair_started",
     "anti_entropy_keys": "anti_entropy_keys_sent",

@@ -22,7 +22,8 @@ WIDTH = 110
 REPAIR_COLUMNS = {
     "stale_reads": "stale reads",
     "hints_stored": "hints stored",
-    "hints_delivered": "hints delivered",
+    "hints_merged": "merged",
+    "hints_delivered": "delivered",
     "read_repairs": "read repairs",
     "anti_entropy_keys": "anti-entropy keys",
     "reads_with_siblings": "reads with siblings",

@@ -124,7 +124,7 @@ def a_violation_shows_only_the_contradicting_operations():
         check_linearizable(histories, sys.argv[1], f"{directory}/history", finding)
     miscounted, stale = (problem.times for problem in finding.objections)
     check_equal(miscounted, (100, 200), "the operations of a DEL that has missed its key")
-    check(len(stale) == 3 and (stale[0], stale[-1]) == (4800, 9000), f"the operations of a stale read are {stale}")
+    check_equal(stale, (4800, 4900, 9000), "the operations of a stale read")
 
 
 def the_terminal_shows_nodes_and_seconds_but_no_control_characters():

@@ -56,7 +56,7 @@ def open_report(given, browser, name, script, count, options, application=()):
     facts = json.loads((folder / "report.json").read_text())
     browser.urls.clear()
     browser.call("Page.navigate", url=(folder / "report.html").as_uri())
-    browser.wait_for("main > :first-child #summary", facts["summary"])
+    browser.wait_for("section:first-of-type #summary", facts["summary"])
     for suffix, width, theme in ("dark", 1360, "dark"), ("narrow", 420, "light"), ("light", 1360, "light"):
         browser.screenshot(folder / f"{suffix}.png", width, theme)
     check_equal(browser.evaluate("facts"), facts, "the facts of the page")

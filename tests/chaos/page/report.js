@@ -3,7 +3,6 @@
 "use strict";
 
 const facts = JSON.parse(document.getElementById("facts").textContent);
-const PROBLEMS_OPEN = 2; // Violations of one check that are visible without a click.
 
 // ---- Elements and text ----
 
@@ -12,7 +11,7 @@ function element(name, ...children) {
   const [tag, ...classes] = name.split(".");
   const made = document.createElement(tag);
   made.classList.add(...classes);
-  made.append(...children.flat(2).filter((child) => child !== null));
+  made.append(...children.flat(Infinity).filter((child) => child !== null));
   return made;
 }
 
@@ -80,7 +79,7 @@ function timeline(operations) {
   const first = Math.min(...operations.map((one) => one.begin_s));
   const last = Math.max(...operations.map((one) => one.end_s));
   const margin = Math.max((last - first) * 0.05, 0.0001);
-  const [from, to] = [first - margin, last + margin];
+  const [from, to] = [Math.max(0, first - margin), last + margin];
   const digits = to - from < 0.1 ? 4 : 3;
   const placed = (name, { begin_s, end_s }) => {
     const made = element(name);
@@ -103,18 +102,18 @@ function timeline(operations) {
   return element("div.operations", rows, element("div.axis", ticks));
 }
 
-function problemGroup(tone, title, problems, count, open) {
+function problemGroup(tone, title, problems, count) {
   const cards = problems.map((problem) =>
     element("div.problem", element("p", problem.message), problem.operations.length ? timeline(problem.operations) : null));
-  const rest = `${cards.length - open} more` + (count > cards.length ? ` of ${number(count)}` : "");
-  return element(`div.group.${tone}`, title, cards.slice(0, open), cards.length > open ? folded(rest, cards.slice(open)) : null);
+  const rest = `${cards.length - 1} more` + (count > cards.length ? ` of ${number(count)}` : "");
+  return element(`div.group.${tone}`, title, cards.slice(0, 1), cards.length > 1 ? folded(rest, cards.slice(1)) : null);
 }
 
 function violations() {
   const groups = facts.checks.filter((check) => !check.passed).map((check) => {
     const result = check.checked > 0 ? counted(check.violations_count, "violation") : "Nothing was checked";
     const title = element("h3", element("span.mark", result), ` of “${check.name}”`);
-    return problemGroup("failed", title, check.violations, check.violations_count, PROBLEMS_OPEN);
+    return problemGroup("failed", title, check.violations, check.violations_count);
   });
   const note = "Each violation shows only the operations that contradict each other, and the nodes that received them.";
   return groups.length ? section("violations", "Violations", note, groups) : null;
@@ -123,7 +122,7 @@ function violations() {
 function staleReads() {
   const groups = facts.checks.filter((check) => check.allowed_count > 0).map((check) => {
     const title = element("h3", element("span.mark", `${number(check.allowed_count)} allowed`), ` in “${check.name}”`);
-    return problemGroup("allowed", title, check.allowed, check.allowed_count, 1);
+    return problemGroup("allowed", title, check.allowed, check.allowed_count);
   });
   const note = "These reads missed an acknowledged write, which the configured consistency allows.";
   return groups.length ? section("stale", "Stale reads", note, groups) : null;
@@ -300,10 +299,11 @@ function plots() {
 // ---- Tables ----
 
 const COLUMNS = [
-  ["Successful", "ok"], ["Refused", "refused"], ["Uncertain", "uncertain"], ["Not sent", "unreached"],
-  ["Median", "p50_ms"], ["99th percentile", "p99_ms"], ["Stale reads", "stale_reads"],
-  ["Hints stored", "hints_stored"], ["Hints delivered", "hints_delivered"], ["Read repairs", "read_repairs"],
-  ["Keys sent by anti-entropy", "anti_entropy_keys"], ["Reads with siblings", "reads_with_siblings"],
+  ["OK", "ok"], ["Refused", "refused"], ["Uncertain", "uncertain"], ["Not sent", "unreached"],
+  ["Median", "p50_ms"], ["p99", "p99_ms"], ["Stale reads", "stale_reads"],
+  ["Hints stored", "hints_stored"], ["Hints merged", "hints_merged"], ["Hints delivered", "hints_delivered"],
+  ["Read repairs", "read_repairs"],
+  ["Anti-entropy keys", "anti_entropy_keys"], ["Reads with siblings", "reads_with_siblings"],
   ["Most siblings", "siblings_max"],
 ];
 
@@ -326,7 +326,7 @@ function phases() {
     "tr.node", element("td", node, element("span.note", remarks(phase.nodes[node]))), countCells(phase.nodes[node])));
   const silent = facts.nodes.filter((node) => facts.phases.some((phase) => phase.nodes[node].silent));
   const caveat = silent.length ? ` At times, ${silent.join(", ")} did not answer. Such a node's counts appear when it answers again.` : "";
-  return section("phases", "Phases", `Hints and repairs are counted by the nodes, and the rest by the clients.${caveat}`,
+  return section("phases", "Phases", `Hints and repairs are counted by the nodes, and the rest by the clients. A hint is merged when a later one has the same key.${caveat}`,
     table(titles, facts.phases.map((phase, index) => phaseRow(phase, index))),
     folded("By node", table(titles, facts.phases.map((phase, index) => [phaseRow(phase, index, ".sum"), nodeRows(phase)]))));
 }
