@@ -6,9 +6,10 @@ set(doc share/doc/ringfort)
 add_custom_command(OUTPUT ${generated}/ringfort.conf
   COMMAND ${PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py ${generated} ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:ringfort>
   DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/tests/chaos/__main__.py ${CMAKE_SOURCE_DIR}/tests/chaos/scripts.py
+          ${CMAKE_SOURCE_DIR}/tests/chaos/examples
   WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
   COMMENT "Generating the configuration file, the manual pages and the shell completion")
-add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history list_pages skew)
+add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history list_pages skew crash_shim)
 
 # This step runs first. It needs the prefix, which `cmake --install --prefix` can change after configuration.
 install(CODE "set(SOURCE \"${CMAKE_CURRENT_SOURCE_DIR}\")
@@ -24,7 +25,7 @@ install(FILES ${generated}/ringfort.conf systemd/backup.conf DESTINATION share/r
 install(FILES prometheus/alerts.yml DESTINATION share/ringfort/prometheus)
 install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
 
-install(TARGETS check_history list_pages skew DESTINATION ${chaos})
+install(TARGETS check_history list_pages skew crash_shim DESTINATION ${chaos})
 install(PROGRAMS ringfort-chaos DESTINATION ${chaos})
 install(FILES ../tests/__init__.py DESTINATION ${chaos}/tests)
 foreach(package chaos support)
@@ -32,6 +33,7 @@ foreach(package chaos support)
   list(FILTER modules EXCLUDE REGEX "/(alarms|long_cut|smoke|[a-z_]+_test)\\.py$") # The tests of these packages.
   install(FILES ${modules} DESTINATION ${chaos}/tests/${package})
 endforeach()
+install(DIRECTORY ../tests/chaos/examples DESTINATION ${chaos}/tests/chaos)
 file(CREATE_LINK ../${chaos}/ringfort-chaos ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos SYMBOLIC)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos DESTINATION bin)
 

@@ -197,7 +197,7 @@ def chaos_page(program):
         program.version,
         {
             "SYNOPSIS": [roff(usage.replace("usage: ./dev chaos", "`ringfort-chaos`"))],
-            "DESCRIPTION": [roff(description + " The exit status is 0 if all checks pass.")],
+            "DESCRIPTION": [roff(description)],
             "OPTIONS": [item(*option) for option in options],
             "SCRIPTS": [item(*line.split(None, 1)) for line in output_of(*run, "--list").splitlines()],
             "SEE ALSO": [roff("`ringfort`(1), /usr/share/doc/ringfort/docs/operating/chaos-testing.md")],

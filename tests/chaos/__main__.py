@@ -1,35 +1,69 @@
 """Runs fault scripts against a cluster under load and reports the result. See docs/operating/chaos-testing.md."""
 
 import argparse
+import math
+import os
+import pathlib
 import random
+import re
+import shlex
 import signal
+import subprocess
 import sys
 import time
 
+from tests.chaos.application import GRACE_S, Application
 from tests.chaos.base import CHECKER, COMMAND, RINGFORT
 from tests.chaos.copies import has_redis
 from tests.chaos.lab import CannotBuild, enter_user_namespace
+from tests.chaos.language import BadScript, Mistake, check_option_name, reference
 from tests.chaos.nodes import can_freeze
+from tests.chaos.regional import OPTIONS as REGIONAL_OPTIONS
 from tests.chaos.runner import own_cluster, run_script
-from tests.chaos.scripts import SCRIPTS
-from tests.chaos.users import UsersCluster
+from tests.chaos.scripts import EXAMPLES, LAB_NEEDS, SCRIPTS, FileScript
+from tests.chaos.users import Refused, UsersCluster
 from tests.support.checks import Failed, count
 
 PHASE_S = 5.0
 NODES = 5
+# The exit statuses.
+PASSED, BROKEN, BAD_SCRIPT, APPLICATION_FAILED, CANNOT_RUN, INTERRUPTED = 0, 1, 2, 3, 4, 130
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def arguments():
     parser = argparse.ArgumentParser(
         prog=COMMAND,
         description="Inject faults into a cluster under client load, then check "
-        "every reply. Without --nodes, each script starts a new cluster in network namespaces.",
+        "every reply. Without --nodes, each script starts a new cluster in network namespaces. The exit status is 0 if "
+        "all passed, 1 if a guarantee or an expectation was broken, 2 for a mistake in a script or the arguments, 3 if "
+        "the application or its check failed, 4 if the test could not be run, and 130 after an interruption.",
     )
-    parser.add_argument("scripts", nargs="*", metavar="SCRIPT", help="scripts to run (default: all that fit --size)")
-    parser.add_argument("--list", action="store_true", help="describe the scripts and exit")
+    parser.add_argument(
+        "scripts",
+        nargs="*",
+        metavar="SCRIPT",
+        help="script files, or names of built-in scripts (default: all that fit --size)",
+    )
+    parser.add_argument("--list", action="store_true", help="describe the built-in scripts and exit")
+    parser.add_argument("--steps", action="store_true", help="describe the lines of a script file and exit")
+    parser.add_argument("--dry-run", action="store_true", help="check the scripts, print their steps and exit")
+    parser.add_argument(
+        "--run", metavar="COMMAND", help="run this shell command during each script, with REDIS_URL set"
+    )
+    parser.add_argument("--check", metavar="COMMAND", help="run this shell command after the cluster has healed")
+    parser.add_argument(
+        "--grace",
+        type=float,
+        default=GRACE_S,
+        metavar="SECONDS",
+        help=f"time for the command of --run to end after the script, before it gets SIGTERM (default: {GRACE_S})",
+    )
     parser.add_argument("--minutes", type=float, help="repeat the scripts in random order for this long")
     parser.add_argument("--seed", type=int, help="repeat the random choices of an earlier run")
-    parser.add_argument("--size", type=int, default=NODES, help=f"number of nodes, 3 to 9 (default: {NODES})")
+    parser.add_argument(
+        "--size", type=int, help=f"number of nodes, 3 to 9 (default: those that the script names, or {NODES})"
+    )
     parser.add_argument(
         "--phase",
         type=float,
@@ -57,13 +91,15 @@ def arguments():
     parser.add_argument("--report", metavar="FILE", help="also append the reports to FILE")
     parser.add_argument("--ringfort", default=RINGFORT, help="path of the server binary")
     parser.add_argument("--checker", default=CHECKER, help="path of the linearizability checker")
-    given = parser.parse_args()
-    unknown = [name for name in given.scripts if name not in SCRIPTS]
+    given = parser.parse_intermixed_args()
+    unknown = [name for name in given.scripts if name not in SCRIPTS and not os.path.exists(name)]
     if unknown:
-        parser.error(f"unknown script '{unknown[0]}'; --list shows all scripts")
-    if not 3 <= given.size <= 9:
+        parser.error(f"unknown script '{unknown[0]}': there is no such file, and --list shows the built-in scripts")
+    if given.size is not None and not 3 <= given.size <= 9:
         parser.error(f"--size must be from 3 to 9, not {given.size}")
-    if given.phase < 2.5:
+    if not 0 <= given.grace < math.inf:
+        parser.error(f"--grace takes a number of seconds, not {given.grace}")
+    if not 2.5 <= given.phase < math.inf:
         parser.error(f"--phase must be at least 2.5 s so that nodes can detect a fault, not {given.phase}")
     if any("=" not in option for option in given.option):
         parser.error("--option takes KEY=VALUE")
@@ -76,15 +112,95 @@ def arguments():
     return given
 
 
-def chosen(given):
-    """Yield the names of the scripts to run. With --minutes, repeat them until the time is up."""
-    names = given.scripts or [name for name, script in SCRIPTS.items() if script.nodes_min <= given.size]
+def objection_to(binary, options):
+    """Return the server's objection to a set of options, or None. A plan to join checks them and starts nothing."""
+    words = [f"--{key}={value}" for key, value in options.items()]
+    result = subprocess.run(
+        [binary, "join", "127.0.0.1:1", "--plan", *words], capture_output=True, text=True, errors="replace", check=False
+    )
+    return result.stderr.strip().removeprefix("ringfort join: ") if result.returncode == 2 else None
+
+
+def option_mistakes(given, plan=None):
+    """Return {line number: message} for the options of a script file and of --option. The latter have the line 0."""
+    extra = dict(option.split("=", 1) for option in given.option)
+    options = {**(plan.options if plan else {}), **extra}
+    if not options:
+        return {}
+    base = {}
+    if plan and plan.regions:
+        counts = plan.replicas_by_region()
+        base = {"rack": f"{next(iter(plan.regions.values()))}/n1", **REGIONAL_OPTIONS}
+        base["n"] = ",".join(f"{name}={count}" for name, count in counts.items())
+    mistakes = {}
+    while options and (objection := objection_to(given.ringfort, {**base, **options})):
+        # The message begins with the option at fault. If that has its default, another one conflicts with it.
+        named = [word for word in re.findall(r"[\w.-]+", objection) if word in options]
+        key = named[0] if named else list(options)[-1]
+        if key in extra:
+            mistakes.setdefault(0, f"--option {key}={extra[key]}: {objection}")
+        else:
+            mistakes[plan.option_lines[key]] = objection
+        for key in named or [key]:
+            options.pop(key, None)
+    return mistakes
+
+
+def load(given, name, seed):
+    """Return the Script for a name or a path, checked for this seed. Raise BadScript for a mistake."""
+    script = SCRIPTS.get(name)
+    if script is not None and not isinstance(script, FileScript):
+        for message in option_mistakes(given).values():
+            raise BadScript(message)
+        return script
+    size = len(given.nodes.split(",")) if given.nodes else given.size
+    if script is not None:
+        path = script.path
+        size = size or NODES
+    else:
+        path = name
+    return FileScript(pathlib.Path(name).stem, path, size, NODES, seed, lambda plan: option_mistakes(given, plan))
+
+
+def check_scripts(given, names):
+    """Check all scripts before any of them runs. Return them."""
+    for option in given.option:
+        try:
+            check_option_name(option.partition("=")[0])
+        except Mistake as mistake:
+            raise BadScript(f"--option {option}: {mistake}") from None
+    scripts, mistakes = [], []
+    for number, name in enumerate(names):
+        try:
+            scripts.append(load(given, name, given.seed + number))
+        except BadScript as problem:
+            mistakes.append(str(problem))
+    if mistakes:
+        raise BadScript("\n".join(dict.fromkeys(mistakes)))
+    return scripts
+
+
+def print_steps(script):
+    print(f"{script.name}: no mistakes")
+    for step in script.plan.steps if script.plan else ():
+        print(f"{step.number:5}  {step.text}")
+
+
+def selected(given):
+    """Return the names or paths of the scripts to run."""
+    size = given.size or NODES
+    names = given.scripts or [name for name, script in SCRIPTS.items() if script.nodes_min <= size]
     if not given.scripts and not can_freeze():
         names = [name for name in names if "freeze" not in SCRIPTS[name].needs]
         print("Skipping freeze-one: creating a cgroup requires root.", flush=True)
     if not given.scripts and not has_redis():
         names = [name for name in names if "copies" not in SCRIPTS[name].needs]
         print("Skipping the scripts with backups and followers: redis-server is not installed.", flush=True)
+    return names
+
+
+def chosen(given, names):
+    """Yield the names. With --minutes, repeat them in random order until the time is up."""
     if given.minutes is None:
         yield from names
         return
@@ -101,29 +217,59 @@ def chosen(given):
 def print_report(given, run):
     text = "\n".join(run.lines()) + "\n"
     print(text, flush=True)
+    print_application(run)
     if given.report:
         with open(given.report, "a", encoding="utf-8") as file:
             file.write(text + "\n")
 
 
+def application_of(given, cluster):
+    return Application(cluster, given.run, given.check, given.grace)
+
+
+def application_words(given):
+    """Return the arguments that repeat the application, for the replay command."""
+    commands = (("--run", given.run), ("--check", given.check))
+    words = "".join(f" {flag} {shlex.quote(command)}" for flag, command in commands if command)
+    return words if given.grace == GRACE_S else f"{words} --grace {given.grace:g}"
+
+
+def has_application_failed(run):
+    return any(result["status"] != 0 for result in run.application)
+
+
+def print_application(run):
+    for result in run.application:
+        verdict = "passed" if result["status"] == 0 else f"FAILED with status {result['status']}"
+        print(f"--{result['role']} {shlex.quote(result['command'])} {verdict}")
+        for line in result["output_tail"].splitlines():
+            print(f"    {line}")
+
+
 def run_on_existing(given, name, seed):
     """Run one script against the cluster named by --nodes."""
-    script = SCRIPTS[name]
+    script = load(given, name, seed)
+    if beyond := script.needs & LAB_NEEDS:
+        raise Refused(f"{name} must start its own cluster ({', '.join(sorted(beyond))}): run it without --nodes")
     addresses = given.nodes.split(",")
     pids = [int(pid) for pid in given.pids.split(",")] if given.pids else []
     cluster = UsersCluster(addresses, pids, given.password, given.i_own_this_machine)
     cluster.refuse(script)
+    if script.nodes_min != len(addresses) and script.plan:
+        raise Refused(f"{name} is written for {script.nodes_min} nodes, not {len(addresses)}")
     how = f"{len(addresses)} nodes (existing cluster)"
     more = " --i-own-this-machine" if given.i_own_this_machine else ""
     with cluster:
         if "proxy" in script.needs:
             cluster.lead_through_proxy()
-        run = run_script(script, cluster, seed, given.phase, given.checker, how, "")
+        run = run_script(
+            script, cluster, seed, given.phase, given.checker, how, "", application=application_of(given, cluster)
+        )
         now = [str(node.pid) for node in cluster.nodes if node.pid]
         run.again = (
             f"{COMMAND} --seed {seed} --phase {given.phase:g} --nodes {given.nodes}"
             + (f" --pids {','.join(now)}" if now else "")
-            + f"{more} {name}"
+            + f"{more}{application_words(given)} {shlex.quote(name)}"
         )
         print_report(given, run)
         given.pids = ",".join(now)  # A restarted node has a new pid, which the next script needs.
@@ -138,15 +284,23 @@ def run_on_existing(given, name, seed):
 def run_one(given, name, seed):
     if given.nodes:
         return run_on_existing(given, name, seed)
-    script = SCRIPTS[name]
+    script = load(given, name, seed)
     script.needs |= {"copies"} if given.copies else set()
+    script.needs |= {"application"} if given.run or given.check else set()
     options = dict(option.split("=", 1) for option in given.option)
-    size = script.begins or min(max(given.size, script.nodes_min), 9 - script.spares)
-    again = f"{COMMAND} --seed {seed} --size {size} --phase {given.phase:g}"
-    again += "".join(f" --option {option}" for option in given.option) + " --copies" * given.copies + f" {name}"
+    if script.plan:
+        options = {**script.plan.options, **options}
+        size = script.plan.begins
+    else:
+        size = script.begins or min(max(given.size or NODES, script.nodes_min), 9 - script.spares)
+    again = f"{COMMAND} --seed {seed}" + ("" if script.begins else f" --size {size}") + f" --phase {given.phase:g}"
+    again += application_words(given)
+    again += (
+        "".join(f" --option {option}" for option in given.option) + " --copies" * given.copies + f" {shlex.quote(name)}"
+    )
     how = f"{size} nodes (new cluster)" + "".join(f", {key} {value}" for key, value in options.items())
     with own_cluster(
-        given.ringfort, size, script.needs, options, given.checker, script.spares, script.regions
+        given.ringfort, size, script.needs, options, given.checker, script.spares, script.regions, script.plan
     ) as cluster:
         is_linearizable = options.get("consistency") != "quorum"
         run = run_script(
@@ -159,9 +313,15 @@ def run_one(given, name, seed):
             again,
             transactions=is_linearizable,
             collections=is_linearizable,
+            application=application_of(given, cluster),
         )
         print_report(given, run)
         return run
+
+
+def check_program(path, is_needed=True):
+    if is_needed and not os.access(path, os.X_OK):
+        raise CannotBuild(f"{path} is missing; in the source tree, ./dev chaos builds it")
 
 
 def main():
@@ -173,28 +333,71 @@ def main():
                 + (f" ({script.nodes_min} nodes or more)" if script.nodes_min > 3 else "")
             )
         return 0
+    if given.steps:
+        print("\n".join(reference()) + f"\n\nExamples: {EXAMPLES}")
+        return PASSED
     if given.seed is None:
         given.seed = random.SystemRandom().randrange(1 << 31)
+    check_program(given.ringfort, is_needed=not given.nodes)
+    scripts = check_scripts(given, given.scripts or list(SCRIPTS))
+    if given.dry_run:
+        for script in scripts:
+            print_steps(script)
+        return PASSED
+    check_program(given.checker)
     if not given.nodes:
         enter_user_namespace()
+    if given.scripts and not given.nodes and any("freeze" in script.needs for script in scripts) and not can_freeze():
+        raise CannotBuild("`freeze` creates a cgroup, which needs root; `pause` does not")
     failed, done = [], 0
-    for number, name in enumerate(chosen(given)):
+    for number, name in enumerate(chosen(given, selected(given))):
         run = run_one(given, name, given.seed + number)
+        if was_interrupted():  # Another error can have taken the place of the KeyboardInterrupt.
+            raise KeyboardInterrupt
         done += 1
         count("chaos_operations", len(run.load.rows()))
-        if not run.is_passed():
+        if not run.is_passed() or has_application_failed(run):
             failed.append(run)
     for run in failed:
         print(f"FAILED: {run.script.name}; replay: {run.again}")
     print(f"{done} scripts, {len(failed)} failed, seed {given.seed}")
-    return 1 if failed or not done else 0
+    if not done or any(not run.is_passed() for run in failed):
+        return BROKEN
+    return APPLICATION_FAILED if failed else PASSED
+
+
+def interrupt(*_):
+    """Unwind the program. Further signals must not interrupt the removal of its processes and rules."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, disregard)
+    raise KeyboardInterrupt
+
+
+def disregard(*_):
+    """Unlike SIG_IGN, a handler is not inherited by the nodes that are restarted."""
+
+
+def was_interrupted():
+    return signal.getsignal(signal.SIGTERM) is disregard
+
+
+def exit_status():
+    for number in STOP_SIGNALS:
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup ignores SIGHUP.
+            signal.signal(number, interrupt)
+    try:
+        return main()
+    except BadScript as problem:
+        message, status = str(problem), BAD_SCRIPT
+    except Refused as problem:
+        message, status = f"chaos: {problem}", BAD_SCRIPT
+    except (Failed, OSError, KeyboardInterrupt) as problem:
+        message, status = f"chaos: {problem}", CANNOT_RUN
+    if was_interrupted():
+        message, status = "chaos: interrupted", INTERRUPTED
+    print(message, file=sys.stderr)
+    return status
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    try:
-        sys.exit(main())
-    except (Failed, CannotBuild) as problem:
-        sys.exit(f"chaos: {problem}")
-    except KeyboardInterrupt:
-        sys.exit(130)
+    sys.exit(exit_status())

@@ -421,7 +421,7 @@ class Audit:
         audit_queue(records, nodes[-1], self.finding("the queue delivered each element at most once and lost none"))
         self.findings.append(records.set_finding)
         audit_sets(records, nodes, records.set_finding)
-        if not self.chaos.copies:  # Their collections are still needed.
+        if not self.chaos.copies and not self.chaos.has_application:  # Their collections are still needed.
             self.pages = audit_pages(
                 records,
                 nodes,

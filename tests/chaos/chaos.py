@@ -6,13 +6,16 @@ Every fault goes through a method of Chaos, which records it with a timestamp fo
 import contextlib
 import os
 import random
+import re
 import signal
 import subprocess
 import time
 
-from tests.chaos.client import OK
+from tests.chaos.client import OK, PROVOKED_REFUSALS
+from tests.chaos.disk import flip_bit
+from tests.chaos.lab import CLIENTS
 from tests.support.checks import Failed, check
-from tests.support.processes import tail
+from tests.support.processes import END_WITH_PARENT, tail
 from tests.support.resp import served
 from tests.support.waiting import wait_until
 
@@ -71,6 +74,13 @@ class Chaos:
         self.paused, self.frozen, self.dead, self.skewed = set(), set(), set(), set()
         self.paused_tools = set()
         self.slowed = False
+        self.bad_disks, self.flipped = set(), set()
+        self.joining = set()  # Since the cluster last settled.
+        self.replaced = set()  # The running nodes that exit once their successors have their partitions.
+        self.bursts = []  # The running `ringfort bench` processes.
+        self.expectations = []  # Those that a script file has stated (player.py).
+        self.has_application = False  # The cluster also holds the keys of the user's application.
+        PROVOKED_REFUSALS.clear()
         self.healed_s = 0.0  # Longest time that the cluster took to become healthy.
 
     # --- choosing nodes
@@ -80,7 +90,7 @@ class Chaos:
         return len(self.everyone)
 
     def name(self, index):
-        return self.nodes[index].name
+        return "clients" if index == CLIENTS else self.nodes[index].name
 
     def names(self, indexes):
         return ", ".join(self.name(index) for index in indexes) or "none"
@@ -144,7 +154,7 @@ class Chaos:
         while (left := deadline - time.monotonic()) > 0:
             time.sleep(min(left, 0.1))
             for index in self.everyone:
-                if index not in self.leaving:
+                if index not in self.leaving and index not in self.replaced:
                     self.nodes[index].check_alive()
 
     def calm(self, description="no faults", seconds=None):
@@ -154,8 +164,7 @@ class Chaos:
             with self.phase("healing", seconds=0):
                 begin = time.monotonic()
                 self.heal()
-                self.finish_leaving()
-                self.cluster.wait_whole(WHOLE_S)
+                self.settle()
                 took = time.monotonic() - begin
                 self.healed_s = max(self.healed_s, took)
                 self.say(f"the cluster is healthy, {took:.1f} s after healing began")
@@ -185,6 +194,14 @@ class Chaos:
         self.cluster.apply_cuts(self.cuts)
         sort = "dropped" if how == "drop" else "rejected with a reset"
         self.say(f"packets {sort}: " + ", ".join(f"{self.name(a)} -> {self.name(b)}" for a, b in sorted(pairs)))
+
+    def lose(self, pairs, share):
+        """Drop a random share (0 to 1) of the packets of each (from, to) pair that is not cut."""
+        self.cuts.update({pair: share for pair in pairs if self.cuts.get(pair) not in ("drop", "reset")})
+        self.hit()
+        self.cluster.apply_cuts(self.cuts)
+        listed = ", ".join(f"{self.name(a)} -> {self.name(b)}" for a, b in sorted(pairs))
+        self.say(f"{100 * share:g}% of the packets dropped: {listed}")
 
     def split(self, *groups, how="drop"):
         """Cut all links between groups, in both directions."""
@@ -217,6 +234,7 @@ class Chaos:
     def kill(self, index):
         self.hit(index)
         self.nodes[index].kill()
+        self.paused.discard(index)
         self.dead.add(index)
         self.say(f"kill -9 of {self.name(index)}")
 
@@ -228,23 +246,129 @@ class Chaos:
 
     def start(self, index):
         self.cluster.restart(self.nodes[index])
-        if index in self.leaving:
+        if index in self.leaving or index in self.replaced:
             self.restarted.add(index)
         self.dead.discard(index)
         self.say(f"{self.name(index)} is restarted")
 
+    def move(self, index):
+        """Restart a node with a new peer address."""
+        if index not in self.dead:
+            self.terminate(index)
+        self.cluster.move(self.nodes[index])
+        self.cluster.apply_cuts(self.cuts)
+        self.say(f"{self.name(index)} gets the peer address {self.cluster.lab.peer_address(index)}")
+        self.start(index)
+
+    def _disk(self, index, description):
+        self.hit(index)
+        self.bad_disks.add(index)
+        self.say(f"the disk of {self.name(index)} {description}")
+        return self.nodes[index].disk
+
+    def slow_disk(self, index, seconds):
+        self._disk(index, f"takes {1000 * seconds:g} ms for a sync").set_delay(seconds)
+
+    def hang_disk(self, index):
+        self._disk(index, "hangs").hang()
+
+    def fill_disk(self, index):
+        PROVOKED_REFUSALS.add("MISCONF")
+        self._disk(index, "is full").fill()
+
+    def flip_bit(self, index):
+        """Make the node write its data to table files, and change a bit in one. settle() has it repaired."""
+        self.hit(index)
+        node = self.nodes[index]
+        self._run_until_done(node, "compact")
+        name, offset = flip_bit(node.directory, self.random)
+        self.flipped.add(index)
+        self.say(f"a bit is changed at byte {offset} of {name} on {node.name}")
+
+    def burst(self, indexes, connections):
+        """Start `ringfort bench` without a limit on its rate. heal() ends it."""
+        self.hit()
+        nodes = [self.nodes[index] for index in indexes]
+        for node in nodes:
+            wait_until(node.status, f"{node.name} answers before the burst", WHOLE_S)
+        addresses = ",".join(f"{node.host}:{node.port}" for node in nodes)
+        load = f"--connections {connections} --pipeline 16 --keys 10000 --duration 86400 --json --quiet"
+        self.bursts.append(self._start_command(nodes[0], "bench", "--nodes", addresses, *load.split()))
+        self.say(f"a burst of {connections} connections begins at {self.names(indexes)}")
+
+    def _end_bursts(self):
+        while self.bursts:
+            process = self.bursts.pop()
+            process.send_signal(signal.SIGINT)
+            output, _ = process.communicate(timeout=WHOLE_S)
+            found = re.search(r'"requests": ?(\d+)', output)
+            self.say(f"the burst ends after {found[1]} requests" if found else f"the burst has failed: {output}")
+
+    def _helper(self, *excluded):
+        """Return a random member through which a membership change can be requested, if possible a working one."""
+        unfit = {*self.dead, *self.paused, *self.frozen, *self.leaving, *self.replaced}
+        unfit.update(index for pair in self.cuts if CLIENTS in pair for index in pair)
+        others = self.others(*excluded)
+        fit = [index for index in others if index not in unfit]
+        settled = [index for index in fit if index not in self.joining]
+        return self.nodes[self.random.choice(settled or fit or others)]
+
     def join(self, index):
         """Start a spare node, which joins through a random member."""
         self.hit()
-        node, by = self.nodes[index], self.nodes[self.pick()[0]]
+        node, by = self.nodes[index], self._helper()
+        self.joining.add(index)
         node.joins, node.is_member = by, True
         node.start()
         self.everyone = sorted([*self.everyone, index])
         self.say(f"{node.name} joins through {by.name}")
 
+    def replace(self, old, new):
+        """Start a spare node, which takes the partitions of a dead or running member."""
+        self.nodes[new].replaces = self.nodes[old]
+        if old in self.dead:
+            self.dead.discard(old)
+            self._forget(old)
+        else:
+            self.replaced.add(old)
+        self.join(new)
+        self.say(f"{self.name(new)} starts to replace {self.name(old)}")
+
+    def _forget(self, index):
+        self.everyone = self.others(index)
+        self.flipped.discard(index)
+        self.nodes[index].is_member, self.nodes[index].has_left = False, True
+
+    def settle(self):
+        """Wait until membership changes have finished and the cluster is healthy, and repair the changed bits."""
+        self.finish_leaving()
+        for index in sorted(self.replaced):
+            self._wait_exit(index)
+        self.replaced = set()
+        self.cluster.wait_whole(WHOLE_S)
+        self.joining = set()
+        for index in sorted(self.flipped):
+            output = self._run_until_done(self.nodes[index], "repair")
+            self.say(f"ringfort repair on {self.name(index)}: {' '.join(output.split())[-300:]}")
+        if self.flipped:
+            self.flipped = set()
+            self.cluster.wait_whole(WHOLE_S)
+
+    def _run_until_done(self, node, name):
+        """Repeat a subcommand until it succeeds, because the node may be starting. Return its output."""
+        outputs = []
+
+        def succeeds():
+            process = self._start_command(node, name)
+            outputs.append(process.communicate(timeout=2 * WHOLE_S)[0])
+            return process.returncode == 0
+
+        wait_until(succeeds, lambda: f"ringfort {name} succeeds on {node.name}: {outputs[-1]}", WHOLE_S)
+        return outputs[-1]
+
     def leave(self, index):
         """Start to decommission a node. The handoff may not finish until the faults are removed."""
-        by = self.nodes[self.random.choice(self.others(index))]
+        by = self._helper(index)
         self.hit()
         self.leaving[index] = self._start_leave(index, by)
         self.say(f"{self.name(index)} starts to leave (requested through {by.name})")
@@ -254,7 +378,7 @@ class Chaos:
 
     def _start_command(self, by, name, *words):
         return subprocess.Popen(
-            [self.cluster.binary, name, "-h", by.host, "-p", str(by.port), *words],
+            [*END_WITH_PARENT, self.cluster.binary, name, "-h", by.host, "-p", str(by.port), *words],
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -272,21 +396,22 @@ class Chaos:
                     break
                 check(time.monotonic() < deadline, f"{self.name(index)} did not leave: {output}")
                 time.sleep(0.2)
-                leave = self._start_leave(index, self.nodes[self.others(index)[0]])
-            self.everyone = self.others(index)
-            self.nodes[index].is_member, self.nodes[index].has_left = False, True
-            node = self.nodes[index]
-            node.wait_end(WHOLE_S, status=None)
-            # If the node had already left when it was killed, it must refuse to start again.
-            has_refused = index in self.restarted and "has left this cluster or was removed" in tail(node.log)
-            node.wait_end(status=2 if has_refused else 0)
-            self.say(f"{self.name(index)} has left")
+                leave = self._start_leave(index, self._helper(index))
+            self._wait_exit(index)
         self.leaving = {}
 
-    def _run_commands(self, *commands):
-        for words, process in [
-            (words, self._start_command(self.nodes[self.everyone[0]], *words)) for words in commands
-        ]:
+    def _wait_exit(self, index):
+        """Wait until a node that hands off its partitions has exited."""
+        self._forget(index)
+        node = self.nodes[index]
+        node.wait_end(WHOLE_S, status=None)
+        # If the node had already left when it was killed, it must refuse to start again.
+        has_refused = index in self.restarted and "has left this cluster or was removed" in tail(node.log)
+        node.wait_end(status=2 if has_refused else 0)
+        self.say(f"{self.name(index)} has left")
+
+    def _run_commands(self, by, *commands):
+        for words, process in [(words, self._start_command(by, *words)) for words in commands]:
             output, _ = process.communicate(timeout=2 * WHOLE_S)
             check(process.returncode == 0, f"ringfort {' '.join(words)} failed: {output}")
             self.say(f"ringfort {' '.join(words)} has finished")
@@ -296,18 +421,19 @@ class Chaos:
         self.hit()
         self.everyone = self.others(*gone)
         names = {self.name(index) for index in gone}
+        by = self._helper()
 
         def are_down():
             """A node that dies behind a cut closes no connection, so it counts as alive until a timeout."""
-            status = self.nodes[self.everyone[0]].status()
+            status = by.status()
             return status is not None and not any(
                 member["live"] and member["name"] in names for member in status["members"]
             )
 
-        wait_until(are_down, f"{self.name(self.everyone[0])} reports {', '.join(sorted(names))} as down", WHOLE_S)
-        self._run_commands(*(("remove", "--force", self.name(index)) for index in gone))
+        wait_until(are_down, f"{by.name} reports {', '.join(sorted(names))} as down", WHOLE_S)
+        self._run_commands(by, *(("remove", "--force", self.name(index)) for index in gone))
         for index in gone:
-            self.nodes[index].is_member, self.nodes[index].has_left = False, True
+            self._forget(index)
             self.dead.discard(index)
 
     def remove_region(self, name):
@@ -315,7 +441,7 @@ class Chaos:
         self.load.regional.lost.add(name)
         self.remove(*self.region(name))
         counts = ",".join(f"{other}={count}" for other, count in self.cluster.regions.items() if other != name)
-        self._run_commands(("set-n", "--force", counts))
+        self._run_commands(self._helper(), ("set-n", "--force", counts))
 
     def skew(self, index, seconds):
         self.hit()
@@ -323,12 +449,12 @@ class Chaos:
         self.skewed.add(index)
         self.say(f"the wall clock of {self.name(index)} is set {seconds:+.1f} s off")
         if index not in self.dead | self.paused | self.frozen:
-            check(self.nodes[index].obeys_clock(), f"{self.name(index)} has not loaded the clock skew library")
+            wait_until(self.nodes[index].obeys_clock, f"{self.name(index)} has loaded the clock skew library", WHOLE_S)
 
     def slow(self, a, b, description, **settings):
         """Change the proxy's settings for the link between two nodes."""
         proxy = self.cluster.proxy
-        proxy.tell(set=proxy.name(a, b), **settings)
+        proxy.add_fault(proxy.name(a, b), settings)
         self.hit()
         self.slowed = True
         self.say(f"link {proxy.name(a, b)}: {description}")
@@ -336,8 +462,8 @@ class Chaos:
     def half_close(self, a, b, side):
         proxy = self.cluster.proxy
         self.hit()
-        closed = proxy.tell(half_close=proxy.name(a, b), side=side)
-        check(closed > 0, f"link {proxy.name(a, b)} has no connection to close")
+        link = proxy.name(a, b)
+        wait_until(lambda: proxy.tell(half_close=link, side=side) > 0, f"link {link} has a connection", WHOLE_S)
         self.say(f"link {proxy.name(a, b)}: the direction to the {side} is closed, the other stays open")
 
     def reset_link(self, a, b):
@@ -396,6 +522,10 @@ class Chaos:
             self.cluster.proxy.restore()
             self.slowed = False
             self.say("all links are restored")
+        for index in sorted(self.bad_disks):
+            self.nodes[index].disk.restore()
+            self.say(f"the disk of {self.name(index)} is restored")
+        self.bad_disks = set()
         for index in sorted(self.skewed):
             self.nodes[index].set_clock(0)
             self.say(f"the wall clock of {self.name(index)} is restored")
@@ -406,3 +536,4 @@ class Chaos:
             self.thaw(index)
         for index in sorted(self.dead):
             self.start(index)
+        self._end_bursts()

@@ -20,6 +20,8 @@ ERRORS = {}  # The command and the reply of each request that got an error, by t
 
 # Errors that guarantee that nothing was applied. Any other error but -UNCERTAIN fails the test.
 REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
+# Further such errors, which only a fault of the current script can cause, such as MISCONF after a disk was filled.
+PROVOKED_REFUSALS = set()
 FULL = "too many siblings"
 
 
@@ -76,7 +78,7 @@ def outcome_of(reply):
         return OK
     if reply.word() == "UNCERTAIN":
         return UNCERTAIN
-    if reply.word() in REFUSALS or FULL in reply:
+    if reply.word() in REFUSALS or reply.word() in PROVOKED_REFUSALS or FULL in reply:
         return REFUSED
     raise Failed(f"unexpected error reply: {reply}")
 

@@ -8,10 +8,12 @@ kernel removes them however the process exits. The host's network is not changed
 privileges, the program re-executes itself in a user namespace (enter_user_namespace).
 
 A cut is an nftables input rule in the receiving node's namespace. The rule blocks one direction,
-and either drops packets or rejects them with a TCP reset.
+and either drops packets, drops a random share of them, or rejects them with a TCP reset. The clients
+are in the switch namespace, and take part in cuts under the index CLIENTS.
 """
 
 import ctypes
+import itertools
 import os
 import shutil
 import subprocess
@@ -24,6 +26,8 @@ from tests.support.processes import own_command
 CLONE_NEWNET = 0x40000000
 NETWORK = "10.77.0"
 SWITCH_HOST = 254
+CLIENTS = SWITCH_HOST - 1
+SHARE_STEPS = 10000  # The resolution of a share of lost packets.
 NAT = "type nat hook output priority -100; policy accept;"
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -44,6 +48,8 @@ def enter_user_namespace():
     """Run this program again as root of a new user namespace, unless it is root already."""
     if os.geteuid() == 0:
         return
+    if shutil.which("unshare") is None:
+        raise CannotBuild("unshare is not installed (Debian package util-linux)")
     command = ["unshare", "--user", "--map-root-user", "--net", *own_command()]
     probe = subprocess.run(
         ["unshare", "--user", "--map-root-user", "--net", "true"],
@@ -134,11 +140,26 @@ class Lab:
         self.outside = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
         self.switch = Namespace()
         self.spaces = [Namespace() for _ in range(count)]
+        self.peer_addresses = {}  # Of the nodes that have moved.
+        self.spare_addresses = itertools.cycle(f"{NETWORK}.{host}" for host in range(100, 200))
         self._join()
         set_namespace(self.switch.descriptor)
 
     def address(self, index):
         return f"{NETWORK}.{index + 1}"
+
+    def peer_address(self, index):
+        return self.peer_addresses.get(index, self.address(index))
+
+    def move(self, index):
+        """Give a node a new address, from which it also sends. Its first address remains for its clients."""
+        new = next(address for address in self.spare_addresses if address not in self.peer_addresses.values())
+        space = self.spaces[index]
+        space.run("ip", "address", "add", f"{new}/32", "dev", "eth0")
+        space.run("ip", "route", "replace", f"{NETWORK}.0/24", "dev", "eth0", "src", new)
+        if index in self.peer_addresses:
+            space.run("ip", "address", "delete", f"{self.peer_addresses[index]}/32", "dev", "eth0")
+        self.peer_addresses[index] = new
 
     def _join(self):
         switch = self.switch
@@ -146,6 +167,7 @@ class Lab:
         switch.run("ip", "link", "add", "bridge", "type", "bridge")
         switch.run("ip", "address", "add", f"{NETWORK}.{SWITCH_HOST}/24", "dev", "bridge")
         switch.run("ip", "link", "set", "bridge", "up")
+        switch.run("nft", "-f", "-", text="table inet chaos {}\n")
         for index, space in enumerate(self.spaces):
             self.connect(index, space)
             space.run("nft", "-f", "-", text="table inet chaos {}\n")
@@ -161,13 +183,15 @@ class Lab:
         space.run("ip", "link", "set", "eth0", "up")
 
     def apply(self, cuts):
-        """Replace all cuts with `cuts`: {(from index, to index): "drop" or "reset"}."""
-        for index, space in enumerate(self.spaces):
+        """Replace all cuts with `cuts`: {(from index, to index): "drop", "reset", or the share to lose}."""
+        for index, space in [*enumerate(self.spaces), (CLIENTS, self.switch)]:
             rules = []
             for (source, target), how in sorted(cuts.items()):
                 if target != index:
                     continue
-                match = f"ip saddr {self.address(source)}"
+                match = f"ip saddr {{ {self.address(source)}, {self.peer_address(source)} }}"
+                if isinstance(how, float):
+                    match += f" numgen random mod {SHARE_STEPS} <= {round(how * SHARE_STEPS) - 1}"
                 if how == "reset":  # Resets must pass, or the sender would never receive them.
                     rules.append(f"{match} tcp flags & rst == rst accept")
                     rules.append(f"{match} meta l4proto tcp reject with tcp reset")

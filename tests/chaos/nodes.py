@@ -5,26 +5,33 @@ kernel kills every node, even a paused or frozen one, when this program exits (s
 KILL).
 """
 
+import contextlib
 import glob
+import itertools
 import json
 import os
+import re
 import secrets
 import shutil
+import signal
 import struct
 import subprocess
 import sys
 import tempfile
 
 from tests.chaos.client import Link
+from tests.chaos.disk import Disk
 from tests.chaos.lab import CannotBuild, Lab
 from tests.chaos.proxy import MARK
 from tests.chaos.regional import OPTIONS as REGIONAL_OPTIONS
 from tests.support.checks import check
-from tests.support.node import Node
+from tests.support.node import Node, note_of
 from tests.support.processes import ROOT, module_command, read_text, tail
 from tests.support.waiting import wait_until
 
 CLIENT_PORT = 6379
+CLUSTER_PORT = 6479
+SENTINEL_PORT = 26379
 PEER_PORT = 8379
 PROXY_PORT = 9000
 START_S = 60
@@ -75,47 +82,73 @@ class LabNode(ChaosNode):
         self.clock = os.path.join(cluster.directory, f"{self.name}.clock")
         self.is_member = index < cluster.begins
         self.joins = None  # The member through which this node joins.
+        self.replaces = None  # The member whose partitions it takes.
         self.has_left = False
+        self.disk = Disk(self.directory) if cluster.disk_library else None
         self.region = cluster.region_of(index)
 
     def rack(self):
-        return f"{self.region}/{self.name}"
+        """Return the value of the option rack, or None. Without zones, each node of a region has its own rack."""
+        zone = self.cluster.zones.get(self.index)
+        if self.region is None and zone is None:
+            return None
+        return f"{self.region or 'lab'}/{zone or self.name}"
 
     def command(self):
         options = {
             "node-name": self.name,
             "data-dir": self.directory,
             "client-listen": f"{self.host}:{CLIENT_PORT}",
-            "peer-listen": f"{self.host}:{PEER_PORT}",
+            "peer-listen": f"{self.cluster.lab.peer_address(self.index)}:{PEER_PORT}",
             "secret-file": self.cluster.secret,
             "requirepass": self.cluster.password,
             **self.cluster.options,
         }
         if self.region:
             counts = ",".join(f"{name}={count}" for name, count in self.cluster.regions.items())
-            options = {"rack": self.rack(), "n": counts, **REGIONAL_OPTIONS, **options}
+            options = {"n": counts, **REGIONAL_OPTIONS, **options}
+        if self.rack():
+            options["rack"] = self.rack()
+        if self.cluster.has_all_listeners:
+            options["cluster-listen"] = f"{self.host}:{CLUSTER_PORT}"
+            options["sentinel-listen"] = f"{self.host}:{SENTINEL_PORT}"
+        if self.replaces is not None:
+            options["replace"] = self.replaces.name
         if self.joins is not None:
             options["join"] = f"{self.joins.host}:{CLIENT_PORT}"
         # A single node needs no member list, and others can still join it.
         elif self.cluster.begins > 1:
             options["initial-members"] = ",".join(
-                f"{node.name}@{node.host}:{PEER_PORT}" + (f" rack={node.rack()}" if node.region else "")
+                f"{node.name}@{node.host}:{PEER_PORT}" + (f" rack={node.rack()}" if node.rack() else "")
                 for node in self.cluster.nodes[: self.cluster.begins]
             )
         return [self.binary, "server", *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
 
-    def skewed(self):
-        """Return the command prefix that preloads the clock skew library."""
-        if not self.cluster.has_clocks:
+    def preloaded(self):
+        """Return the command prefix that preloads the libraries for clock skew and disk faults."""
+        variables = [f"RINGFORT_SKEW_FILE={self.clock}"] if self.cluster.has_clocks else []
+        variables += self.disk.environment() if self.disk else []
+        if not variables:
             return []
-        libraries = [sanitizer_library(self.binary), self.cluster.skew_library]
-        return ["env", f"RINGFORT_SKEW_FILE={self.clock}", f"LD_PRELOAD={' '.join(filter(None, libraries))}"]
+        libraries = [sanitizer_library(self.binary), self.cluster.skew_library, self.cluster.disk_library]
+        return ["env", *variables, f"LD_PRELOAD={' '.join(filter(None, libraries))}"]
 
     def start(self):
         """Start the node. Call only from the main thread: the process dies with its parent thread."""
         check(not self.should_run, f"{self.name} is already running")
         space = self.cluster.lab.spaces[self.index]
-        self.launch([*self.skewed(), *self.command()], [*space.prefix(), "setpriv", "--pdeathsig", "KILL"])
+        prefix = [*space.prefix(), "setpriv", "--pdeathsig", "KILL"]
+        self.launch([*self.preloaded(), *self.command()], prefix, start_new_session=True)  # Ctrl-C is for this program.
+
+    def terminate(self, *seconds):
+        """Shut the node down. One that has only just been started must first install its signal handler."""
+
+        def handles_signal():
+            caught = re.search(r"^SigCgt:\s*(\w+)", read_text(f"/proc/{self.pid}/status"), re.MULTILINE)
+            return not self.is_running() or int(caught[1], 16) >> (signal.SIGTERM - 1) & 1
+
+        wait_until(handles_signal, f"{self.name} has started", START_S)
+        super().terminate(*seconds)
 
     def freeze(self):
         """Suspend the process with the cgroup freezer, which sends no signal."""
@@ -181,7 +214,8 @@ class Proxy:
     def __init__(self, names, log_path):
         self.names = names
         self.links = []
-        self.delays_ms = {}  # The permanent delay of each link between regions.
+        self.usual = {}  # The permanent settings of each link, such as the delay between regions.
+        self.faults = {}  # The settings that replace those until restore().
         with open(log_path, "ab") as log:
             self.process = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", *module_command("tests.chaos.proxy")],
@@ -190,6 +224,7 @@ class Proxy:
                 stdout=subprocess.PIPE,
                 stderr=log,
                 text=True,
+                start_new_session=True,  # It must still answer after Ctrl-C, while the faults are removed.
             )
         self.log = log_path
 
@@ -204,10 +239,20 @@ class Proxy:
         check(answer.startswith("done "), f"the proxy answers {answer!r}:\n{tail(self.log)}")
         return int(answer.split()[1])
 
+    def set_usual(self, link, settings):
+        self.usual.setdefault(link, {}).update(settings)
+        self.add_fault(link, {})
+
+    def add_fault(self, link, settings):
+        """Change some settings of a link, and keep the others."""
+        self.faults.setdefault(link, {}).update(settings)
+        self.tell(set=link, **{**self.usual.get(link, {}), **self.faults[link]})
+
     def restore(self):
         """Remove the faults of all links."""
+        self.faults = {}
         for link in self.links:
-            self.tell(set=link, delay_ms=self.delays_ms.get(link, 0))
+            self.add_fault(link, {})
 
     def close(self):
         self.process.stdin.close()
@@ -219,7 +264,9 @@ class Cluster:
 
     is_users = False
 
-    def __init__(self, binary, count, options=None, has_proxy=False, skew_library=None, spares=0, regions=None):
+    def __init__(
+        self, binary, count, options=None, has_proxy=False, skew_library=None, spares=0, regions=None, disk_library=None
+    ):
         """`spares` is the number of additional nodes, which are started only when they join. `regions` maps the name
         of each region to its number of nodes, and needs the proxy."""
         check(count + spares < 10, "at most 9 nodes are supported, because node names must sort numerically")
@@ -229,36 +276,61 @@ class Cluster:
         self.options = options or {}
         self.regions = regions or {}
         self.has_proxy = has_proxy
+        self.disk_library = disk_library
+        # The following can be changed until the cluster is entered.
+        self.node_regions = dict(enumerate(name for name, size in self.regions.items() for _ in range(size)))
+        self.zones = {}  # Node index -> name.
+        self.has_local_proxy = False  # The proxy also carries the links within a region, which slows them down.
+        self.has_all_listeners = False  # The nodes also serve Redis Cluster and Sentinel clients.
         self.skew_library = skew_library
         self.has_clocks = skew_library is not None
         self.password = secrets.token_hex(8)
-        self.directory = tempfile.mkdtemp(prefix="ringfort-chaos-")
+        self.directory = os.path.realpath(tempfile.mkdtemp(prefix="ringfort-chaos-"))
         self.secret = os.path.join(self.directory, "secret")
         self.clock_offset_s = 0  # Of all nodes at their first start.
         self.lab = self.proxy = None
         self.nodes = []
 
     def region_of(self, index):
-        return [name for name, count in self.regions.items() for _ in range(count)][index] if self.regions else None
+        return self.node_regions.get(index)
+
+    def proxied_pairs(self):
+        return [
+            (dialer, acceptor)
+            for dialer, acceptor in itertools.combinations(range(self.count), 2)
+            if not self.regions or self.has_local_proxy or self.region_of(dialer) != self.region_of(acceptor)
+        ]
 
     def add_links(self):
+        for dialer, acceptor in self.proxied_pairs():
+            name = self.proxy.name(dialer, acceptor)
+            self.proxy.tell(
+                link=name,
+                listen=[self.lab.address(dialer), PROXY_PORT + acceptor],
+                to=[self.lab.address(acceptor), PEER_PORT],
+                namespace=self.lab.spaces[dialer].path(),
+            )
+            self.proxy.links.append(name)
+            if self.region_of(dialer) != self.region_of(acceptor):
+                self.proxy.set_usual(name, {"delay_ms": WAN_DELAY_MS})
+        self.lead_links()
+
+    def lead_links(self):
         """Redirect peer connections to the proxy. NAT is needed because nodes gossip their real
         addresses."""
-        for dialer in range(self.count):
-            rules = [f"meta mark {MARK} accept"]
-            for acceptor in range(dialer + 1, self.count):
-                if self.regions and self.region_of(dialer) == self.region_of(acceptor):
-                    continue  # The proxy would slow down the regional requests.
-                name, host = self.proxy.name(dialer, acceptor), self.lab.address(dialer)
-                to, port = self.lab.address(acceptor), PROXY_PORT + acceptor
-                self.proxy.tell(
-                    link=name, listen=[host, port], to=[to, PEER_PORT], namespace=self.lab.spaces[dialer].path()
-                )
-                rules.append(f"ip daddr {to} tcp dport {PEER_PORT} dnat ip to {host}:{port}")
-                self.proxy.links.append(name)
-                self.proxy.delays_ms[name] = WAN_DELAY_MS if self.regions else 0
-            self.lab.lead(dialer, rules)
-        self.proxy.restore()
+        rules = {dialer: [f"meta mark {MARK} accept"] for dialer in range(self.count)}
+        for dialer, acceptor in self.proxied_pairs():
+            to, listener = self.lab.peer_address(acceptor), f"{self.lab.address(dialer)}:{PROXY_PORT + acceptor}"
+            self.proxy.tell(redirect=self.proxy.name(dialer, acceptor), to=[to, PEER_PORT])
+            rules[dialer].append(f"ip daddr {to} tcp dport {PEER_PORT} dnat ip to {listener}")
+        for dialer, lines in rules.items():
+            self.lab.lead(dialer, lines)
+
+    def move(self, node):
+        """Give a node that is down a new peer address."""
+        self.lab.move(node.index)
+        if self.has_proxy:
+            self.lead_links()
 
     def members(self):
         return [node for node in self.nodes if node.is_member]
@@ -279,13 +351,13 @@ class Cluster:
                 node.set_clock(self.clock_offset_s)
                 node.start()
             self.wait_whole(START_S)
-        except BaseException:
-            self.clean_up(is_failed=True)
+        except BaseException as problem:
+            self.clean_up(is_failed=isinstance(problem, Exception))
             raise
         return self
 
     def __exit__(self, kind, *_):
-        self.clean_up(is_failed=kind is not None)
+        self.clean_up(is_failed=kind is not None and issubclass(kind, Exception))
 
     def is_whole(self):
         """Return whether every node serves, sees exactly the expected members alive, has a quorum
@@ -333,6 +405,8 @@ class Cluster:
                 node.process.wait()
             if node.freezer is not None:
                 remove_freezer(node.freezer)
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(note_of(node.directory))
         if self.proxy is not None:
             self.proxy.close()
         if self.lab is not None:

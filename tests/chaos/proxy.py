@@ -9,6 +9,7 @@ Commands are JSON lines on standard input. The reply to each is a line `done N`.
     {"link": "n1-n2", "listen": ["10.77.0.1", 9002], "to": ["10.77.0.2", 8379], "namespace": PATH}
     {"door": {"n1-n3": PID, "n2-n3": PID}, "to": ["127.0.0.1", 8003]}    (N is the listener's port)
     {"count": "n1-n2"}
+    {"redirect": "n1-n2", "to": ["10.77.0.100", 8379]}
     {"set": "n1-n2", "delay_ms": 100, "jitter_ms": 20, "bytes_per_second": 0, "chunk": 0,
                      "duplicate": 0.0, "reorder": 0.0}
     {"half_close": "n1-n2", "side": "dialer" or "acceptor"}
@@ -223,6 +224,8 @@ async def execute(links, command):
         await link.start(command["listen"])
     elif "door" in command:
         return await open_shared_listener(links, command["door"], command["to"])
+    elif "redirect" in command:
+        links[command["redirect"]].to = tuple(command["to"])
     elif "count" in command:
         affected = len(links[command["count"]].pairs)
     elif "set" in command:

@@ -4,12 +4,16 @@
 import contextlib
 import os
 import secrets
+import subprocess
 
+from tests.chaos.application import Application
 from tests.chaos.audit import Audit
 from tests.chaos.chaos import WHOLE_S, Chaos
 from tests.chaos.copies import Copies
 from tests.chaos.copy_load import OPTIONS as COPY_OPTIONS
+from tests.chaos.lab import CannotBuild
 from tests.chaos.nodes import Cluster
+from tests.chaos.player import check_expectations
 from tests.chaos.report import report
 from tests.chaos.workload import PACE_S, Load
 from tests.support.checks import Failed
@@ -25,6 +29,7 @@ class Run:
         self.how = how
         self.chaos = self.load = self.audit = None
         self.again = ""
+        self.application = []  # The results of --run and --check (application.py).
         self.failure = None  # Error message if the run was aborted.
 
     def is_passed(self):
@@ -37,22 +42,38 @@ class Run:
             yield f"{self.script.name}: FAILED: {self.failure}; replay: {self.again}"
 
 
-def own_cluster(binary, count, needs, options, checker, spares=0, regions=None):
-    """Return a new Cluster that supports the faults in `needs`. skew.so must be next to `checker`."""
-    library = os.path.join(os.path.dirname(checker), "skew.so")
+def find_library(checker, *places):
+    """Return the first of `places` that exists, relative to the directory of `checker`."""
+    for place in places:
+        path = os.path.abspath(os.path.join(os.path.dirname(checker), place))
+        if os.path.exists(path):
+            return path
+    raise CannotBuild(f"{places[0]} is missing beside {checker}; in the source tree, ./dev chaos builds it")
+
+
+def own_cluster(binary, count, needs, options, checker, spares=0, regions=None, plan=None):
+    """Return a new Cluster that supports the faults in `needs`, with the regions and zones of a script file's `plan`."""
     if "plaintext" in needs:
         options = {**options, "secret-file": "", "allow-open": "yes"}
     if "copies" in needs:
         options = {**COPY_OPTIONS, "partitions": 64, **options}  # More would leave time for few snapshots.
-    return Cluster(
+    cluster = Cluster(
         binary,
         count,
         options,
         has_proxy="proxy" in needs,
-        skew_library=library if "clocks" in needs else None,
+        skew_library=find_library(checker, "skew.so") if "clocks" in needs else None,
         spares=spares,
         regions=regions,
+        disk_library=find_library(checker, "libcrash_shim.so", "../crash/libcrash_shim.so")
+        if "disks" in needs
+        else None,
     )
+    cluster.has_local_proxy = "local-proxy" in needs
+    cluster.has_all_listeners = "application" in needs
+    if plan is not None:
+        cluster.node_regions, cluster.zones = plan.regions, plan.zones
+    return cluster
 
 
 def run_script(
@@ -68,6 +89,7 @@ def run_script(
     collections=False,
     pace_s=PACE_S,
     slowdown=1,
+    application=None,
 ):
     """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
     raised. `slowdown` multiplies the clients' timeout, and is passed to Load."""
@@ -90,8 +112,13 @@ def run_script(
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
+    application = application or Application(cluster)
+    run.application = application.results
+    chaos.has_application = application.is_present()
     try:
-        with Copies(cluster, run.load) if "copies" in script.needs else contextlib.nullcontext() as chaos.copies:
+        with application, Copies(
+            cluster, run.load
+        ) if "copies" in script.needs else contextlib.nullcontext() as chaos.copies:
             run.load.start()
             try:
                 script.function(chaos)
@@ -104,8 +131,14 @@ def run_script(
                 chaos.heal()
                 run.load.stop()
             cluster.wait_whole(WHOLE_S)
+            application.finish()
+            application.check()
+            if chaos.expectations:
+                check_expectations(chaos, run.audit.finding("the expectations of the script were met"))
             run.audit.run()
         cluster.check_logs()
-    except (Failed, OSError) as problem:
+    except CannotBuild:
+        raise
+    except (Failed, OSError, subprocess.TimeoutExpired) as problem:
         run.failure = str(problem)
     return run

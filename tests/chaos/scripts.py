@@ -1,21 +1,32 @@
-"""The fault scripts. Each script begins and ends with a fault-free phase, and is followed by the
-audit.
+"""The built-in scripts. Each script begins and ends with a fault-free phase, and is followed by the
+audit. Those that need no logic are the files in examples/, written in the language of language.py.
 
-The first line of a script's docstring is its description in --list. `needs` names the kinds of
+The first line of a script's docstring or file is its description in --list. `needs` names the kinds of
 fault that the script injects: "cut" (packet filter rules), "proxy" (all peer connections pass
 through the proxy), "plaintext" (the nodes have no cluster secret, so the proxy can read frames),
 "clocks" (nodes run with skew.c), "kill", "pause", "freeze" and "members" (nodes join and leave).
-With "copies", a backup and two followers run during the script (copies.py).
+Script files can also need "disks" (nodes run with the shim of disk.py), "local-proxy" (the proxy also
+carries the links within a region), and the others of LAB_NEEDS. With "copies", a backup and two followers run during the script (copies.py).
 `regions` gives the nodes of each region. Such a cluster has as many replicas in each, a delay between
 them, and the further clients of regional.py.
 """
 
+import functools
+import pathlib
+import random
 import signal
 
 from tests.chaos.copy_load import FLUSHED, QUORUM_FLUSHED
+from tests.chaos.language import BadScript, read_plan
+from tests.chaos.player import play
 from tests.support.checks import check
 
 SCRIPTS = {}
+EXAMPLES = pathlib.Path(__file__).parent / "examples"
+FILE_BYTES_MAX = 1 << 20
+NODES_MIN = 3
+# What only a cluster in the lab provides, besides the needs that users.py knows.
+LAB_NEEDS = {"addresses", "bits", "burst", "clients", "conditions", "disks", "loss", "options", "places"}
 
 
 class Script:
@@ -30,6 +41,42 @@ class Script:
         self.spares = spares  # Number of additional nodes that can join.
         self.regions = regions  # {name: number of nodes}, or None.
         self.description = function.__doc__.strip().splitlines()[0]
+        self.plan = None  # Of a script file, with its options and the places of its nodes.
+
+
+class FileScript(Script):
+    """A script file, checked for one size of the cluster and one seed. See read_plan for the arguments and errors."""
+
+    def __init__(self, name, path, size=None, default_size=NODES_MIN, seed=0, check_options=None):
+        self.path = path
+        text = read_file(path)
+        plan = read_plan(path, text, size, default_size, random.Random(seed), check_options)
+
+        def function(chaos):
+            """A script file."""
+            # The choices are the same as above, unless the caller's cluster or seed is another.
+            play(chaos, read_plan(path, text, chaos.count, None, chaos.random))
+
+        begins = None if plan.can_grow else plan.begins
+        super().__init__(name, function, plan.begins, plan.needs, begins, plan.spares, plan.replicas_by_region())
+        self.plan = plan
+        if text.startswith("#"):
+            self.description = text.partition("\n")[0].lstrip("#").strip()
+
+
+@functools.cache  # A file that is edited during a long run must not change it.
+def read_file(path):
+    try:
+        with open(path, "rb") as file:
+            data = file.read(FILE_BYTES_MAX + 1)
+    except OSError as problem:
+        raise BadScript(f"{path}: {problem.strerror}; give a script file, or a name that --list shows") from None
+    if len(data) > FILE_BYTES_MAX or b"\0" in data:
+        raise BadScript(f"{path}: a script is a text file of at most {FILE_BYTES_MAX} bytes")
+    return data.decode("utf-8-sig", errors="replace")
+
+
+SCRIPTS.update({path.stem: FileScript(path.stem, path) for path in sorted(EXAMPLES.glob("*.chaos"))})
 
 
 def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0, regions=None):
@@ -43,42 +90,6 @@ def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0, regions=Non
 # --- network partitions
 
 
-@script("isolate-one")
-def isolate_one(chaos):
-    """Drop all packets between one node and the others."""
-    chaos.calm()
-    (victim,) = chaos.pick()
-    rest = chaos.others(victim)
-    serves, refuses = chaos.expectation([victim], rest)
-    with chaos.phase(f"{chaos.name(victim)} is isolated", serves, refuses):
-        chaos.split([victim], rest)
-    chaos.calm()
-
-
-@script("isolate-one-with-resets")
-def isolate_one_with_resets(chaos):
-    """Isolate one node, rejecting its packets with TCP resets."""
-    chaos.calm()
-    (victim,) = chaos.pick()
-    rest = chaos.others(victim)
-    serves, refuses = chaos.expectation([victim], rest)
-    with chaos.phase(f"{chaos.name(victim)} is isolated by resets", serves, refuses):
-        chaos.split([victim], rest, how="reset")
-    chaos.calm()
-
-
-@script("split-2-3", nodes_min=5)
-def split_2_3(chaos):
-    """Partition two nodes from the rest."""
-    chaos.calm()
-    minority = chaos.pick(2)
-    rest = chaos.others(*minority)
-    serves, refuses = chaos.expectation(minority, rest)
-    with chaos.phase(f"{chaos.names(minority)} | {chaos.names(rest)}", serves, refuses):
-        chaos.split(minority, rest)
-    chaos.calm()
-
-
 @script("split-brain-half", nodes_min=4)
 def split_brain_half(chaos):
     """Split the cluster in half, then into different halves without healing in between."""
@@ -90,17 +101,6 @@ def split_brain_half(chaos):
         with chaos.phase(f"split {number}: {chaos.names(half)} | {chaos.names(rest)}", serves, refuses):
             chaos.cuts = {}
             chaos.split(half, rest)
-    chaos.calm()
-
-
-@script("all-alone")
-def all_alone(chaos):
-    """Isolate every node from every other node."""
-    chaos.calm()
-    groups = [[index] for index in chaos.everyone]
-    serves, refuses = chaos.expectation(*groups)
-    with chaos.phase("every node is isolated", serves, refuses):
-        chaos.split(*groups)
     chaos.calm()
 
 
@@ -186,28 +186,6 @@ def flapping(chaos):
 # --- process faults
 
 
-@script("pause-one", needs=("pause",))
-def pause_one(chaos):
-    """Pause one node with SIGSTOP, leaving its connections open, then resume it."""
-    chaos.calm()
-    (victim,) = chaos.pick()
-    serves, _ = chaos.expectation([victim], chaos.others(victim))
-    with chaos.phase(f"{chaos.name(victim)} is paused", [n for n in serves if n != victim]):
-        chaos.pause(victim)
-    chaos.calm()
-
-
-@script("freeze-one", needs=("freeze",))
-def freeze_one(chaos):
-    """Pause one node with the cgroup freezer, like a suspended virtual machine."""
-    chaos.calm()
-    (victim,) = chaos.pick()
-    serves, _ = chaos.expectation([victim], chaos.others(victim))
-    with chaos.phase(f"{chaos.name(victim)} is frozen", [n for n in serves if n != victim]):
-        chaos.freeze(victim)
-    chaos.calm()
-
-
 @script("stutter", needs=("pause",))
 def stutter(chaos):
     """Pause and resume random nodes at short intervals, several at a time."""
@@ -223,104 +201,7 @@ def stutter(chaos):
     chaos.calm()
 
 
-@script("kill-one", needs=("kill",))
-def kill_one(chaos):
-    """Kill one node with SIGKILL and restart it later."""
-    chaos.calm()
-    (victim,) = chaos.pick()
-    serves, _ = chaos.expectation([victim], chaos.others(victim))
-    with chaos.phase(f"{chaos.name(victim)} is dead", [n for n in serves if n != victim]):
-        chaos.kill(victim)
-    chaos.calm()
-
-
-@script("kill-all", needs=("kill",))
-def kill_all(chaos):
-    """Kill all nodes with SIGKILL and restart them immediately."""
-    chaos.calm()
-    with chaos.phase("all nodes are killed", seconds=0):
-        for index in chaos.everyone:
-            chaos.kill(index)
-    chaos.calm()
-
-
-@script("rolling-kill", needs=("kill",))
-def rolling_kill(chaos):
-    """Kill each node in turn with SIGKILL, restarting it before the next."""
-    chaos.calm()
-    for victim in chaos.pick(chaos.count):
-        serves, _ = chaos.expectation([victim], chaos.others(victim))
-        seconds = max(2.5, chaos.phase_s / 2)
-        with chaos.phase(f"{chaos.name(victim)} is dead", [n for n in serves if n != victim], seconds=seconds):
-            chaos.kill(victim)
-        chaos.calm("all nodes are up", seconds=0.5)
-    chaos.calm()
-
-
-@script("rolling-restart", needs=("kill",))
-def rolling_restart(chaos):
-    """Stop each node in turn gracefully and restart it, as in an upgrade."""
-    chaos.calm()
-    for victim in chaos.pick(chaos.count):
-        serves, _ = chaos.expectation([victim], chaos.others(victim))
-        with chaos.phase(
-            f"{chaos.name(victim)} is shut down gracefully", [n for n in serves if n != victim], seconds=2.5
-        ):
-            chaos.terminate(victim)
-        chaos.calm("all nodes are up", seconds=0.5)
-    chaos.calm()
-
-
-@script("kill-in-the-minority", needs=("cut", "kill"))
-def kill_in_the_minority(chaos):
-    """Isolate one node, kill and restart it while it is isolated, then heal the partition."""
-    chaos.calm()
-    (victim,) = chaos.pick()
-    rest = chaos.others(victim)
-    serves, refuses = chaos.expectation([victim], rest)
-    with chaos.phase(f"{chaos.name(victim)} is isolated", serves, refuses, seconds=chaos.phase_s / 2):
-        chaos.split([victim], rest)
-    with chaos.phase(f"{chaos.name(victim)} is isolated and restarted", serves, refuses):
-        chaos.kill(victim)
-        chaos.start(victim)
-    chaos.calm()
-
-
-# --- link and clock faults
-
-
-@script("slow-link", needs=("proxy",))
-def slow_link(chaos):
-    """Add latency to one link, then latency and jitter to all links of one node."""
-    chaos.calm()
-    a, b = chaos.pick(2)
-    with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} takes 150 ms", chaos.everyone):
-        chaos.slow(a, b, "150 ms each way", delay_ms=150)
-    with chaos.phase(f"all links of {chaos.name(a)} take 60..140 ms", chaos.everyone):
-        for other in chaos.others(a):
-            chaos.slow(a, other, "100 ms each way, 40 ms jitter", delay_ms=100, jitter_ms=40)
-    chaos.calm()
-
-
-@script("dribble", needs=("proxy",))
-def dribble(chaos):
-    """Throttle one link to a few bytes at a time."""
-    chaos.calm()
-    a, b = chaos.pick(2)
-    with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} is throttled", chaos.others(a, b)):
-        chaos.slow(a, b, "7 bytes at a time, 4000 bytes a second", chunk=7, bytes_per_second=4000)
-    chaos.calm()
-
-
-@script("half-close", needs=("proxy",))
-def half_close(chaos):
-    """Close one direction of a peer connection, as a faulty middlebox does."""
-    chaos.calm()
-    a, b = chaos.pick(2)
-    for side in ("dialer", "acceptor"):
-        with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} is half closed towards the {side}", chaos.everyone):
-            chaos.half_close(a, b, side)
-    chaos.calm()
+# --- link faults
 
 
 @script("resets", needs=("proxy",))
@@ -334,33 +215,6 @@ def resets(chaos):
             interval = chaos.random.uniform(0.05, 0.6)
             chaos.stay(interval)
             left -= interval
-    chaos.calm()
-
-
-@script("duplicate-frames", needs=("proxy", "plaintext"))
-def duplicate_frames(chaos):
-    """Duplicate and reorder replication messages."""
-    chaos.calm()
-    with chaos.phase("a third of the messages is duplicated", chaos.everyone):
-        for a in chaos.everyone:
-            for b in range(a + 1, chaos.count):
-                chaos.slow(a, b, "messages are duplicated", duplicate=0.3)
-    with chaos.phase("messages are reordered", chaos.everyone):
-        for a in chaos.everyone:
-            for b in range(a + 1, chaos.count):
-                chaos.slow(a, b, "messages are duplicated and reordered", duplicate=0.2, reorder=0.3)
-    chaos.calm()
-
-
-@script("clock-skew", needs=("clocks",))
-def clock_skew(chaos):
-    """Set one node's wall clock an hour ahead and another's a minute behind, then swap them."""
-    chaos.calm()
-    a, b = chaos.pick(2)
-    for ahead, behind in ((a, b), (b, a)):
-        with chaos.phase(f"{chaos.name(ahead)} is an hour ahead, {chaos.name(behind)} a minute behind", chaos.everyone):
-            chaos.skew(ahead, 3600)
-            chaos.skew(behind, -60)
     chaos.calm()
 
 

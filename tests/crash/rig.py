@@ -21,6 +21,7 @@ from tests.support.node import LOG_ALARMS, Node, remove_data
 from tests.support.ports import reserve_ports
 from tests.support.processes import read_text, tail
 from tests.support.resp import Connection, Error, encode
+from tests.support.shim import Control
 
 CLASSES = ("write", "sync", "name")
 FAULTS = ("error", "short", "full", "stays")
@@ -38,23 +39,6 @@ ERRORS = {errno.EIO: "Input/output error", errno.ENOSPC: "No space left on devic
 
 class Broken(Failed):
     """A durability guarantee was violated. Mutants must cause this error."""
-
-
-class Control(ctypes.Structure):
-    """struct shim_control of shim.h."""
-
-    _fields_ = [
-        (name, ctypes.c_uint64) for name in ("armed", "fault_class", "fault_call", "fault", "error", "lies", "is_held")
-    ] + [
-        ("only_thread", ctypes.c_char * 16),
-        ("is_inside", ctypes.c_uint64),
-        ("journal_size", ctypes.c_uint64),
-        ("calls", ctypes.c_uint64 * len(CLASSES)),
-        ("injected", ctypes.c_uint64),
-        ("injected_at", ctypes.c_uint64),
-        ("injected_words", ctypes.c_char * 512),
-        ("injected_thread", ctypes.c_char * 16),
-    ]
 
 
 class Write:

@@ -53,6 +53,11 @@ struct shim_control {
     uint64_t lies;
     uint64_t is_held;     /* Blocks all new operations. */
     char only_thread[16]; /* If set, only calls from the thread with this name count. */
+    /* The state of the disk, for the chaos tests. It applies even if `armed` is zero. */
+    uint64_t sync_delay_us; /* Added to every sync. */
+    uint64_t is_hung;       /* Syncs do not return until this is zero again. */
+    uint64_t is_limited;    /* Files can grow only by `free_bytes`, which statvfs reports. */
+    uint64_t free_bytes;    /* The node lowers it when a file grows, and raises it by unlink. */
     /* Written by the node. */
     uint64_t is_inside;                 /* An operation or its record is in progress. */
     uint64_t journal_size;              /* After the last whole record. */

@@ -11,12 +11,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { SYNC_NS = 100 * 1000 };
+enum { SYNC_US = 100, HUNG_POLL_US = 10 * 1000, BLOCK_BYTES = 512 };
 
 static struct shim_fd *fd_find(int fd)
 {
@@ -38,6 +39,49 @@ void _exit(int status)
     for (;;) {
         syscall(SYS_exit_group, status);
     }
+}
+
+/* --- free space ------------------------------------------------------------------------------- */
+
+/* Take the space that a file needs to reach the offset `end`. If the disk is limited and lacks that
+ * space, set errno and return false. The lock must be held. */
+static bool take_space(int fd, uint64_t end)
+{
+    struct stat status;
+    if (shim.control->is_limited == 0 || fstat(fd, &status) != 0) {
+        return true;
+    }
+    uint64_t allocated = (uint64_t)status.st_blocks * BLOCK_BYTES;
+    uint64_t growth = end > allocated ? end - allocated : 0;
+    if (growth > shim.control->free_bytes) {
+        errno = ENOSPC;
+        return false;
+    }
+    shim.control->free_bytes -= growth;
+    return true;
+}
+
+/* Remove a name, and give back the space of its file. The lock must be held. */
+static int unlink_and_free(const char *path)
+{
+    struct stat status;
+    if (shim.control->is_limited != 0 && lstat(path, &status) == 0 && status.st_nlink == 1) {
+        shim.control->free_bytes += (uint64_t)status.st_blocks * BLOCK_BYTES;
+    }
+    return (int)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
+}
+
+int statvfs(const char *restrict given, struct statvfs *restrict files)
+{
+    int (*next)(const char *, struct statvfs *) =
+        (int (*)(const char *, struct statvfs *))(uintptr_t)dlsym(RTLD_NEXT, "statvfs");
+    char path[PATH_MAX];
+    int result = next(given, files);
+    if (result == 0 && shim_is_watched(AT_FDCWD, given, path) && shim.control->is_limited != 0) {
+        files->f_bavail = shim.control->free_bytes / files->f_frsize;
+        files->f_bfree = files->f_bavail;
+    }
+    return result;
 }
 
 /* --- writing ---------------------------------------------------------------------------------- */
@@ -69,8 +113,10 @@ static ssize_t write_at(const char *call, int fd, const void *data, size_t size,
         errno = ENOSPC; /* A single byte cannot be written partially. */
     } else if (verdict != SHIM_FAIL) {
         uint64_t at = has_offset ? (uint64_t)offset : position_of(fd);
-        result = has_offset ? syscall(SYS_pwrite64, fd, data, size, offset)
-                            : syscall(SYS_write, fd, data, size);
+        if (take_space(fd, at + size)) {
+            result = has_offset ? syscall(SYS_pwrite64, fd, data, size, offset)
+                                : syscall(SYS_write, fd, data, size);
+        }
         if (result > 0) {
             shim_record(SHIM_WRITE, shim.fds[fd].file, at, data, (size_t)result);
         }
@@ -166,7 +212,8 @@ static int reserve(int fd, int mode, off_t offset, off_t size)
     int result = -1;
     struct stat before;
     struct stat after;
-    if (!shim_is_refused(SHIM_CLASS_WRITE, "fallocate", fd, NULL) && fstat(fd, &before) == 0) {
+    if (!shim_is_refused(SHIM_CLASS_WRITE, "fallocate", fd, NULL) && fstat(fd, &before) == 0 &&
+        take_space(fd, (uint64_t)(offset + size))) {
         result = (int)syscall(SYS_fallocate, fd, mode, offset, size);
         if (fstat(fd, &after) == 0 && after.st_size != before.st_size) {
             shim_record(SHIM_TRUNCATE, shim.fds[fd].file, (uint64_t)after.st_size, NULL, 0);
@@ -190,6 +237,13 @@ int posix_fallocate(int fd, off_t offset, off_t size)
 
 /* --- syncing ---------------------------------------------------------------------------------- */
 
+static void sleep_us(uint64_t duration)
+{
+    struct timespec left = {(time_t)(duration / 1000000), (long)(duration % 1000000 * 1000)};
+    while (nanosleep(&left, &left) != 0 && errno == EINTR) {
+    }
+}
+
 static int sync_fd(const char *call, long number, int fd)
 {
     if (fd_find(fd) == NULL) {
@@ -210,7 +264,10 @@ static int sync_fd(const char *call, long number, int fd)
     if (result == 0 && !lies) {
         /* Durability is computed from the journal, so skip the slow real sync. Sleep instead, so
          * that other threads write during the sync. */
-        nanosleep(&(struct timespec){.tv_nsec = SYNC_NS}, NULL);
+        sleep_us(SYNC_US + shim.control->sync_delay_us);
+        while (__atomic_load_n(&shim.control->is_hung, __ATOMIC_SEQ_CST) != 0) {
+            sleep_us(HUNG_POLL_US);
+        }
     }
     shim_enter();
     if (!lies) {
@@ -347,7 +404,7 @@ static int name_call(const char *call, enum shim_type type, const char *from, co
             result = (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
             break;
         case SHIM_UNLINK:
-            result = (int)syscall(SYS_unlinkat, AT_FDCWD, from, 0);
+            result = unlink_and_free(from);
             break;
         case SHIM_MKDIR:
             result = (int)syscall(SYS_mkdirat, AT_FDCWD, from, mode);

@@ -89,6 +89,7 @@ class Checker:
         profiles = next(text for name, text in self.sources.items() if re.fullmatch(r"tests/sim/.*profile\.c", name))
         self.profiles = set(re.findall(r'= {"(\w+)"', profiles))
         self.scripts = set(re.findall(r'^@script\(\s*"([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
+        self.scripts |= {path.stem for path in (ROOT / "tests/chaos/examples").glob("*.chaos")}
 
     def missing_paths(self, text):
         return [

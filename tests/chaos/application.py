@@ -1,0 +1,161 @@
+"""Runs the user's application (--run) during a script, and its check (--check) after the cluster has healed.
+
+Both are shell commands. They inherit the network namespace of the tool's own clients, and so suffer the same faults.
+"""
+
+import contextlib
+import glob
+import os
+import secrets
+import signal
+import subprocess
+import urllib.parse
+
+from tests.chaos.nodes import CLUSTER_PORT, SENTINEL_PORT
+from tests.support.checks import Failed
+from tests.support.processes import END_WITH_PARENT, read_text
+from tests.support.waiting import wait_until
+
+GRACE_S = 30  # The default time for the application to end by itself after the script.
+STOP_S = 10  # From SIGTERM to SIGKILL.
+CHECK_S = 600
+TAIL_LINES = 40
+TAIL_BYTES = 8000
+
+
+def environment_of(cluster):
+    """Return the variables that tell a command where the current members are."""
+    members = cluster.members()
+    password = cluster.password
+    login = f":{urllib.parse.quote(password, safe='')}@" if password else ""
+    urls = {node.index: f"redis://{login}{node.host}:{node.port}" for node in cluster.nodes}
+    variables = {
+        "REDIS_URL": urls[members[0].index],
+        "REDIS_URLS": ",".join(urls[node.index] for node in members),
+        "REDIS_HOST": members[0].host,
+        "REDIS_PORT": str(members[0].port),
+        "CHAOS_NODES": ",".join(f"{node.host}:{node.port}" for node in members),
+        **{f"REDIS_URL_N{index + 1}": url for index, url in urls.items()},
+    }
+    if password:
+        variables.update(REDIS_PASSWORD=password, REDISCLI_AUTH=password)
+    if not cluster.is_users:
+        variables["REDIS_CLUSTER_NODES"] = ",".join(f"{node.host}:{CLUSTER_PORT}" for node in members)
+        variables["REDIS_SENTINELS"] = ",".join(f"{node.host}:{SENTINEL_PORT}" for node in members)
+    return variables
+
+
+class Command:
+    """A running shell command, with all the processes that it starts."""
+
+    def __init__(self, role, text, cluster):
+        self.role, self.text = role, text
+        self.log = os.path.join(cluster.directory, f"{role}.log")
+        self.mark = secrets.token_hex(8)  # Identifies the processes that leave the command's process group.
+        self.note = ""
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen(
+                [*END_WITH_PARENT, "/bin/sh", "-c", text],
+                env={**os.environ, **environment_of(cluster), "CHAOS_COMMAND_ID": self.mark},
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    def pids(self):
+        """Return the live processes of this command."""
+        found = []
+        for directory in glob.glob("/proc/[0-9]*"):
+            with contextlib.suppress(OSError, ValueError):
+                state, _, _, session = read_text(f"{directory}/stat").rpartition(")")[2].split()[:4]
+                if state == "Z":
+                    continue
+                if int(session) == self.process.pid or self.mark in read_text(f"{directory}/environ"):
+                    found.append(int(os.path.basename(directory)))
+        return found
+
+    def signal_all(self, number):
+        for pid in self.pids():
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(pid, number)
+
+    def stop(self, seconds=STOP_S):
+        """Send SIGTERM to all processes, and SIGKILL to those that are left after `seconds`."""
+        try:
+            self.signal_all(signal.SIGTERM)
+            with contextlib.suppress(Failed):
+                wait_until(lambda: not self.pids(), "the command ends", seconds)
+        finally:
+            wait_until(lambda: self.signal_all(signal.SIGKILL) or not self.pids(), "the command is killed")
+            self.process.wait()
+
+    def wait(self, seconds):
+        """Close the command's input and wait for its end. Return whether it has ended within `seconds`."""
+        self.process.stdin.close()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(seconds)
+        return self.process.returncode is not None
+
+    def status(self):
+        """Return the exit status as a shell would report it."""
+        code = self.process.returncode
+        return code if code >= 0 else 128 - code
+
+    def result(self, status):
+        with open(self.log, "rb") as file:
+            file.seek(max(0, os.path.getsize(self.log) - TAIL_BYTES))
+            lines = file.read().decode(errors="replace").splitlines()[-TAIL_LINES:]
+        lines += [self.note] if self.note else []
+        return {"role": self.role, "command": self.text, "status": status, "output_tail": "\n".join(lines)}
+
+
+class Application:
+    """A context manager for the commands of one run, either of which may be None. It leaves no process behind."""
+
+    def __init__(self, cluster, run_text=None, check_text=None, grace_s=GRACE_S):
+        self.cluster = cluster
+        self.run_text, self.check_text = run_text, check_text
+        self.grace_s = grace_s
+        self.command = None  # The one that is running.
+        self.results = []  # A dictionary for each command that has ended; see Command.result.
+
+    def is_present(self):
+        return bool(self.run_text or self.check_text)
+
+    def __enter__(self):
+        if self.run_text:
+            self.command = Command("run", self.run_text, self.cluster)
+        return self
+
+    def __exit__(self, *_):
+        if self.command is not None:
+            self.command.stop(seconds=2)
+
+    def finish(self):
+        """End the application. One that runs until it is stopped, such as a server, may die of SIGTERM."""
+        command = self.command
+        if command is None:
+            return
+        has_ended = command.wait(self.grace_s)
+        command.stop()
+        status = command.status()
+        if not has_ended:
+            command.note = f"(It still ran {self.grace_s:g} s after the script, and got SIGTERM. See --grace.)"
+            if status == 128 + signal.SIGTERM:
+                status = 0
+        self.results.append(command.result(status))
+        self.command = None
+
+    def check(self):
+        if not self.check_text:
+            return
+        self.command = command = Command("check", self.check_text, self.cluster)
+        has_ended = command.wait(CHECK_S)
+        command.stop()
+        status = command.status()
+        if not has_ended:
+            command.note = f"(It did not end within {CHECK_S} s, and got SIGTERM.)"
+            status = 128 + signal.SIGTERM
+        self.results.append(command.result(status))
+        self.command = None

@@ -1,0 +1,162 @@
+"""Runs the steps of a Plan (language.py) through a Chaos, and judges the script's expectations.
+
+Each fault begins a phase, which is named by its line. The `wait` and `expect` lines up to the next fault belong to it.
+"""
+
+import dataclasses
+import time
+
+from tests.chaos.chaos import PROGRESS_S
+from tests.chaos.client import OK
+from tests.chaos.language import Step
+
+FIRST_CALM_S = 1  # The clients write for this long before a script that begins with a fault.
+# Whether an expectation concerns writes (True), reads (False) or both.
+MUST_SUCCEED = {"available": (True, False), "writable": (True,), "readable": (False,)}
+MUST_FAIL = {"unavailable": (True, False), "unwritable": (True,)}
+# The methods of Chaos that a step calls for each of its nodes, with the step's further arguments.
+NODE_METHODS = {
+    "kill": ["kill"],
+    "stop": ["terminate"],
+    "start": ["start"],
+    "restart": ["terminate", "start"],
+    "move": ["move"],
+    "pause": ["pause"],
+    "resume": ["resume"],
+    "freeze": ["freeze"],
+    "thaw": ["thaw"],
+    "clock": ["skew"],
+    "slow-disk": ["slow_disk"],
+    "hang-disk": ["hang_disk"],
+    "fill-disk": ["fill_disk"],
+    "flip-bit": ["flip_bit"],
+    "join": ["join"],
+    "leave": ["leave"],
+}
+
+
+@dataclasses.dataclass
+class Expectation:
+    """An `expect` line, and the phase in which it must hold."""
+
+    step: Step
+    phase: object
+
+    def lacking(self, rows, end):
+        """Return (node, is_write) for each kind of request that must succeed, and has not by `end`."""
+        kind, nodes = self.step.arguments
+        return [pair for pair in self.phase.unserved(rows, end, nodes) if pair[1] in MUST_SUCCEED.get(kind, ())]
+
+    def objections(self, chaos, rows):
+        kind, nodes = self.step.arguments
+        phase = self.phase
+        for node, is_write in self.lacking(rows, phase.end):
+            yield f"{chaos.name(node)} completed no {'write' if is_write else 'read'}"
+        for node in nodes if kind in MUST_FAIL else ():
+            wrong = sum(
+                row[2] == node and row[3] in MUST_FAIL[kind] and row[4] == OK
+                for row in rows
+                if phase.applied < row[0] and row[1] < phase.end
+            )
+            if wrong:
+                yield f"{chaos.name(node)} acknowledged {wrong} {'writes' if kind == 'unwritable' else 'requests'}"
+
+
+def check_expectations(chaos, finding):
+    rows = chaos.load.rows()
+    for expectation in chaos.expectations:
+        step = expectation.step
+        finding.looked += len(step.arguments[1])
+        for objection in expectation.objections(chaos, rows):
+            finding.object(f"line {step.number}, '{step.text}': during '{expectation.phase.description}', {objection}")
+
+
+def inject(chaos, step):
+    if step.verb in NODE_METHODS:
+        nodes, *more = step.arguments
+        for method in NODE_METHODS[step.verb]:
+            for index in nodes:
+                getattr(chaos, method)(index, *more)
+    elif step.verb in ("split", "isolate", "cut"):
+        chaos.cut(*step.arguments)
+    elif step.verb in ("delay", "limit", "duplicate"):
+        links, settings = step.arguments
+        for a, b in links:
+            chaos.slow(a, b, step.text, **settings)
+    elif step.verb == "reset":
+        for a, b in step.arguments[0]:
+            chaos.reset_link(a, b)
+    elif step.verb == "half-close":
+        links, side = step.arguments
+        for a, b in links:
+            chaos.half_close(a, b, side)
+    elif step.verb == "remove":
+        chaos.remove(*step.arguments[0])
+    elif step.verb == "heal":
+        chaos.heal()
+    else:
+        {"loss": chaos.lose, "burst": chaos.burst, "replace": chaos.replace}[step.verb](*step.arguments)
+
+
+def set_condition(chaos, step):
+    targets, value = step.arguments
+    for target in targets:
+        if step.verb == "slow-disk":
+            chaos.nodes[target].disk.set_usual_delay(value)
+        else:
+            chaos.cluster.proxy.set_usual(chaos.cluster.proxy.name(*target), value)
+    chaos.say(f"for the whole run: {step.text}")
+
+
+def phases_of(steps):
+    """Return (fault, the `wait` and `expect` steps after it) for each phase. The first has the fault None."""
+    phases = [(None, [])]
+    for step in steps:
+        if step.verb in ("wait", "expect"):
+            phases[-1][1].append(step)
+        else:
+            phases.append((step, []))
+    return phases
+
+
+def is_calm(fault):
+    return fault is None or fault.verb == "heal" and fault.arguments[0]
+
+
+def play_phase(chaos, fault, steps, is_last):
+    default_s = chaos.calm_s if is_calm(fault) else chaos.phase_s
+    waits = [step.arguments[0] for step in steps if step.verb == "wait"]
+    seconds = sum(default_s if wait is None else wait for wait in waits)
+    expected = [step for step in steps if step.verb == "expect"]
+    serves, refuses = [], []
+    for step in expected:
+        if step.arguments[0] == "quorums":
+            serves, refuses = chaos.expectation(*step.arguments[1])
+    if fault is None:
+        chaos.calm(seconds=seconds if waits else FIRST_CALM_S)
+    elif is_calm(fault):
+        chaos.calm(fault.text, seconds=None if is_last and not waits else seconds)
+    else:
+        with chaos.phase(fault.text, serves, refuses, seconds):
+            if fault.verb == "settle":
+                chaos.settle()
+            else:
+                inject(chaos, fault)
+    phase = chaos.phases[-1]
+    expectations = [Expectation(step, phase) for step in expected if step.arguments[0] != "quorums"]
+    chaos.expectations += expectations
+    deadline = time.monotonic() + PROGRESS_S
+    while any(one.lacking(chaos.load.rows(), phase.end) for one in expectations) and time.monotonic() < deadline:
+        chaos.stay(0.1)
+        phase.end = phase.waited_until = time.monotonic_ns()
+
+
+def play(chaos, plan):
+    """Run all steps. A script that does not end with `heal` is healed afterwards."""
+    for step in plan.conditions:
+        set_condition(chaos, step)
+    phases = phases_of(plan.steps)
+    for number, (fault, steps) in enumerate(phases, 1):
+        play_phase(chaos, fault, steps, number == len(phases))
+    if not is_calm(phases[-1][0]):
+        chaos.calm()
