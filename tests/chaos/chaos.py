@@ -346,6 +346,7 @@ class Chaos:
             self._wait_exit(index)
         self.replaced = set()
         self.cluster.wait_whole(WHOLE_S)
+        wait_until(self._have_disks_recovered, "no node reports a hung or full disk", WHOLE_S)
         self.joining = set()
         for index in sorted(self.flipped):
             output = self._run_until_done(self.nodes[index], "repair")
@@ -353,6 +354,14 @@ class Chaos:
         if self.flipped:
             self.flipped = set()
             self.cluster.wait_whole(WHOLE_S)
+
+    def _have_disks_recovered(self):
+        """A node notices only after some seconds that its disk works again."""
+        statuses = [node.status() for node in self.cluster.members() if node.disk]
+        return all(
+            status and not any(alert["kind"] in ("disk_hung", "disk_full") for alert in status["alerts"])
+            for status in statuses
+        )
 
     def _run_until_done(self, node, name):
         """Repeat a subcommand until it succeeds, because the node may be starting. Return its output."""

@@ -358,8 +358,9 @@ class Reader:
             return self.picks[word]
         if word in self.places:
             return [index for index in self.places[word] if index in members or not self.has_begun]
+        form = FORMS[self.line.words[0]][0]
         known = [names_of(members), "all", "rest", *self.places, *self.picks] + ["clients"] * allows_clients
-        raise Mistake(f"'{word}' names no node here; use {', '.join(known)}. {self.wrong_form()}".replace(". t", ". T"))
+        raise Mistake(f"'{word}' names no node here; use {', '.join(known)}. The form is `{form}`")
 
     def groups(self, lists, states=MEMBER, allows_clients=False):
         """Return the nodes of each list of words. They must be in one of `states`, and in only one list."""

@@ -55,6 +55,7 @@ class ChaosNode(Node):
         self.host, self.port = address
         self.password = password
         self.freezer = None
+        self.disk = None  # A Disk, if the node runs with the shim.
 
     def link(self, timeout=3.0):
         return Link(self.host, self.port, self.password, timeout)

@@ -10,7 +10,7 @@ from tests.chaos.chaos import PROGRESS_S
 from tests.chaos.client import OK
 from tests.chaos.language import Step
 
-FIRST_CALM_S = 1  # The clients write for this long before a script that begins with a fault.
+SHORT_CALM_S = 1  # Without a `wait`, the clients get this long to write before the first fault, and after `heal`.
 # Whether an expectation concerns writes (True), reads (False) or both.
 MUST_SUCCEED = {"available": (True, False), "writable": (True,), "readable": (False,)}
 MUST_FAIL = {"unavailable": (True, False), "unwritable": (True,)}
@@ -127,15 +127,17 @@ def play_phase(chaos, fault, steps, is_last):
     default_s = chaos.calm_s if is_calm(fault) else chaos.phase_s
     waits = [step.arguments[0] for step in steps if step.verb == "wait"]
     seconds = sum(default_s if wait is None else wait for wait in waits)
+    if is_calm(fault) and not waits:
+        seconds = chaos.calm_s if is_last else SHORT_CALM_S
     expected = [step for step in steps if step.verb == "expect"]
     serves, refuses = [], []
     for step in expected:
         if step.arguments[0] == "quorums":
             serves, refuses = chaos.expectation(*step.arguments[1])
     if fault is None:
-        chaos.calm(seconds=seconds if waits else FIRST_CALM_S)
+        chaos.calm(seconds=seconds)
     elif is_calm(fault):
-        chaos.calm(fault.text, seconds=None if is_last and not waits else seconds)
+        chaos.calm(fault.text, seconds)
     else:
         with chaos.phase(fault.text, serves, refuses, seconds):
             if fault.verb == "settle":

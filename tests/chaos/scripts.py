@@ -60,6 +60,7 @@ class FileScript(Script):
         begins = None if plan.can_grow else plan.begins
         super().__init__(name, function, plan.begins, plan.needs, begins, plan.spares, plan.replicas_by_region())
         self.plan = plan
+        self.description = str(path)
         if text.startswith("#"):
             self.description = text.partition("\n")[0].lstrip("#").strip()
 

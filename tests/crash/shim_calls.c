@@ -71,10 +71,11 @@ static int unlink_and_free(const char *path)
     return (int)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 }
 
-int statvfs(const char *restrict given, struct statvfs *restrict files)
+/* The node is built with 64-bit file offsets, so this is the call with which it checks its space. */
+int statvfs64(const char *restrict given, struct statvfs64 *restrict files)
 {
-    int (*next)(const char *, struct statvfs *) =
-        (int (*)(const char *, struct statvfs *))(uintptr_t)dlsym(RTLD_NEXT, "statvfs");
+    int (*next)(const char *, struct statvfs64 *) =
+        (int (*)(const char *, struct statvfs64 *))(uintptr_t)dlsym(RTLD_NEXT, "statvfs64");
     char path[PATH_MAX];
     int result = next(given, files);
     if (result == 0 && shim_is_watched(AT_FDCWD, given, path) && shim.control->is_limited != 0) {
