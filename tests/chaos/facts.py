@@ -10,7 +10,7 @@ from tests.chaos.client import OK, OUTCOMES
 from tests.chaos.counters import FIELDS, counts_between
 
 FORMAT = 1
-INTERVALS_MAX = 160
+INTERVALS_MAX = 100
 INTERVAL_NS_MIN = 100_000_000
 VIOLATIONS_MAX = 20  # Examples per check. The counts are complete.
 ALLOWED_MAX = 3
@@ -37,7 +37,7 @@ def longest_stall_ms(rows, begin, end):
 def phase_kind(phase):
     if phase.is_calm:
         return "calm"
-    return "healing" if phase.description == "healing" else "fault"
+    return "healing" if phase.description.startswith(("heal", "settle")) else "fault"
 
 
 def verdict_of(run):
@@ -49,7 +49,7 @@ def verdict_of(run):
         return "failed", f"{len(failed)} of {len(findings)} checks failed: “{failed[0].message}”{more}."
     if run.failure is not None:
         return "failed", f"The run was aborted: {run.failure.partition(chr(10))[0][:200]}"
-    for command in getattr(run, "application", ()):
+    for command in run.application:
         if command["status"] != 0:
             what = "The application" if command["role"] == "run" else "The application's check"
             return "failed", f"{what} ended with status {command['status']}. The cluster kept its guarantees."
@@ -171,7 +171,7 @@ class Facts:
             "healed_s": round(run.chaos.healed_s, 3),
             "converged_s": round(run.audit.converged_s, 3),
             "checks": list(map(self.check, run.audit.findings)),
-            "application": list(getattr(run, "application", ())),
+            "application": list(run.application),
             "phases": list(self.phases()),
             "events": [{"time_s": self.seconds(when), "text": text} for when, text in run.chaos.events],
             "series": self.series(),

@@ -8,6 +8,7 @@ import pathlib
 import re
 import shutil
 import string
+import tempfile
 import time
 
 from tests.chaos.base import CHART_JS
@@ -19,9 +20,20 @@ from tests.support.checks import Failed
 PAGE = pathlib.Path(__file__).parent / "page"
 
 
+def check_writable(parent):
+    """Create the folder for reports. Raise Failed if that is impossible, so that no run is made in vain."""
+    try:
+        os.makedirs(parent, exist_ok=True)
+        tempfile.TemporaryFile(dir=parent).close()
+    except OSError as problem:
+        raise Failed(
+            f"no report can be written to {parent}: {problem.strerror}; choose a folder with --report"
+        ) from None
+
+
 def new_folder(parent, name):
     """Create the folder PARENT/NAME-TIME, and return its path. A number is appended if that exists."""
-    stem = os.path.join(parent, f"{os.path.basename(name)}-{time.strftime('%Y%m%d-%H%M%S')}")
+    stem = os.path.join(parent, f"{pathlib.Path(name).stem}-{time.strftime('%Y%m%d-%H%M%S')}")
     folder, number = stem, 1
     while True:
         try:
