@@ -68,6 +68,9 @@ def bash_completes_subcommands_flags_and_values(prefix):
 
 def chaos_scripts_need_no_source_tree(prefix):
     check("isolate-one" in run([prefix / "bin/ringfort-chaos", "--list"], cwd="/"), "the scripts are listed")
+    steps = run([prefix / "bin/ringfort", "chaos", "--dry-run", "bad-disk"], cwd="/")
+    check("hang-disk" in steps, f"`ringfort chaos` finds the tests and their examples: {steps}")
+    check((prefix / "libexec/ringfort/chaos/libcrash_shim.so").exists(), "the library for disk faults is installed")
     paths = run(
         [sys.executable, "-Bc", "from tests.chaos import base; print(base.RINGFORT, base.CHECKER)"],
         cwd=prefix / "libexec/ringfort/chaos",

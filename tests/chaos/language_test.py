@@ -1,0 +1,148 @@
+"""Tests how script files are read and checked. No cluster is started.
+
+    language_test.py RINGFORT
+"""
+
+import random
+import tempfile
+
+from tests.chaos.lab import CLIENTS
+from tests.chaos.language import FORMS, BadScript, read_plan
+from tests.chaos.scripts import EXAMPLES
+from tests.support.cases import arguments, main, run_cases
+from tests.support.checks import Failed, check, check_equal
+from tests.support.processes import ROOT, exit_of
+
+# A script with semicolons for line breaks, the line of its only mistake, and a part of the message.
+MISTAKES = [
+    ("wait 1; splt n1 / n2", 2, "did you mean split?"),
+    ("split n1 n2", 1, "split NODES / NODES"),
+    ("split n1 / n1 n2", 1, "n1 is named twice"),
+    ("nodes 3; kill n4", 2, "n4 is not in the cluster yet"),
+    ("kill n10", 1, "'n10' names no node"),
+    ("nodes 10; wait", 1, "from 1 to 9"),
+    ("wait -1", 1, "not a time"),
+    ("wait nan", 1, "not a time"),
+    ("loss n1 101%", 1, "0.01% to 100%"),
+    ("limit n1 5", 1, "100kb/s"),
+    ("clock n1 1h", 1, "needs a sign"),
+    ("wait; option r 1", 2, "must come before the first step"),
+    ("option data-dir x; wait", 1, "sets data-dir itself"),
+    ("start n1", 1, "n1 is running"),
+    ("kill n1; pause n1", 2, "n1 is down"),
+    ("kill n1; heal; start n1", 3, "n1 is running"),
+    ("repeat 2; kill n1; end", 2, "n1 is down"),
+    ("hang-disk n1; stop n1", 2, "hung disk"),
+    ("nodes 4; remove n1", 2, "needs a node that is down"),
+    ("nodes 4; leave n1; settle; kill n1", 4, "no longer in the cluster"),
+    ("leave n1", 1, "must keep 3 nodes"),
+    ("nodes 4; kill n1 n2; remove n1", 3, "more than half"),
+    ("nodes 3; join n2", 2, "n2 is running"),
+    ("kill all; join n4", 2, "another member that is running"),
+    ("isolate n1; settle", 2, "use `heal`"),
+    ("kill n1; expect n1 writable", 2, "n1 is down"),
+    ("isolate n1; expect n1 unavailable; heal", 2, "needs a `wait`"),
+    ("nodes 3; split n1 / n2; expect quorums; wait", 3, "do not overlap"),
+    ("zone a n1; zone b n2; wait", 2, "add n3"),
+    ("region eu n1 n2 n3; region us n4; join n4", 2, "us needs one of"),
+    ("repeat 2; wait", 1, "needs a line `end`"),
+    ("wait; end", 2, "closes an earlier"),
+]
+
+
+def plan_of(text, size=None, seed=1):
+    return read_plan("test", text.replace(";", "\n"), size, 5, random.Random(seed))
+
+
+def steps_get_their_nodes_and_units(_):
+    plan = plan_of("split n1/n2,n3 # A comment; cut n1 n2; cut n2->clients; wait 250ms; limit n1 / n2 2kb/s; heal")
+    expected = [
+        ([(0, 1), (0, 2), (1, 0), (2, 0)], "drop"),
+        ([(0, 1)], "drop"),
+        ([(1, CLIENTS)], "drop"),
+        (0.25,),
+        ([(0, 1)], {"bytes_per_second": 2048, "chunk": 204}),
+        (True,),
+    ]
+    check_equal([step.arguments for step in plan.steps], expected, "the steps")
+    check_equal(plan_of("isolate n2; expect rest writable").steps[1].arguments, ("writable", [0, 2]), "the rest")
+    check_equal(plan_of("isolate n2; kill n3; expect quorums; wait").steps[2].arguments[1], [[0], [1]], "the sides")
+
+
+def the_size_follows_the_script(_):
+    for text, size, expected in (
+        ("wait", None, (5, 0)),
+        ("kill n1", None, (3, 0)),
+        ("kill n1", 7, (7, 0)),
+        ("kill n6", None, (6, 0)),
+        ("join n4; replace n1 n5", None, (3, 2)),
+        ("nodes 4; wait", 7, (4, 0)),
+        ("nodes 4 or more; wait", 7, (7, 0)),
+    ):
+        plan = plan_of(text, size)
+        check_equal((plan.begins, plan.spares), expected, f"the nodes and spares of '{text}'")
+
+
+def a_mistake_gets_its_line_and_what_is_allowed(_):
+    for text, number, part in MISTAKES:
+        try:
+            plan_of(text)
+        except BadScript as problem:
+            message = str(problem)
+            check(message.startswith(f"test:{number}: ") and part in message, f"'{text}' gets: {message}")
+            check("\n" not in message, f"'{text}' has only one mistake: {message}")
+        else:
+            raise Failed(f"'{text}' is accepted")
+
+
+def the_examples_fit_every_size(_):
+    for path in EXAMPLES.glob("*.chaos"):
+        for size in range(3, 10):
+            plan_of(path.read_text(), size, seed=size)
+
+
+def a_damaged_script_raises_no_other_error(_):
+    examples = [path.read_text() for path in sorted(EXAMPLES.glob("*.chaos"))] + [text for text, _, _ in MISTAKES]
+    examples = [[line.split() for line in text.replace(";", "\n").splitlines()] for text in examples]
+    words = sorted({word for lines in examples for line in lines for word in line} | set(FORMS)) + ["", "0", "é"]
+    for _ in range(5000):
+        lines = [list(line) for line in random.choice(examples) + random.choice(examples)]
+        for line in random.choices(lines, k=3):
+            at = random.randint(0, len(line))
+            line[at : at + random.randrange(3)] = random.choices(words, k=random.randrange(3))
+        try:
+            plan_of("\n".join(map(" ".join, lines)))
+        except BadScript:
+            pass
+
+
+def the_server_checks_the_options(ringfort):
+    with tempfile.NamedTemporaryFile("w") as file:
+        file.write("option rr 1\noption sync = never\noption r=1\nwait 1\nsplit\n")
+        file.flush()
+        status, output = exit_of([ringfort, "chaos", file.name])
+    check_equal(status, 2, f"the exit status after {output}")
+    parts = ("1: unknown key 'rr'", "2: sync must be", "3: consistency linearizable needs r + w", "5: the form")
+    check(all(f"{file.name}:{part}" in output for part in parts), output)
+
+
+def the_manual_has_every_line(_):
+    manual = (ROOT / "docs/operating/chaos-testing.md").read_text()
+    check_equal([word for word in FORMS if f"`{word} " not in manual and f"`{word}`" not in manual], [], "missing")
+
+
+def body():
+    cases = [
+        steps_get_their_nodes_and_units,
+        the_size_follows_the_script,
+        a_mistake_gets_its_line_and_what_is_allowed,
+        the_examples_fit_every_size,
+        a_damaged_script_raises_no_other_error,
+        the_server_checks_the_options,
+        the_manual_has_every_line,
+    ]
+    run_cases(cases, arguments().ringfort)
+
+
+if __name__ == "__main__":
+    main(body)
