@@ -4,7 +4,9 @@
 """
 
 import glob
+import os
 import pathlib
+import re
 import signal
 import subprocess
 import tempfile
@@ -22,7 +24,7 @@ def start(ringfort, directory, script, *words):
     """Start a run in `directory`, which also gets its temporary files and so appears in each process's environment."""
     pathlib.Path(directory, "test.chaos").write_text(SETTINGS + script)
     return subprocess.Popen(
-        [*END_WITH_PARENT, "env", f"TMPDIR={directory}", ringfort, "chaos", "test.chaos", *words],
+        [*END_WITH_PARENT, "env", f"TMPDIR={directory}", ringfort, "chaos", "test.chaos", "--report", "report", *words],
         cwd=directory,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -49,6 +51,9 @@ def a_false_expectation_outweighs_a_failed_check(ringfort):
         check_equal(process.returncode, 1, f"{output}\nthe exit status")
         for part in ("the disk of n2 is full", "'expect n3 unwritable'", "FAILED with status 7\n    17"):
             check(part in output, f"the output has {part!r}:\n{output}")
+        named = re.findall(r"^(?:kept|facts|report): (.*)$", output, re.MULTILINE)
+        check(all(map(os.path.exists, named)) and output.endswith("/report.html\n"), f"the files exist:\n{output}")
+        check({"history.jsonl", "check.log", "n2.log"} <= set(map(os.path.basename, named)), f"{named} are kept")
         check("'expect n1 writable'" not in output, f"the true expectation is met:\n{output}")
         check_nothing_is_left(directory)
 

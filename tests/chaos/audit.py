@@ -253,11 +253,11 @@ def audit_queue(records, node, finding):
     check_queue(records.queue, finding)
 
 
-def audit_sets(records, nodes, finding):
+def audit_sets(load, records, nodes, finding):
     for node in nodes:
-        answers = read_all(node, [("SMEMBERS", key) for key in records.set_keys])
+        answers = read_finally(load, node, [("SMEMBERS", key) for key in records.set_keys])
         contents = {key: list(map(unpadded, values)) for key, (_, _, values) in zip(records.set_keys, answers)}
-        check_sets(records.places(), contents, finding)
+        check_sets(records.places(), contents, finding, records.changed, [invoked for invoked, _, _ in answers])
 
 
 def list_pages(program, nodes):
@@ -504,7 +504,7 @@ class Audit:
         audit_lists(self.load, records, nodes, self.finding("transactions on lists are strictly serializable"))
         audit_queue(records, nodes[-1], self.finding("the queue delivered each element at most once and lost none"))
         self.findings.append(records.set_finding)
-        audit_sets(records, nodes, records.set_finding)
+        audit_sets(self.load, records, nodes, records.set_finding)
         if not self.chaos.copies and not self.chaos.has_application:  # Their collections are still needed.
             self.pages = audit_pages(
                 records,

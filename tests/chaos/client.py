@@ -10,6 +10,7 @@ Requests are never retried, because a retry would hide the outcome of the first 
 
 import collections
 import json
+import re
 import time
 
 from tests.support.checks import Failed
@@ -25,6 +26,7 @@ REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
 PROVOKED_REFUSALS = set()
 FULL = "too many siblings"
 TEXT_MAX = 160  # Characters that an Operation keeps of its command and of its reply.
+PADDING = re.compile(r"(.)\1{40,}")
 
 # One request as the report shows it. The times are monotonic nanoseconds, `node` is a name, and the rest is text.
 Operation = collections.namedtuple("Operation", "invoked answered node outcome command reply")
@@ -37,7 +39,7 @@ def text_of(value):
     elif isinstance(value, (bytes, str)):
         text = value[: TEXT_MAX + 1]
         text = text if isinstance(text, str) else text.decode(errors="backslashreplace")
-        text = text.replace("\n", "\\n")
+        text = PADDING.sub(r"\1\1\1...", text).replace("\n", "\\n")
     else:
         text = "(nil)" if value is None else str(value)
     return text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 3] + "..."

@@ -101,6 +101,7 @@ class Queue:
         self.popped = []  # The replies of BRPOP.
         self.moved = []  # (destination, element) for each reply of BLMOVE.
         self.uncertain = []  # The times of the uncertain calls of BRPOP. Each may have taken one element.
+        self.times = collections.defaultdict(list)  # When each element's push and its deliveries were sent.
         self.stored = []  # (key, element) for all lists of the workload after the run.
 
 
@@ -111,23 +112,24 @@ def check_queue(queue, finding):
     delivered = collections.Counter(queue.popped + [element for _, element in queue.moved])
     for element, times in (found | delivered).items():
         if times > 1:
-            finding.object(f"{element} was delivered or stored {times} times")
+            finding.object(f"{element} was delivered or stored {times} times", *queue.times[element])
         if queue.pushed.get(element) not in (OK, UNCERTAIN):
-            finding.object(f"{element} appeared, but was refused, deleted or never pushed")
+            finding.object(f"{element} appeared, but was refused, deleted or never pushed", *queue.times[element])
     for destination, element in set(queue.moved) - set(queue.stored):
-        finding.object(f"BLMOVE returned {element}, which is not in {destination}")
+        finding.object(f"BLMOVE returned {element}, which is not in {destination}", *queue.times[element])
     lost = [element for element, outcome in queue.pushed.items() if outcome == OK and element not in found]
     if len(lost) > len(queue.uncertain):
         finding.object(
-            f"{len(lost)} elements are lost, but only {len(queue.uncertain)} pops were uncertain: {lost[:10]}"
+            f"{len(lost)} elements are lost, but only {len(queue.uncertain)} pops were uncertain: {lost[:10]}",
+            *queue.times[lost[0]],
         )
 
 
-def check_sets(places, contents, finding):
+def check_sets(places, contents, finding, changed=None, reads=()):
     """Each member must be in one of its allowed places.
 
     `places` maps a member to a set of keys, in which None stands for no key. `contents` maps each
-    key to its members."""
+    key to its members. `changed` and `reads` give the times of each member's last change and of the reads."""
     finding.looked += len(places)
     found = collections.defaultdict(list)
     for key, members in contents.items():
@@ -136,7 +138,9 @@ def check_sets(places, contents, finding):
     for member in places.keys() | found.keys():
         keys, allowed = found[member] or [None], places.get(member, {None})
         if len(keys) > 1 or keys[0] not in allowed:
-            finding.object(f"{member} is in {keys}, but must be in one of {allowed}")
+            finding.object(
+                f"{member} is in {keys}, but must be in one of {allowed}", (changed or {}).get(member), *reads
+            )
 
 
 def check_no_pages(stored, finding):

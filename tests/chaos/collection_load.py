@@ -176,7 +176,9 @@ class Producer(CollectionClient):
             return
         elements = list(itertools.islice(self.elements, BATCH))
         staging = f"{key}:{elements[0]}" if self.random.random() < 0.4 else None
-        outcome, _, _ = self.send(("LPUSH", staging or key, *map(padded, elements)))
+        outcome, _, invoked = self.send(("LPUSH", staging or key, *map(padded, elements)))
+        for element in elements:
+            self.records.queue.times[element].append(invoked)
         if staging:
             self.records.queue_keys.append(staging)
         if staging and outcome == OK and self.send(("RENAMENX", staging, key))[:2] == (OK, [0]):
@@ -195,13 +197,15 @@ class Consumer(CollectionClient):
     def step(self):
         key, queue = self.records.queue_key, self.records.queue
         if self.random.random() < 0.6:
-            outcome, (value,), _ = self.send(("BLMOVE", key, self.destination, "RIGHT", "LEFT", BLOCK_S))
+            outcome, (value,), invoked = self.send(("BLMOVE", key, self.destination, "RIGHT", "LEFT", BLOCK_S))
             if outcome == OK and value:
                 queue.moved.append((self.destination, unpadded(value)))
+                queue.times[unpadded(value)].append(invoked)
             return
         outcome, (reply,), invoked = self.send(("BRPOP", key, BLOCK_S))
         if outcome == OK and reply:
             queue.popped.append(unpadded(reply[1]))
+            queue.times[unpadded(reply[1])].append(invoked)
         elif outcome == UNCERTAIN:
             queue.uncertain.append(invoked)
 
@@ -235,19 +239,23 @@ class SetClient(CollectionClient):
                 self.change(member, None, ("SREM", key, padded(member)))
 
     def change(self, member, target, command):
-        outcome, (changed,), _ = self.send(command)
+        outcome, (changed,), invoked = self.send(command)
         if outcome not in (OK, UNCERTAIN):
             return
         source = self.present.pop(member, None)
+        previous = self.records.changed.get(member)
+        self.records.changed[member] = invoked
         self.places[member] = {target} if outcome == OK else {source, target}
         if outcome == OK and changed != 1:
-            self.records.set_finding.object(f"{command[0]} of {member} in {source} returned {changed}")
+            self.records.set_finding.object(
+                f"{command[0]} of {member} in {source} returned {changed}", previous, invoked
+            )
         if outcome == OK and target is not None:
             self.present[member] = target
 
     def read(self):
         keys = self.records.set_keys
-        outcome, replies, _ = self.send(*(("SMEMBERS", key) for key in keys))
+        outcome, replies, invoked = self.send(*(("SMEMBERS", key) for key in keys))
         if outcome == OK:
             own = f"{self.number}-"
             check_sets(
@@ -257,6 +265,8 @@ class SetClient(CollectionClient):
                     for key, values in zip(keys, replies)
                 },
                 self.records.set_finding,
+                self.records.changed,
+                [invoked],
             )
 
 
@@ -275,6 +285,7 @@ class Collections:
         self.queue_key = f"{prefix}queue"
         self.queue_keys = [self.queue_key]
         self.set_keys = (f"{prefix}set:a", f"{prefix}set:b")
+        self.changed = {}  # When the last change of each set member was sent.
         self.copy_key = f"{prefix}set:copy"
         self.set_finding = Finding("no set lost a member or regained a removed one (during the run, every node)")
         self.clients = [role(load, self, first_number + index) for index, role in enumerate(self.ROLES)]

@@ -14,6 +14,7 @@ INTERVALS_MAX = 100
 INTERVAL_NS_MIN = 100_000_000
 VIOLATIONS_MAX = 20  # Examples per check. The counts are complete.
 ALLOWED_MAX = 3
+SUMMARY_MAX = 200
 
 
 def percentile_ms(ordered_ns, fraction):
@@ -40,15 +41,20 @@ def phase_kind(phase):
     return "healing" if phase.description.startswith(("heal", "settle")) else "fault"
 
 
+def first_line(text):
+    line = text.partition("\n")[0]
+    return line if len(line) <= SUMMARY_MAX else line[:SUMMARY_MAX] + "..."
+
+
 def verdict_of(run):
     """Return the result of a run as one word, and one sentence that explains it."""
     findings = run.audit.findings
     failed = [finding for finding in findings if not finding.is_passed()]
     if failed:
-        more = f", and {len(failed) - 1} more" if len(failed) > 1 else ""
-        return "failed", f"{len(failed)} of {len(findings)} checks failed: “{failed[0].message}”{more}."
+        first = failed[0].objections[0] if failed[0].objections else f"nothing was checked for “{failed[0].message}”"
+        return "failed", f"{len(failed)} of {len(findings)} checks failed. The first violation: {first_line(first)}"
     if run.failure is not None:
-        return "failed", f"The run was aborted: {run.failure.partition(chr(10))[0][:200]}"
+        return "failed", f"The run was aborted: {first_line(run.failure)}"
     for command in run.application:
         if command["status"] != 0:
             what = "The application" if command["role"] == "run" else "The application's check"
@@ -56,7 +62,8 @@ def verdict_of(run):
     if not run.is_passed():
         return "failed", "The run was not checked."
     stale = len(run.audit.stale_reads())
-    return "passed", f"All {len(findings)} checks passed." + f" {stale:,} stale reads were allowed." * (stale > 0)
+    allowed = {0: "", 1: " One stale read was allowed."}.get(stale, f" {stale:,} stale reads were allowed.")
+    return "passed", f"All {len(findings)} checks passed.{allowed}"
 
 
 class Facts:

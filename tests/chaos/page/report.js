@@ -208,7 +208,7 @@ function plot(node, kind) {
   const options = {
     animation: false,
     maintainAspectRatio: false,
-    layout: { autoPadding: false, padding: { top: isFirst ? 26 : 8, bottom: isLast ? 0 : 6 } },
+    layout: { autoPadding: false, padding: { right: 14, top: isFirst ? 26 : 8, bottom: isLast ? 0 : 6 } },
     interaction: { mode: "index", intersect: false },
     scales: {
       x: {
