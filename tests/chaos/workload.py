@@ -264,6 +264,7 @@ class Load:
         self.threads = self.clients + (self.collections.clients if collections else [])
         self.regional = Regional(self) if regional else None
         self.threads += self.regional.clients if regional else []
+        self.sessions = [client.session for client in self.threads]  # Other modules add threads that have none.
 
     def start(self):
         for client in self.threads:
@@ -283,7 +284,7 @@ class Load:
 
     def operations(self):
         """Return the requests of all clients and of the audit, in the order in which they were sent."""
-        return sorted([one for client in self.threads for one in client.session.operations] + self.final_reads)
+        return sorted([one for session in self.sessions for one in session.operations] + self.final_reads)
 
     def journal(self):
         """Return a dictionary that finds an Operation by the time at which it was sent or answered."""
