@@ -135,7 +135,8 @@ def option_mistakes(given, plan=None):
     mistakes = {}
     while options and (objection := objection_to(given.ringfort, {**base, **options})):
         # The message begins with the option at fault. If that has its default, another one conflicts with it.
-        named = [word for word in re.findall(r"[\w.-]+", objection) if word in options]
+        words = re.findall(r"[\w.-]+", objection.partition("; did you mean")[0])
+        named = [word for word in words if word in options]
         key = named[0] if named else list(options)[-1]
         if key in extra:
             mistakes.setdefault(0, f"--option {key}={extra[key]}: {objection}")

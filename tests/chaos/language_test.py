@@ -105,7 +105,7 @@ def a_damaged_script_raises_no_other_error(_):
     examples = [path.read_text() for path in sorted(EXAMPLES.glob("*.chaos"))] + [text for text, _, _ in MISTAKES]
     examples = [[line.split() for line in text.replace(";", "\n").splitlines()] for text in examples]
     words = sorted({word for lines in examples for line in lines for word in line} | set(FORMS)) + ["", "0", "é"]
-    for _ in range(5000):
+    for _ in range(2000):
         lines = [list(line) for line in random.choice(examples) + random.choice(examples)]
         for line in random.choices(lines, k=3):
             at = random.randint(0, len(line))

@@ -71,7 +71,7 @@ static int unlink_and_free(const char *path)
     return (int)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 }
 
-/* The node is built with 64-bit file offsets, so this is the call with which it checks its space. */
+/* The node is built with 64-bit file offsets, so it checks its space with this call. */
 int statvfs64(const char *restrict given, struct statvfs64 *restrict files)
 {
     int (*next)(const char *, struct statvfs64 *) =

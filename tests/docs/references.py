@@ -90,6 +90,7 @@ class Checker:
         self.profiles = set(re.findall(r'= {"(\w+)"', profiles))
         self.scripts = set(re.findall(r'^@script\(\s*"([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
         self.scripts |= {path.stem for path in (ROOT / "tests/chaos/examples").glob("*.chaos")}
+        self.words |= self.scripts
 
     def missing_paths(self, text):
         return [
