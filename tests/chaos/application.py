@@ -27,7 +27,8 @@ def environment_of(cluster):
     """Return the variables that tell a command where the current members are."""
     members = cluster.members()
     password = cluster.password
-    login = f":{urllib.parse.quote(password, safe='')}@" if password else ""
+    # redis-cli would send an empty user name as it is.
+    login = f"default:{urllib.parse.quote(password, safe='')}@" if password else ""
     urls = {node.index: f"redis://{login}{node.host}:{node.port}" for node in cluster.nodes}
     variables = {
         "REDIS_URL": urls[members[0].index],

@@ -17,7 +17,7 @@ from tests.support.processes import END_WITH_PARENT, read_text
 from tests.support.waiting import wait_until
 
 SETTINGS = "nodes 3\noption partitions 32\n"
-CLI = 'redis-cli --no-auth-warning -h "$REDIS_HOST" -p "$REDIS_PORT"'
+CLI = 'env -u REDISCLI_AUTH redis-cli --no-auth-warning -u "$REDIS_URL"'
 
 
 def start(ringfort, directory, script, *words):
