@@ -27,12 +27,11 @@ enum {
     START_SIZE_MIN = 2 * MEGABYTE,
     FILES_MIN = 64, /* Free inodes: a compaction creates dozens of files before it deletes any. */
     TRY_AGAIN_S = 10,
-    ARGUMENTS_MAX = 1024,   /* Arguments of the command line. */
-    COMMAND_MAX = MEGABYTE, /* Bytes of the command line. */
 };
 
 static const char NO_SPACE[] = "No space left";
 static atomic_bool is_stopping;
+static char *const *_Atomic restart_command;
 static atomic_bool was_full; /* At some time since this process started. */
 
 static void path_of(const struct options *options, char path[PATH_SIZE])
@@ -198,6 +197,11 @@ void ballast_wait_for_space(struct log *log, const struct options *options)
     }
 }
 
+void ballast_set_command(char *const *command)
+{
+    atomic_store(&restart_command, command);
+}
+
 void ballast_disable_restart(void)
 {
     atomic_store(&is_stopping, true);
@@ -207,21 +211,13 @@ void ballast_disable_restart(void)
  * failure. */
 static void restart_process(void)
 {
-    static char command[COMMAND_MAX];
-    char *arguments[ARGUMENTS_MAX + 1];
-    size_t count = 0;
+    char *const *command = atomic_load(&restart_command);
     sigset_t none;
 
-    FILE *file = fopen("/proc/self/cmdline", "re");
-    size_t size = file == NULL ? 0 : fread(command, 1, sizeof(command) - 1, file);
-    for (char *at = command; at < command + size && count < ARGUMENTS_MAX; at += strlen(at) + 1) {
-        arguments[count++] = at;
-    }
-    arguments[count] = NULL;
-    if (size > 0 && size < sizeof(command) - 1 && count < ARGUMENTS_MAX) {
+    if (command != NULL) {
         sigemptyset(&none);
         pthread_sigmask(SIG_SETMASK, &none, NULL); /* This may be one of RocksDB's threads. */
-        execv("/proc/self/exe", arguments);
+        execv("/proc/self/exe", command);
     }
 }
 

@@ -40,6 +40,10 @@ void ballast_wait_for_space(struct log *log, const struct options *options);
 bool ballast_log_open_failure(struct log *log, const struct options *options, const char *why);
 /* Sleep for some seconds and restart the process. Returns only if the restart fails. */
 void ballast_retry_start(void);
+/* Set the command line of a restart, a list that ends with NULL. /proc/self/cmdline cannot serve,
+ * because passwords are erased from it. The caller keeps the list valid until it sets another one.
+ * With NULL, which is the initial value, the process cannot restart. */
+void ballast_set_command(char *const *command);
 /* Make a full disk end the process instead of restarting it. Call this when a shutdown begins. */
 void ballast_disable_restart(void);
 /* Log a last line about a disk failure and exit with status 1; `why` is the system's error text. If

@@ -43,7 +43,9 @@ def check_nothing_is_left(directory):
 
 
 def a_false_expectation_outweighs_a_failed_check(ringfort):
-    script = "clock n1 +1h\nfill-disk n2\nexpect n1 writable\nexpect n3 unwritable\nwait 1\nheal\nwait 0\n"
+    # With small write buffers, n2 meets the full disk before it notices it, and restarts itself with its password.
+    script = "option write-buffer-bytes 64kb\noption wal-zero-fill no\n"
+    script += "clock n1 +1h\nfill-disk n2\nexpect n1 writable\nexpect n3 unwritable\nwait 1\nheal\nwait 0\n"
     write = f"until {CLI} SET order 17 | grep OK; do sleep 0.1; done; cat"
     with tempfile.TemporaryDirectory() as directory:
         process = start(ringfort, directory, script, "--run", write, "--check", f"{CLI} GET order; exit 7")
