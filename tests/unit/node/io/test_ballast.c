@@ -43,6 +43,9 @@ static int ending(enum shortage shortage, const char *why)
         if (shortage == EARLIER) {
             ballast_ensure(&options, options.disk_reserve_bytes - 1);
         }
+        char program[] = "ringfort";
+        char *const command[] = {program, NULL};
+        ballast_set_command(command);
         ballast_exit(&log_out, &options, why, "a write failed");
     }
     ck_assert_int_eq(waitpid(child, &status, 0), child);
