@@ -23,20 +23,27 @@ def list_contents(history, finding):
     """Return {(list, element): position from 1}, and report the replies that contradict each other."""
     sent = {(name, element) for transaction in history for name, element, _ in transaction.appends}
     elements, positions = {}, {}
+    first = {}  # The transaction that first showed each (list, element).
     for transaction in history:
         seen = [append for append in transaction.appends if append[2] is not None]
         for name, length, tail in transaction.reads:
             seen += [(name, element, length - back) for back, element in enumerate(reversed(tail))]
         for name, element, position in seen:
+            now = transaction.invoked
+            first.setdefault((name, element), now)
             if (name, element) not in sent:
-                finding.object(f"{name} holds {element}, which was refused or never appended")
-            elif elements.setdefault((name, position), element) != element:
-                finding.object(f"position {position} of {name} held {elements[name, position]} and {element}")
-            elif positions.setdefault((name, element), position) != position:
-                finding.object(f"{name} held {element} at {positions[name, element]} and at {position}")
+                finding.object(f"{name} holds {element}, which was refused or never appended", now)
+            elif (other := elements.setdefault((name, position), element)) != element:
+                finding.object(f"position {position} of {name} held {other} and {element}", first[name, other], now)
+            elif (other := positions.setdefault((name, element), position)) != position:
+                finding.object(f"{name} held {element} at {other} and at {position}", first[name, element], now)
     for (name, element), position in positions.items():
         if position > positions.get((name, DELETED), math.inf):
-            finding.object(f"{name} was deleted without {element}, which it held at {position}")
+            finding.object(
+                f"{name} was deleted without {element}, which it held at {position}",
+                first[name, element],
+                first[name, DELETED],
+            )
     return positions
 
 
@@ -81,11 +88,8 @@ def check_list_history(history, finding):
     except graphlib.CycleError as error:
         cycle = [history[step] for step in error.args[1][1:] if isinstance(step, int)]
         finding.object(
-            "each of these transactions must precede the next, and the last the first:\n"
-            + "\n".join(
-                f"{one.invoked} to {one.answered}: appends {one.appends}, reads {[read[:2] for read in one.reads]}"
-                for one in cycle
-            )
+            "these transactions on lists form a cycle, so they cannot have run one at a time",
+            *(one.invoked for one in cycle),
         )
 
 
@@ -97,6 +101,7 @@ class Queue:
         self.popped = []  # The replies of BRPOP.
         self.moved = []  # (destination, element) for each reply of BLMOVE.
         self.uncertain = []  # The times of the uncertain calls of BRPOP. Each may have taken one element.
+        self.times = collections.defaultdict(list)  # When each element's push and its deliveries were sent.
         self.stored = []  # (key, element) for all lists of the workload after the run.
 
 
@@ -107,23 +112,24 @@ def check_queue(queue, finding):
     delivered = collections.Counter(queue.popped + [element for _, element in queue.moved])
     for element, times in (found | delivered).items():
         if times > 1:
-            finding.object(f"{element} was delivered or stored {times} times")
+            finding.object(f"{element} was delivered or stored {times} times", *queue.times[element])
         if queue.pushed.get(element) not in (OK, UNCERTAIN):
-            finding.object(f"{element} appeared, but was refused, deleted or never pushed")
+            finding.object(f"{element} appeared, but was refused, deleted or never pushed", *queue.times[element])
     for destination, element in set(queue.moved) - set(queue.stored):
-        finding.object(f"BLMOVE returned {element}, which is not in {destination}")
+        finding.object(f"BLMOVE returned {element}, which is not in {destination}", *queue.times[element])
     lost = [element for element, outcome in queue.pushed.items() if outcome == OK and element not in found]
     if len(lost) > len(queue.uncertain):
         finding.object(
-            f"{len(lost)} elements are lost, but only {len(queue.uncertain)} pops were uncertain: {lost[:10]}"
+            f"{len(lost)} elements are lost, but only {len(queue.uncertain)} pops were uncertain: {lost[:10]}",
+            *queue.times[lost[0]],
         )
 
 
-def check_sets(places, contents, finding):
+def check_sets(places, contents, finding, changed=None, reads=()):
     """Each member must be in one of its allowed places.
 
     `places` maps a member to a set of keys, in which None stands for no key. `contents` maps each
-    key to its members."""
+    key to its members. `changed` and `reads` give the times of each member's last change and of the reads."""
     finding.looked += len(places)
     found = collections.defaultdict(list)
     for key, members in contents.items():
@@ -132,7 +138,9 @@ def check_sets(places, contents, finding):
     for member in places.keys() | found.keys():
         keys, allowed = found[member] or [None], places.get(member, {None})
         if len(keys) > 1 or keys[0] not in allowed:
-            finding.object(f"{member} is in {keys}, but must be in one of {allowed}")
+            finding.object(
+                f"{member} is in {keys}, but must be in one of {allowed}", (changed or {}).get(member), *reads
+            )
 
 
 def check_no_pages(stored, finding):
