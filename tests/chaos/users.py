@@ -7,7 +7,8 @@ table that is removed afterwards.
 All nodes share the address 127.0.0.1, so a link is identified by its two ports, which are read from
 /proc. The sender of a new connection cannot be identified, so cutting one link to a node blocks all
 new peer connections to that node. For link faults, connections to peer ports are redirected to the
-proxy, and existing connections are reset so that the nodes reconnect.
+proxy, and existing connections are reset so that the nodes reconnect. Gossip datagrams travel from
+one peer port to another, so a cut drops exactly those of its link and direction.
 """
 
 import os
@@ -244,6 +245,7 @@ class UsersCluster:
     def rules(self, cuts):
         for (source, target), how in sorted(cuts.items()):
             a, b = self.nodes[source], self.nodes[target]
+            yield f"iif lo udp sport {a.peer_port} udp dport {b.peer_port} drop"
             acceptor = max(a, b, key=lambda node: node.name)
             first = f"iif lo tcp dport {acceptor.peer_port} tcp flags & (syn | ack) == syn"
             yield f"{first} {'reject with tcp reset' if how == 'reset' else 'drop'}"

@@ -13,10 +13,12 @@ import subprocess
 import sys
 
 from tests.chaos.lab import Namespace, enter_user_namespace, set_namespace
+from tests.chaos.users import UsersCluster
 from tests.support.cases import main, run_steps
 from tests.support.checks import check, count
 from tests.support.cluster import Cluster
 from tests.support.processes import ROOT, module_command
+from tests.support.waiting import wait_until
 
 
 class Demo:
@@ -70,6 +72,26 @@ def invalid_arguments_are_rejected(demo):
     check(rules() == "", "no nftables rule was added")
 
 
+def a_cut_stops_gossip_until_it_is_healed(demo):
+    """The test holds the cut itself, because a script would heal it after a fixed time."""
+
+    def wait_for(state):
+        for node in cluster.nodes[1:]:
+            wait_until(
+                lambda node=node: any(
+                    member["name"] == "n1" and member["gossip"] == state for member in node.status()["members"]
+                ),
+                f"the gossip of {node.name} says that n1 is {state}",
+                60,
+            )
+
+    with UsersCluster(demo.nodes[1].split(","), demo.pids, None, True) as cluster:
+        cluster.apply_cuts({pair: "drop" for pair in ((0, 1), (1, 0), (0, 2), (2, 0))})
+        wait_for("dead")
+        cluster.apply_cuts({})
+        wait_for("alive")
+
+
 def scripts_pass_and_clean_up(demo):
     status, output = demo.run(
         "kill-in-the-minority", "resets", *demo.nodes, "--pids", demo.pids_text(), "--i-own-this-machine"
@@ -104,7 +126,9 @@ def body():
     with Cluster(binary) as cluster:
         demo = Demo(cluster, binary, checker)
         try:
-            run_steps([invalid_arguments_are_rejected, scripts_pass_and_clean_up], demo)
+            run_steps(
+                [invalid_arguments_are_rejected, a_cut_stops_gossip_until_it_is_healed, scripts_pass_and_clean_up], demo
+            )
         finally:
             for pid in demo.started:
                 os.kill(pid, signal.SIGKILL)
