@@ -257,7 +257,7 @@ static bool nodes_start(struct demo *demo)
         }
     }
     /* The thread starts after the last fork. Until then, the nodes repeat their dials. */
-    return demo->config.layout.regions_count == 1 || demo_link_start(&demo->config.layout);
+    return demo_link_start(&demo->config.layout);
 }
 
 /* --- Waiting until the nodes serve ------------------------------------------------------------ */
@@ -384,34 +384,44 @@ static const char *tls_flags(const struct options_tls *tls)
                                      : " --tls --cacert CA";
 }
 
+/* Print a command for the relay of this demo. */
+static void print_link_command(const struct demo *demo, const char *command)
+{
+    printf("  %s demo %s", demo->program, command);
+    if (demo->config.layout.port != DEMO_PORT_DEFAULT) {
+        printf(" --port %u", demo->config.layout.port);
+    }
+    printf("\n");
+}
+
 /* Print the commands that write on both sides of a cut. */
 static void print_regions_guide(const struct demo *demo, const char *auth)
 {
     const struct demo_layout *layout = &demo->config.layout;
     unsigned eu = layout->port, us = layout->port + demo_layout_first(layout, 1);
-    char port[24] = "";
 
-    if (eu != DEMO_PORT_DEFAULT) {
-        snprintf(port, sizeof(port), " --port %u", eu);
-    }
     printf("\nA round trip between regions takes %u ms. Database 0 waits for it, and database 1\n"
            "answers from the client's region. In another terminal:\n",
            layout->round_trip_ms);
-    printf("  %s demo cut us%s\n", demo->program, port);
+    print_link_command(demo, "cut us");
     printf("  redis-cli -p %u%s -n 1 sadd cart milk\n", eu, auth);
     printf("  redis-cli -p %u%s -n 1 sadd cart eggs\n", us, auth);
-    printf("  %s demo heal%s\n", demo->program, port);
+    print_link_command(demo, "heal");
     printf("  redis-cli -p %u%s -n 1 smembers cart\n", eu, auth);
 }
 
-/* Print the commands that read a key after the loss of a node. */
+/* Print the commands that read a key after the loss of a node, by a cut or a kill. */
 static void print_guide(const struct demo *demo, const char *auth)
 {
     unsigned port = demo->config.layout.port, last = demo->config.layout.nodes_count;
 
     printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", port, auth);
     printf("  redis-cli -p %u%s get greeting\n", port + (last > 1), auth);
-    if (last > 1) {
+    if (last > 1 && demo->config.layout.relays_all) {
+        print_link_command(demo, "cut n2");
+        printf("  redis-cli -p %u%s get greeting\n", port, auth);
+        print_link_command(demo, "heal");
+    } else if (last > 1) {
         printf("  kill -9 %d\n", (int)demo->supervisor.children[last - 1].pid);
         printf("  redis-cli -p %u%s get greeting\n", port, auth);
     }
@@ -478,10 +488,11 @@ static void print_node_exit(const struct demo *demo, unsigned number)
     printf("\n");
 }
 
-/* Report exiting nodes until a signal arrives or no node is left. Return the exit status. */
+/* Report exiting nodes until a signal arrives or no node is left. Return the exit status. With
+ * --relay, only a signal ends the demo, because nodes that were started by hand need the relay. */
 static int watch(struct demo *demo)
 {
-    while (supervisor_running_count(&demo->supervisor) > 0) {
+    while (supervisor_running_count(&demo->supervisor) > 0 || demo->config.layout.relays_all) {
         int number = supervisor_wait(&demo->supervisor, -1, -1);
         if (number != 0 && number != SIGCHLD) {
             return 0;

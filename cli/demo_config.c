@@ -117,11 +117,13 @@ static bool parse_flags(struct demo_config *config, int *count, char **arguments
     } DEFAULTS[DEMO_REGIONS_MAX] = {
         {3, "./ringfort-demo"}, {6, "./ringfort-demo-2-regions"}, {7, "./ringfort-demo-3-regions"}};
     uint64_t nodes_count = 0, regions_count = 1, round_trip_ms = 100, port = DEMO_PORT_DEFAULT;
+    bool relays_all = false;
     const struct flag flags[] = {
         {"--nodes", .integer = &nodes_count, .min = 1, .max = DEMO_NODES_MAX},
         {"--port", .integer = &port, .min = 1, .max = UINT16_MAX - DEMO_HTTP_PORT - DEMO_NODES_MAX},
         {"--regions", .integer = &regions_count, .min = 1, .max = DEMO_REGIONS_MAX},
         {"--round-trip-ms", .integer = &round_trip_ms, .max = 500},
+        {"--relay", .is_set = &relays_all},
         {"--dir", .text = &config->directory},
         {0},
     };
@@ -133,15 +135,19 @@ static bool parse_flags(struct demo_config *config, int *count, char **arguments
     struct demo_layout *layout = &config->layout;
     *layout = (struct demo_layout){
         nodes_count != 0 ? (unsigned)nodes_count : DEFAULTS[regions_count - 1].nodes_count,
-        (unsigned)regions_count, (unsigned)port, (unsigned)round_trip_ms};
+        (unsigned)regions_count, (unsigned)port, (unsigned)round_trip_ms, relays_all};
     if (config->directory == NULL) {
         config->directory = DEFAULTS[regions_count - 1].directory;
     }
     if (regions_count > 1 &&
-        (layout->nodes_count > DEMO_REGION_NODES_MAX ||
+        (layout->nodes_count > DEMO_RELAYED_NODES_MAX ||
          demo_layout_region(layout, layout->nodes_count - 1) + 1 < regions_count)) {
         return flags_refuse("demo", "with --regions %u, --nodes must be %s", layout->regions_count,
                             regions_count == 2 ? "2 to 9" : "3, or 5 to 9");
+    }
+    if (relays_all && layout->nodes_count > DEMO_RELAYED_NODES_MAX) {
+        return flags_refuse("demo", "with --relay, --nodes must be 1 to %d",
+                            DEMO_RELAYED_NODES_MAX);
     }
     return strlen(config->directory) < OPTIONS_TEXT_MAX - 16 ||
            flags_refuse("demo", "--dir must be a directory of at most %d characters",

@@ -5,7 +5,9 @@
 #include "config/options.h"
 
 enum { DEMO_NODES_MAX = 64, DEMO_PASSED_MAX = 64, DEMO_PORT_DEFAULT = 7001 };
-enum { DEMO_REGIONS_MAX = 3, DEMO_REGION_NODES_MAX = 9 /* In all regions together. */ };
+enum { DEMO_REGIONS_MAX = 3 };
+/* With regions or --relay. A peer-address-map has room for the addresses of eight other nodes. */
+enum { DEMO_RELAYED_NODES_MAX = 9 };
 
 /* Offsets of a node's other ports from its client port. */
 enum { DEMO_CLUSTER_PORT = 100, DEMO_PEER_PORT = 1000, DEMO_HTTP_PORT = 2000 };
@@ -15,6 +17,7 @@ struct demo_layout {
     unsigned nodes_count, regions_count;
     unsigned port;          /* Client port of the first node. */
     unsigned round_trip_ms; /* Between two regions. */
+    bool relays_all;        /* --relay: the traffic within a region is relayed too. */
 };
 
 struct demo_config {

@@ -9,14 +9,17 @@
 #include <unistd.h>
 
 enum { WINDOW_SIZE = 4 * 1024 * 1024 /* In flight toward one end. */, REPLY_S = 30 };
+enum { COMMAND_SIZE_MAX = 256, REPLY_SIZE_MAX = 8192 };
 
-/* The sockets at which the nodes of one region reach one node of another. */
+/* In this file, a set of nodes is an unsigned integer with one bit for each node index. */
+
+/* The sockets at which the node with the index `from` reaches the node `to`. */
 struct port {
     struct demo_link *link;
     uv_tcp_t tcp;
     uv_udp_t udp;
-    unsigned node;
-    unsigned regions; /* One bit for each of the two regions. */
+    unsigned from, to;
+    bool is_delayed;
 };
 
 /* One of the two sockets of a relayed connection. */
@@ -40,29 +43,83 @@ struct packet {
 struct demo_link {
     struct demo_layout layout;
     struct loop loop;
-    struct port ports[DEMO_REGIONS_MAX][DEMO_REGION_NODES_MAX];
+    struct port ports[DEMO_RELAYED_NODES_MAX][DEMO_RELAYED_NODES_MAX]; /* By `from` and `to`. */
     uv_udp_t control;
-    struct list ends, packets; /* All packets have one delay, so the oldest is due first. */
-    unsigned cut;              /* One bit for each region that is cut off. */
+    struct list ends;
+    struct list packets[2]; /* By `is_delayed`, so that the oldest of each list is due first. */
+    unsigned known;         /* The demo's nodes, and those that have accepted a connection. */
+    unsigned cut;           /* The nodes that the cuts in effect have named. */
+    unsigned blocked[DEMO_RELAYED_NODES_MAX]; /* For each node, the nodes that it cannot reach. */
     char datagram[UDP_SIZE_MAX];
 };
 
-/* Return the address 127.0.0.`host`:`port`. */
-static struct sockaddr_in loopback(unsigned host, unsigned port)
+/* --- Addresses and sets of nodes -------------------------------------------------------------- */
+
+/* Return the address 127.0.`network`.`host`:`port`. */
+static struct sockaddr_in loopback(unsigned network, unsigned host, unsigned port)
 {
     return (struct sockaddr_in){.sin_family = AF_INET,
                                 .sin_port = htons((uint16_t)port),
-                                .sin_addr = {htonl(INADDR_LOOPBACK - 1 + host)}};
+                                .sin_addr = {htonl(127U << 24 | network << 8 | host)}};
+}
+
+static struct sockaddr_in control_address(unsigned port)
+{
+    return loopback(0, 2, port);
+}
+
+static struct sockaddr_in relay_address(const struct demo_layout *layout, unsigned from,
+                                        unsigned to)
+{
+    return loopback(2, from + 1, layout->port + DEMO_PEER_PORT + to);
 }
 
 static struct sockaddr_in node_address(const struct port *port)
 {
-    return loopback(1, port->link->layout.port + DEMO_PEER_PORT + port->node);
+    return loopback(0, 1, port->link->layout.port + DEMO_PEER_PORT + port->to);
+}
+
+static bool has_node(unsigned nodes, unsigned node)
+{
+    return (nodes >> node & 1) != 0;
+}
+
+static unsigned region_nodes(const struct demo_layout *layout, unsigned region)
+{
+    return (1U << demo_layout_first(layout, region + 1)) -
+           (1U << demo_layout_first(layout, region));
+}
+
+static bool crosses_regions(const struct demo_layout *layout, unsigned from, unsigned to)
+{
+    return from < layout->nodes_count && to < layout->nodes_count &&
+           demo_layout_region(layout, from) != demo_layout_region(layout, to);
+}
+
+static bool is_relayed(const struct demo_layout *layout, unsigned from, unsigned to)
+{
+    return from != to && (layout->relays_all || crosses_regions(layout, from, to));
 }
 
 static bool is_cut(const struct port *port)
 {
-    return (port->regions & port->link->cut) != 0;
+    return has_node(port->link->blocked[port->from], port->to);
+}
+
+/* Append the value of peer-address-map for a node, which is empty if no link of it is relayed. */
+static void put_map(struct buf *out, const struct demo_layout *layout, unsigned from)
+{
+    const char *before = "";
+
+    for (unsigned to = 0; to < DEMO_RELAYED_NODES_MAX; to++) {
+        if (is_relayed(layout, from, to)) {
+            struct sockaddr_in at = relay_address(layout, from, to);
+            char address[64];
+            socket_address_text((struct sockaddr *)&at, address);
+            buf_printf(out, "%s127.0.0.1:%u=%s", before, ntohs(at.sin_port), address);
+            before = ",";
+        }
+    }
 }
 
 /* --- Packets ---------------------------------------------------------------------------------- */
@@ -72,12 +129,13 @@ static void packet_send(struct end *to, struct bytes bytes)
     struct demo_link *link = to->port->link;
     struct packet *packet = mem_alloc(sizeof(*packet) + bytes.size);
 
-    *packet = (struct packet){.due_ns = uv_hrtime() + link->layout.round_trip_ms * 500000ULL,
-                              .end = to,
-                              .size = bytes.size};
+    *packet = (struct packet){.end = to, .size = bytes.size};
+    if (to->port->is_delayed) {
+        packet->due_ns = uv_hrtime() + link->layout.round_trip_ms * 500000ULL;
+    }
     memcpy(packet->data, bytes.data, bytes.size);
     to->in_flight += bytes.size;
-    list_push_back(&link->packets, &packet->item);
+    list_push_back(&link->packets[to->port->is_delayed], &packet->item);
 }
 
 static void packet_free(struct packet *packet)
@@ -87,23 +145,32 @@ static void packet_free(struct packet *packet)
     mem_free(packet);
 }
 
-static void on_iteration_end(void *context)
+/* Deliver the packets that are due. Return the time at which the next one is, or UINT64_MAX. */
+static uint64_t deliver(struct list *packets, uint64_t now_ns)
 {
-    struct demo_link *link = context;
-    uint64_t now_ns = uv_hrtime(), next_ns = UINT64_MAX;
-
-    LIST_FOR_SAFE (item, after, &link->packets) {
+    LIST_FOR_SAFE (item, after, packets) {
         struct packet *packet = CONTAINER_OF(item, struct packet, item);
         struct tcp_stream *to = &packet->end->stream;
         if (packet->due_ns > now_ns) {
-            next_ns = packet->due_ns;
-            break;
+            return packet->due_ns;
         }
         if (packet->size == 0 ||
             tcp_stream_send(to, (struct bytes){packet->data, packet->size}) != OK) {
             tcp_stream_end(to);
         }
         packet_free(packet);
+    }
+    return UINT64_MAX;
+}
+
+static void on_iteration_end(void *context)
+{
+    struct demo_link *link = context;
+    uint64_t now_ns = uv_hrtime(), next_ns = UINT64_MAX;
+
+    for (size_t i = 0; i < ARRAY_COUNT(link->packets); i++) {
+        uint64_t due_ns = deliver(&link->packets[i], now_ns);
+        next_ns = MIN(next_ns, due_ns);
     }
     loop_flush(&link->loop);
     loop_deadline(&link->loop, next_ns);
@@ -142,7 +209,7 @@ static void on_released(struct tcp_stream *stream)
 {
     struct end *end = CONTAINER_OF(stream, struct end, stream);
 
-    LIST_FOR_SAFE (item, after, &end->port->link->packets) {
+    LIST_FOR_SAFE (item, after, &end->port->link->packets[end->port->is_delayed]) {
         struct packet *packet = CONTAINER_OF(item, struct packet, item);
         if (packet->end == end) {
             packet_free(packet);
@@ -177,6 +244,7 @@ static void on_connect(uv_connect_t *request, int status)
         tcp_stream_close(&end->stream);
         return;
     }
+    end->port->link->known |= 1U << end->port->to;
     tcp_stream_start(&end->stream);
     tcp_stream_start(&end->other->stream);
 }
@@ -211,57 +279,167 @@ static void on_datagram(uv_udp_t *handle, ssize_t size, const uv_buf_t *buffer,
                         const struct sockaddr *from, unsigned flags)
 {
     struct port *port = handle->data;
-    struct demo_link *link = port->link;
 
+    (void)from;
     if (size <= 0 || flags != 0 || is_cut(port)) {
         return;
     }
-    unsigned sender =
-        ntohs(((const struct sockaddr_in *)from)->sin_port) - link->layout.port - DEMO_PEER_PORT;
-    unsigned region = demo_layout_region(&link->layout, port->node);
-    if (sender < link->layout.nodes_count && demo_layout_region(&link->layout, sender) != region) {
-        struct sockaddr_in to = node_address(port);
-        uv_buf_t out = uv_buf_init(buffer->base, (unsigned)size);
-        (void)uv_udp_try_send(&link->ports[region][sender].udp, &out, 1, (struct sockaddr *)&to);
-    }
+    struct port *reverse = &port->link->ports[port->to][port->from];
+    struct sockaddr_in to = node_address(port);
+    uv_buf_t out = uv_buf_init(buffer->base, (unsigned)size);
+    (void)uv_udp_try_send(&reverse->udp, &out, 1, (struct sockaddr *)&to);
 }
 
 /* --- Commands --------------------------------------------------------------------------------- */
 
-/* Execute "cut REGION" or "heal". Append the state of the link after a '+', or an error
- * after a '-'. */
-static void execute(struct demo_link *link, const char *command, struct buf *reply)
+static const char RESTART_ADVICE[] =
+    "stop the demo with Ctrl-C, and add --relay to the command that started it, as in "
+    "`./dev run --relay` or `ringfort demo --relay`; it keeps its data";
+
+/* Append the names of a set of nodes, as in "n1, n2 and n3". */
+static void put_nodes(struct buf *out, unsigned nodes)
+{
+    for (unsigned node = 0; node < DEMO_RELAYED_NODES_MAX; node++) {
+        if (has_node(nodes, node)) {
+            int left = __builtin_popcount(nodes >> (node + 1));
+            buf_printf(out, "n%u%s", node + 1, left > 1 ? ", " : left == 1 ? " and " : "");
+        }
+    }
+}
+
+/* Return the nodes that the name of a node or region stands for, or 0 if it is unknown. */
+static unsigned find_nodes(const struct demo_link *link, const char *name)
+{
+    const struct demo_layout *layout = &link->layout;
+
+    for (unsigned i = 0; layout->regions_count > 1 && i < layout->regions_count; i++) {
+        if (strcmp(name, demo_region_name(i)) == 0) {
+            return region_nodes(layout, i);
+        }
+    }
+    if (name[0] == 'n' && name[1] >= '1' && name[1] <= '9' && name[2] == '\0') {
+        return link->known & 1U << (name[1] - '1');
+    }
+    return 0;
+}
+
+static void put_choices(struct buf *out, const struct demo_link *link)
+{
+    static const char *const REGIONS[DEMO_REGIONS_MAX] = {"", ", and the regions eu and us",
+                                                          ", and the regions eu, us and tie"};
+
+    buf_printf(out, "the demo has ");
+    put_nodes(out, link->known);
+    buf_printf(out, "%s", REGIONS[link->layout.regions_count - 1]);
+}
+
+/* Return the nodes that the operands of a cut name, or 0 after appending an error to `reply`. */
+static unsigned parse_cut(const struct demo_link *link, char *operands, struct buf *reply)
 {
     const struct demo_layout *layout = &link->layout;
     unsigned named = 0;
 
-    for (unsigned i = 0; strncmp(command, "cut ", 4) == 0 && i < layout->regions_count; i++) {
-        named |= strcmp(command + 4, demo_region_name(i)) == 0 ? 1U << i : 0;
+    for (char *name; (name = strtok_r(operands, " ", &operands)) != NULL;) {
+        unsigned nodes = find_nodes(link, name);
+        if (nodes == 0) {
+            buf_printf(reply, "-'%s' is unknown: ", name);
+            put_choices(reply, link);
+            return 0;
+        }
+        named |= nodes;
     }
-    if (named == 0 && strcmp(command, "heal") != 0) {
-        buf_printf(reply, "-the region must be %s",
-                   layout->regions_count == 2 ? "eu or us" : "eu, us or tie");
-        return;
+    if (named == 0 && layout->regions_count > 1) {
+        return region_nodes(layout, 1);
     }
-    link->cut = named == 0 ? 0 : link->cut | named;
+    if (named == 0 || named == link->known) {
+        buf_printf(reply, "-name the nodes to cut off, and leave at least one on the other side: ");
+        put_choices(reply, link);
+        return 0;
+    }
+    for (unsigned i = 0; !layout->relays_all && i < layout->regions_count; i++) {
+        unsigned region = region_nodes(layout, i);
+        if ((named & region) != 0 && (named & region) != region) {
+            buf_printf(reply, "-a cut within a region needs --relay: %s", RESTART_ADVICE);
+            return 0;
+        }
+    }
+    return named;
+}
+
+/* Separate the nodes in `named` from all others, in addition to the earlier cuts. */
+static void cut(struct demo_link *link, unsigned named)
+{
+    link->cut |= named;
+    for (unsigned node = 0; node < DEMO_RELAYED_NODES_MAX; node++) {
+        link->blocked[node] |= has_node(named, node) ? ~named : named;
+    }
     LIST_FOR (item, &link->ends) {
         struct end *end = CONTAINER_OF(item, struct end, item);
         if (is_cut(end->port)) {
             tcp_stream_close(&end->stream);
         }
     }
-    buf_printf(reply, "+%s", link->cut == 0 ? "The regions are connected.\n" : "");
-    for (unsigned i = 0; i < layout->regions_count; i++) {
-        if ((link->cut & 1U << i) != 0) {
-            buf_printf(reply, "Region %s is cut off.\n", demo_region_name(i));
+}
+
+/* Append a line about nodes that reach only each other. */
+static void put_side(struct buf *out, const struct demo_layout *layout, unsigned side)
+{
+    for (unsigned i = 0; layout->regions_count > 1 && i < layout->regions_count; i++) {
+        if (side == region_nodes(layout, i)) {
+            buf_printf(out, "Region %s is cut off.\n", demo_region_name(i));
+            return;
         }
+    }
+    put_nodes(out, side);
+    buf_printf(out, " %s cut off.\n", __builtin_popcount(side) == 1 ? "is" : "are");
+}
+
+static void put_cuts(struct buf *out, const struct demo_link *link)
+{
+    for (unsigned left = link->cut; left != 0;) {
+        unsigned side = left & ~link->blocked[__builtin_ctz(left)];
+        put_side(out, &link->layout, side);
+        left &= ~side;
+    }
+    for (unsigned node = link->layout.nodes_count; node < DEMO_RELAYED_NODES_MAX; node++) {
+        if (has_node(link->cut, node)) {
+            buf_printf(out,
+                       "The demo did not start n%u. Its gossip probes, and its links to other such "
+                       "nodes, bypass the cut unless it runs with\n  --peer-address-map ",
+                       node + 1);
+            put_map(out, &link->layout, node);
+            buf_printf(out, "\n");
+        }
+    }
+}
+
+/* Execute "cut NAME ..." or "heal". Append the state of the links after a '+', or an error after a
+ * '-'. */
+static void execute(struct demo_link *link, char *command, struct buf *reply)
+{
+    if (strcmp(command, "heal") == 0) {
+        link->cut = 0;
+        memset(link->blocked, 0, sizeof(link->blocked));
+        buf_printf(reply, "+The %s are connected.\n",
+                   link->layout.regions_count > 1 ? "regions" : "nodes");
+        return;
+    }
+    if (strncmp(command, "cut", 3) != 0) {
+        buf_printf(reply, "-the command must be cut or heal");
+        return;
+    }
+    unsigned named = parse_cut(link, command + 3, reply);
+    if (named != 0) {
+        cut(link, named);
+        buf_printf(reply, "+");
+        put_cuts(reply, link);
     }
 }
 
 static void on_command(uv_udp_t *handle, ssize_t size, const uv_buf_t *buffer,
                        const struct sockaddr *from, unsigned flags)
 {
-    char command[80];
+    char command[COMMAND_SIZE_MAX];
     struct buf reply;
 
     if (size <= 0 || flags != 0) {
@@ -275,15 +453,56 @@ static void on_command(uv_udp_t *handle, ssize_t size, const uv_buf_t *buffer,
     buf_release(&reply);
 }
 
+/* Explain why no relay has answered. */
+static void report_no_relay(unsigned port)
+{
+    struct sockaddr_in node = loopback(0, 1, port);
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    if (connect(fd, (struct sockaddr *)&node, sizeof(node)) == 0) {
+        flags_refuse("demo", "the node on port %u is not n1 of a demo with --relay: %s", port,
+                     RESTART_ADVICE);
+    } else {
+        flags_refuse("demo",
+                     "no demo with --relay or --regions answers on --port %u: start one, as with "
+                     "`./dev run --relay` or `ringfort demo --relay`, or give the port of its n1",
+                     port);
+    }
+    close(fd);
+}
+
+/* Send a command to the relay and print its reply. Return whether the command is in effect. */
+static bool send_command(unsigned port, struct bytes command)
+{
+    struct sockaddr_in to = control_address(port);
+    struct timeval timeout = {.tv_sec = REPLY_S};
+    char reply[REPLY_SIZE_MAX];
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
+    bool is_sent = connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0 &&
+                   send(fd, command.data, command.size, 0) > 0;
+    int size = is_sent ? (int)recv(fd, reply, sizeof(reply), 0) : -1;
+    close(fd);
+    if (size <= 0) {
+        report_no_relay(port);
+        return false;
+    }
+    if (reply[0] != '+') {
+        return flags_refuse("demo", "%.*s", size - 1, reply + 1);
+    }
+    printf("%.*s", size - 1, reply + 1);
+    return true;
+}
+
 int demo_link_main(int count, char **arguments)
 {
     uint64_t port = DEMO_PORT_DEFAULT;
     struct target target;
     const struct flag flags[] = {{"--port", .integer = &port, .min = 1, .max = UINT16_MAX}, {0}};
-    bool cuts = strcmp(arguments[0], "cut") == 0;
-    char text[256];
+    int names_max = strcmp(arguments[0], "cut") == 0 ? DEMO_RELAYED_NODES_MAX : 0;
 
-    if (!target_parse(&target, &(struct syntax){"demo", flags, .operands_max = cuts ? 2 : 1},
+    if (!target_parse(&target, &(struct syntax){"demo", flags, .operands_max = 1 + names_max},
                       &count, arguments)) {
         return 2;
     }
@@ -295,26 +514,12 @@ int demo_link_main(int count, char **arguments)
         }
         redis_client_free(redis);
     }
-    snprintf(text, sizeof(text), "%s%s%s", arguments[0], cuts ? " " : "",
-             !cuts       ? ""
-             : count > 1 ? arguments[1]
-                         : demo_region_name(1));
-    struct sockaddr_in to = loopback(2, (unsigned)port);
-    struct timeval timeout = {.tv_sec = REPLY_S};
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
-    bool is_sent =
-        connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0 && send(fd, text, strlen(text), 0) > 0;
-    int size = is_sent ? (int)recv(fd, text, sizeof(text), 0) : -1;
-    close(fd);
-    if (size <= 0) {
-        flags_refuse("demo", "no demo with --regions answers on --port %u", (unsigned)port);
-    } else if (text[0] != '+') {
-        flags_refuse("demo", "%.*s", size - 1, text + 1);
-    } else {
-        printf("%.*s", size - 1, text + 1);
+    char command[COMMAND_SIZE_MAX] = "";
+    for (int i = 0; i < count; i++) {
+        size_t at = strlen(command); /* A name that is truncated here is unknown in any case. */
+        snprintf(command + at, sizeof(command) - at, "%s%.20s", i == 0 ? "" : " ", arguments[i]);
     }
-    return size > 0 && text[0] == '+' ? 0 : 1;
+    return send_command((unsigned)port, bytes_of(command)) ? 0 : 1;
 }
 
 /* --- Starting --------------------------------------------------------------------------------- */
@@ -350,21 +555,25 @@ bool demo_link_start(const struct demo_layout *layout)
     struct demo_link *link = &the_link;
     pthread_t thread;
 
+    if (layout->regions_count == 1 && !layout->relays_all) {
+        return true;
+    }
     link->layout = *layout;
+    link->known = (1U << layout->nodes_count) - 1;
     list_init(&link->ends);
-    list_init(&link->packets);
+    list_init(&link->packets[false]);
+    list_init(&link->packets[true]);
     loop_init(&link->loop, (struct loop_callbacks){link, .on_iteration_end = on_iteration_end});
     link->control.data = link;
-    bool is_open = listen_at(link, loopback(2, layout->port), &link->control, NULL);
-    for (unsigned region = 0; region < layout->regions_count; region++) {
-        for (unsigned node = 0; is_open && node < layout->nodes_count; node++) {
-            struct port *port = &link->ports[region][node];
-            unsigned other = demo_layout_region(layout, node);
-            *port = (struct port){link, .node = node, .regions = 1U << region | 1U << other};
+    bool is_open = listen_at(link, control_address(layout->port), &link->control, NULL);
+    for (unsigned from = 0; from < DEMO_RELAYED_NODES_MAX; from++) {
+        for (unsigned to = 0; is_open && to < DEMO_RELAYED_NODES_MAX; to++) {
+            struct port *port = &link->ports[from][to];
+            *port = (struct port){link, .from = from, .to = to,
+                                  .is_delayed = crosses_regions(layout, from, to)};
             port->tcp.data = port->udp.data = port;
-            is_open = other == region ||
-                      listen_at(link, loopback(2 + region, layout->port + DEMO_PEER_PORT + node),
-                                &port->udp, &port->tcp);
+            is_open = !is_relayed(layout, from, to) ||
+                      listen_at(link, relay_address(layout, from, to), &port->udp, &port->tcp);
         }
     }
     return is_open && (pthread_create(&thread, NULL, run, link) == 0
@@ -374,14 +583,12 @@ bool demo_link_start(const struct demo_layout *layout)
 
 void demo_link_print_map(const struct demo_layout *layout, unsigned node, FILE *file)
 {
-    unsigned region = demo_layout_region(layout, node);
-    const char *before = "\npeer-address-map = ";
+    struct buf map;
 
-    for (unsigned i = 0; i < layout->nodes_count; i++) {
-        unsigned port = layout->port + DEMO_PEER_PORT + i;
-        if (demo_layout_region(layout, i) != region) {
-            fprintf(file, "%s127.0.0.1:%u=127.0.0.%u:%u", before, port, 2 + region, port);
-            before = ",";
-        }
+    buf_init(&map, SIZE_MAX);
+    put_map(&map, layout, node);
+    if (map.size > 0) {
+        fprintf(file, "\npeer-address-map = %.*s", (int)map.size, (const char *)map.data);
     }
+    buf_release(&map);
 }

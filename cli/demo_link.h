@@ -1,23 +1,24 @@
-/* cli/demo_link.h - the link between the regions of a demo, which has a delay and can be cut.
+/* cli/demo_link.h - the links between the nodes of a demo, which can have a delay and be cut.
  *
- * A node has no code for faults. Its peer-address-map leads the connections and datagrams for other
- * regions to a relay in the demo's process: the nodes of region R (from 0) reach 127.0.0.1:PORT at
- * 127.0.0.(2 + R):PORT. The traffic within a region does not pass through the relay.
+ * A node has no code for faults. Its peer-address-map leads its connections and datagrams to a
+ * relay in the demo's process: node K (from 1) reaches 127.0.0.1:PORT at 127.0.2.K:PORT. The
+ * traffic within a region passes through the relay only with --relay, because that costs CPU time.
+ * The maps then also cover the peer ports of nodes that may join later, up to n9.
  *
- * The relay delays connections, but not the datagrams of gossip. A cut drops the datagrams, and
- * closes the connections with their data in flight. The relay takes commands as datagrams at
- * 127.0.0.2, on the client port of the first node. */
+ * The relay delays connections between regions, but not the datagrams of gossip. A cut drops the
+ * datagrams, and closes the connections with their data in flight. The relay takes commands as
+ * datagrams at 127.0.0.2, on the client port of the first node. */
 #pragma once
 
 #include "cli/demo_config.h"
 
 #include <stdio.h>
 
-/* Start the relay in a thread that inherits the signal mask, and runs until the process exits. Call
- * this at most once. Return false after printing an error. */
+/* Start the relay, if the layout needs one, in a thread that inherits the signal mask and runs
+ * until the process exits. Call this at most once. Return false after printing an error. */
 MUST_CHECK bool demo_link_start(const struct demo_layout *layout);
-/* Write a newline and the peer-address-map of the node with this index, if there are several
- * regions. */
+/* Write a newline and the peer-address-map of the node with this index, if any of its links is
+ * relayed. */
 void demo_link_print_map(const struct demo_layout *layout, unsigned node, FILE *file);
 
 /* Send the command in arguments[0], cut or heal, to a running demo, and print its reply. Return 0

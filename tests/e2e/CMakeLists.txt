@@ -100,6 +100,7 @@ if(TARGET ringfort)
   add_test(NAME alert_rules
     COMMAND promtool test rules ${CMAKE_SOURCE_DIR}/packaging/prometheus/alerts_test.yml)
   end_to_end(console waits 6 cluster/console.py)
+  end_to_end(demo_cut waits 25 cluster/demo_cut.py)
   end_to_end(demo_regions waits 8 cluster/demo_regions.py)
   end_to_end(router waits 12 cluster/router.py)
   end_to_end(one_server busy 20 cluster/one_server.py)

@@ -67,12 +67,12 @@ def mistakes_are_explained(cluster):
         exit_status, output = demo(cluster, *words)
         check(exit_status == expected_status and message in output, f"{words}: status {exit_status}, {output}")
 
-    refused(["cut", "tie"], 1, "the region must be eu or us")
+    refused(["cut", "tie"], 1, "'tie' is unknown: the demo has n1 and n2, and the regions eu and us")
     refused(["heal", "us"], 2, "us")
     refused(["--regions", "3", "--nodes", "4"], 2, "--nodes must be 3, or 5 to 9")
     cluster.stop()
     check_equal(cluster.process.returncode, 0, f"{read_text(cluster.output)}\nthe exit status of the demo")
-    refused(["heal"], 1, "no demo with --regions answers")
+    refused(["heal"], 1, "no demo with --relay or --regions answers")
     refused(["--nodes", "2", "--dir", cluster.directory], 1, "start it with --nodes 2 --regions 2")
 
 
