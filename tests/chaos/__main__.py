@@ -83,6 +83,9 @@ def arguments():
     parser.add_argument(
         "--copies", action="store_true", help="run and check a backup and two followers during every script"
     )
+    parser.add_argument(
+        "--slow-machine", action="store_true", help="allow requests to time out at nodes that have no fault"
+    )
     users = parser.add_argument_group("testing an existing cluster (see docs/operating/chaos-testing.md)")
     users.add_argument("--nodes", metavar="HOST:PORT,...", help="standalone-mode client addresses of all nodes")
     users.add_argument("--pids", metavar="PID,...", help="process ids of the nodes, in the order of --nodes")
@@ -113,6 +116,8 @@ def arguments():
         parser.error("--pids, --password and --i-own-this-machine require --nodes")
     if given.nodes and (given.option or given.copies or not given.scripts):
         parser.error("--nodes requires at least one SCRIPT and cannot be combined with --option or --copies")
+    if given.nodes and given.slow_machine:
+        parser.error("--slow-machine cannot be combined with --nodes")
     if given.pids and not all(pid.isdigit() for pid in given.pids.split(",")):
         parser.error("--pids takes numbers, separated by commas")
     return given
@@ -184,6 +189,9 @@ def check_scripts(given, names):
             mistakes.append(str(problem))
     if mistakes:
         raise BadScript("\n".join(dict.fromkeys(mistakes)))
+    for script in scripts:
+        if "output" in script.needs and not given.run and not given.dry_run:
+            raise BadScript(f"{script.path}: `wait for` waits for the output of an application, so it needs --run")
     return scripts
 
 
@@ -303,7 +311,7 @@ def run_one(given, name, seed):
     else:
         size = script.begins or min(max(given.size or NODES, script.nodes_min), 9 - script.spares)
     again = f"{COMMAND} --seed {seed}" + ("" if script.begins else f" --size {size}") + f" --phase {given.phase:g}"
-    again += application_words(given)
+    again += application_words(given) + " --slow-machine" * given.slow_machine
     again += (
         "".join(f" --option {option}" for option in given.option) + " --copies" * given.copies + f" {shlex.quote(name)}"
     )
@@ -319,6 +327,7 @@ def run_one(given, name, seed):
             given.checker,
             how,
             again,
+            calm_s=given.phase if given.slow_machine else None,
             collections=True,
             application=application_of(given, cluster),
         )

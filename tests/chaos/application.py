@@ -9,6 +9,7 @@ import os
 import secrets
 import signal
 import subprocess
+import time
 import urllib.parse
 
 from tests.chaos.nodes import CLUSTER_PORT, SENTINEL_PORT
@@ -19,6 +20,7 @@ from tests.support.waiting import wait_until
 GRACE_S = 30  # The default time for the application to end by itself after the script.
 STOP_S = 10  # From SIGTERM to SIGKILL.
 CHECK_S = 600
+OUTPUT_S = 120  # The time limit of `wait for`.
 TAIL_LINES = 40
 TAIL_BYTES = 8000
 
@@ -119,6 +121,7 @@ class Application:
         self.run_text, self.check_text = run_text, check_text
         self.grace_s = grace_s
         self.command = None  # The one that is running.
+        self.missed = None  # The word of a `wait for` that the application has not printed.
         self.results = []  # A dictionary for each command that has ended; see Command.result.
 
     def is_present(self):
@@ -133,6 +136,24 @@ class Application:
         if self.command is not None:
             self.command.stop(seconds=2)
 
+    def output_size(self):
+        return os.path.getsize(self.command.log) if self.command else 0
+
+    def wait_for(self, word, offset, sleep):
+        """Call sleep(seconds) until the application's output has `word` after the byte `offset`.
+
+        If the application ends first, or OUTPUT_S pass, it has failed, and later calls return at once."""
+        deadline = time.monotonic() + OUTPUT_S
+        while self.missed is None:
+            is_over = not self.command.pids() or time.monotonic() > deadline
+            with open(self.command.log, "rb") as file:
+                file.seek(offset)
+                if word.encode() in file.read():
+                    return
+            if is_over:
+                self.missed = word
+            sleep(0.1)
+
     def finish(self):
         """End the application. One that runs until it is stopped, such as a server, may die of SIGTERM."""
         command = self.command
@@ -145,6 +166,9 @@ class Application:
             command.note = f"(It still ran {self.grace_s:g} s after the script, and got SIGTERM. See --grace.)"
             if status == 128 + signal.SIGTERM:
                 status = 0
+        if self.missed is not None:
+            command.note = f"(The script waited in vain for it to print '{self.missed}'. Is its output buffered?)"
+            status = status or 1
         self.results.append(command.result(status))
         self.command = None
 

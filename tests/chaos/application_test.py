@@ -72,8 +72,23 @@ def a_signal_leaves_nothing_behind(ringfort):
         check_nothing_is_left(directory)
 
 
+def a_word_that_is_never_printed_fails_the_application(ringfort):
+    script = "wait for ready\nwait for never\n"
+    with tempfile.TemporaryDirectory() as directory:
+        for words, status, part in ([], 2, "needs --run"), (["--run", "echo ready"], 3, "to print 'never'"):
+            process = start(ringfort, directory, script, "--slow-machine", *words)
+            output, _ = process.communicate(timeout=120)
+            check_equal(process.returncode, status, f"{output}\nthe exit status")
+            check(part in output, f"the output has {part!r}:\n{output}")
+
+
 def body():
-    run_cases([a_false_expectation_outweighs_a_failed_check, a_signal_leaves_nothing_behind], arguments().ringfort)
+    cases = [
+        a_false_expectation_outweighs_a_failed_check,
+        a_signal_leaves_nothing_behind,
+        a_word_that_is_never_printed_fails_the_application,
+    ]
+    run_cases(cases, arguments().ringfort)
 
 
 if __name__ == "__main__":

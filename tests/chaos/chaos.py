@@ -83,6 +83,7 @@ class Chaos:
         self.replaced = set()  # The running nodes that exit once their successors have their partitions.
         self.bursts = []  # The running `ringfort bench` processes.
         self.expectations = []  # Those that a script file has stated (player.py).
+        self.application = None  # The commands of --run and --check (application.py).
         self.has_application = False  # The cluster also holds the keys of the user's application.
         PROVOKED_REFUSALS.clear()
         self.healed_s = 0.0  # Longest time that the cluster took to become healthy.

@@ -56,7 +56,10 @@ STEPS = {
     "remove": ("remove NODES", "Remove dead nodes from the cluster."),
     "settle": ("settle", "Wait until restarts and membership changes have finished."),
     "heal": ("heal [now]", "End all faults, and settle. `heal now` does not wait."),
-    "wait": ("wait [TIME]", "Let the clients work. The default is --phase."),
+    "wait": (
+        "wait [TIME | for WORD]",
+        "Let the clients work for TIME (default: --phase), or until the command of --run prints WORD.",
+    ),
     "expect": (
         "expect NODES available|readable|writable|unavailable|unwritable, or expect quorums",
         "State what must hold from the last fault to the next one.",
@@ -690,7 +693,10 @@ class Reader:
     # --- time, expectations and loops
 
     def read_wait(self, words):
-        if len(words) > 1:
+        if len(words) == 2 and words[0] == "for":
+            self.plan.needs.add("output")
+            return (0, words[1])
+        if len(words) > 1 or words == ["for"]:
             raise self.wrong_form()
         seconds = seconds_of(words[0]) if words else None
         self.has_waited = self.has_waited or seconds != 0

@@ -22,6 +22,7 @@ MISTAKES = [
     ("kill n10", 1, "'n10' names no node"),
     ("nodes 10; wait", 1, "from 1 to 9"),
     ("wait -1", 1, "not a time"),
+    ("wait for two words", 1, "for WORD"),
     ("wait nan", 1, "not a time"),
     ("loss n1 101%", 1, "0.01% to 100%"),
     ("limit n1 5", 1, "100kb/s"),

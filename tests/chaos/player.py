@@ -139,6 +139,7 @@ def play_phase(chaos, fault, steps, is_last):
     for step in expected:
         if step.arguments[0] == "quorums":
             serves, refuses = chaos.expectation(*step.arguments[1])
+    printed = 0 if fault is None else chaos.application.output_size()
     if fault is None:
         chaos.calm(seconds=seconds)
     elif is_calm(fault):
@@ -150,6 +151,9 @@ def play_phase(chaos, fault, steps, is_last):
             else:
                 inject(chaos, fault)
     phase = chaos.phases[-1]
+    for word in [word for step in steps if step.verb == "wait" for word in step.arguments[1:]]:
+        chaos.application.wait_for(word, printed, chaos.stay)
+        phase.end = time.monotonic_ns()
     expectations = [Expectation(step, phase) for step in expected if step.arguments[0] != "quorums"]
     chaos.expectations += expectations
     deadline = time.monotonic() + PROGRESS_S

@@ -123,6 +123,7 @@ def run_script(
     run.counters = Counters(cluster.nodes)
     application = application or Application(cluster)
     run.application = application.results
+    chaos.application = application
     chaos.has_application = application.is_present()
     try:
         with run.counters, application, Copies(

@@ -153,7 +153,7 @@ class UsersCluster:
             raise Refused(
                 f"{script.name} must start its own cluster ({', '.join(sorted(beyond))}): " "run it without --nodes"
             )
-        if script.needs and not self.has_pids:
+        if script.needs - {"output"} and not self.has_pids:
             raise Refused(f"{script.name} needs --pids, one for each of --nodes in their order")
         if "freeze" in script.needs and not can_freeze():
             raise Refused(f"{script.name} creates a cgroup: run it as root")

@@ -1,4 +1,4 @@
-"""Takes the three pictures of the console that the manual shows.
+"""Takes the pictures that the manual shows: three of the console, and one of the report of a chaos test.
 
     pictures.py RINGFORT DIRECTORY
 """
@@ -6,13 +6,15 @@
 import os
 import pathlib
 import random
+import re
+import tempfile
 import time
 
 from tests.console.browser import Browser
 from tests.support.cases import arguments, main
 from tests.support.checks import check
 from tests.support.cluster import Cluster
-from tests.support.processes import run, spawn, stop
+from tests.support.processes import ROOT, run, spawn, stop
 from tests.support.resp import Error
 
 SHOTS = pathlib.Path(arguments("directory").directory)
@@ -119,6 +121,19 @@ def keys_and_trace(cluster, browser):
     browser.screenshot(SHOTS / "console-keys.png")
 
 
+def chaos_report(binary):
+    """Run the script that the README shows, and take the plots of its report."""
+    script = re.search(r"^nodes 3\n.*?^heal\n", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)[0]
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        (folder / "split.chaos").write_text(script)
+        run([binary, "chaos", str(folder / "split.chaos"), "--report", name], 120)
+        with Browser(str(folder / "chromium")) as browser:
+            browser.call("Page.navigate", url=(folder / "report.html").as_uri())
+            browser.wait_for("h1", "Passed")
+            browser.screenshot(SHOTS / "chaos-report.png", width=1000, selector="#plots")
+
+
 def body():
     binary = arguments("directory").ringfort
     random.seed(1)
@@ -128,6 +143,7 @@ def body():
     ):
         with Cluster(binary, nodes, options) as cluster, Browser(os.path.join(cluster.root, "chromium")) as browser:
             take(cluster, browser)
+    chaos_report(binary)
     print(f"The pictures are in {SHOTS}.")
 
 

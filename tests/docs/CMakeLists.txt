@@ -27,6 +27,7 @@ if(TARGET ringfort)
       waits(30 ${name})
     endif()
   endforeach()
+  long(100 docs_examples_chaos_tutorial)
   python_test(docs_examples_negative examples.py $<TARGET_FILE:ringfort>
               ${CMAKE_SOURCE_DIR}/docs/getting-started.md --negative)
 endif()

@@ -25,10 +25,18 @@ import sys
 import tempfile
 import time
 
-from tests.support.processes import own_command
+from tests.support.processes import ROOT, own_command
 
 DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
 DEV_RUN = "./dev run"
+DEV_CHAOS = "./dev chaos"
+# Stands in for ./dev, which would build another binary. The reports stay out of the source tree,
+# and a sanitized binary on a busy machine may let requests time out.
+DEV = """#!/bin/sh
+command=$1
+shift
+exec build/demo/ringfort "$command" --report build/chaos --slow-machine "$@"
+"""
 RETRY_COMMENT = "# after a few seconds"
 PR_SET_CHILD_SUBREAPER = 36  # Orphaned descendants become children of this process.
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1  # Bring a network interface up.
@@ -46,6 +54,10 @@ class Example:
     line: int
     command: str
     expected: list
+
+    def lacks_input(self):
+        """Whether the command has a here-document that is not yet complete."""
+        return self.command.partition("\n")[0].endswith(("<<EOF", "<<'EOF'")) and not self.command.endswith("\nEOF")
 
     def matches(self, output):
         """Whether output is the expected one. Runs of spaces are equal, and `...` is a wildcard."""
@@ -67,6 +79,8 @@ def read_examples(text):
             in_block = line == "```console"
         elif not in_block:
             continue
+        elif examples and examples[-1].lacks_input():
+            examples[-1].command += "\n" + line
         elif line.startswith("$ "):
             examples.append(Example(number, line[2:], []))
         elif examples[-1].command.endswith("\\"):
@@ -137,13 +151,18 @@ def run_page(binary, examples):
         directory = pathlib.Path(name)
         (directory / "build/demo").mkdir(parents=True)
         (directory / "build/demo/ringfort").symlink_to(binary)
+        (directory / "docs").symlink_to(ROOT / "docs")
+        (directory / "dev").write_text(DEV)
+        (directory / "dev").chmod(0o755)
         shell = Shell(directory)
+        # Chaos tests start their own clusters.
+        needs_demo = not any(example.command.startswith(DEV_CHAOS) for example in examples)
         try:
             for example in examples:
                 if example.command.startswith(DEV_RUN):
                     shell.start_demo(example.command.removeprefix(DEV_RUN).partition("#")[0])
                     continue
-                if shell.demo_pid is None:
+                if needs_demo and shell.demo_pid is None:
                     shell.start_demo("")
                 check(shell, example)
         finally:
@@ -151,7 +170,7 @@ def run_page(binary, examples):
         for log in [
             *directory.glob("ringfort-demo*/*/log"),
             *directory.glob("ringfort-demo*/*.log"),
-            directory / "demo.log",
+            *directory.glob("demo.log"),
         ]:
             if LOG_ALARMS.search(text := log.read_text(errors="replace")):
                 raise Failed(f"{log.relative_to(directory)}:\n{text}")
