@@ -4,13 +4,14 @@ Both are shell commands. They inherit the network namespace of the tool's own cl
 """
 
 import contextlib
-import glob
 import os
-import secrets
 import signal
 import subprocess
+import sys
+import time
 import urllib.parse
 
+from tests.chaos import keeper
 from tests.chaos.nodes import CLUSTER_PORT, SENTINEL_PORT
 from tests.support.checks import Failed
 from tests.support.processes import END_WITH_PARENT, read_text
@@ -52,56 +53,51 @@ class Command:
     def __init__(self, role, text, cluster):
         self.role, self.text = role, text
         self.log = os.path.join(cluster.directory, f"{role}.log")
-        self.mark = secrets.token_hex(8)  # Identifies the processes that leave the command's process group.
+        self.result_path = os.path.join(cluster.directory, f"{role}.result")
         self.note = ""
         with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(
-                [*END_WITH_PARENT, "/bin/sh", "-c", text],
-                env={**os.environ, **environment_of(cluster), "CHAOS_COMMAND_ID": self.mark},
+            self.keeper = subprocess.Popen(
+                [*END_WITH_PARENT, sys.executable, "-IB", keeper.__file__, self.result_path, text],
+                env={**os.environ, **environment_of(cluster)},
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
             )
 
-    def pids(self):
-        """Return the live processes of this command."""
-        found = []
-        for directory in glob.glob("/proc/[0-9]*"):
-            with contextlib.suppress(OSError, ValueError):
-                state, _, _, session = read_text(f"{directory}/stat").rpartition(")")[2].split()[:4]
-                if state == "Z":
-                    continue
-                if int(session) == self.process.pid or self.mark in read_text(f"{directory}/environ"):
-                    found.append(int(os.path.basename(directory)))
-        return found
-
-    def signal_all(self, number):
-        for pid in self.pids():
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.kill(pid, number)
+    def is_gone(self):
+        """Return whether all processes of the command have ended."""
+        return self.keeper.poll() is not None
 
     def stop(self, seconds=STOP_S):
-        """Send SIGTERM to all processes, and SIGKILL to those that are left after `seconds`."""
+        """Send SIGTERM to all processes, and SIGKILL to those that are left after `seconds`. Return whether SIGTERM
+        was enough."""
+        if self.is_gone():
+            return True
         try:
-            self.signal_all(signal.SIGTERM)
-            with contextlib.suppress(Failed):
-                wait_until(lambda: not self.pids(), "the command ends", seconds)
+            keeper.signal_descendants(self.keeper.pid, signal.SIGTERM)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.keeper.wait(seconds)
+            return self.is_gone()
         finally:
-            wait_until(lambda: self.signal_all(signal.SIGKILL) or not self.pids(), "the command is killed")
-            self.process.wait()
+            self.keeper.terminate()
+            wait_until(self.is_gone, "the command is killed")
 
     def wait(self, seconds):
-        """Close the command's input and wait for its end. Return whether it has ended within `seconds`."""
-        self.process.stdin.close()
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            self.process.wait(seconds)
-        return self.process.returncode is not None
+        """Close the command's input and wait for the end of its shell. Return whether that came within `seconds`."""
+        self.keeper.stdin.close()
+        with contextlib.suppress(Failed):
+            wait_until(self.has_ended, "the command ends", seconds)
+        return self.has_ended()
 
-    def status(self):
-        """Return the exit status as a shell would report it."""
-        code = self.process.returncode
-        return code if code >= 0 else 128 - code
+    def has_ended(self):
+        return os.path.exists(self.result_path) or self.is_gone()
+
+    def outcome(self):
+        """Return the shell's exit status, and the monotonic time in ns at which it ended. Call after stop()."""
+        if not os.path.exists(self.result_path):  # The keeper itself has been killed.
+            return 128 + signal.SIGKILL, time.monotonic_ns()
+        return tuple(map(int, read_text(self.result_path).split()))
 
     def result(self, status):
         with open(self.log, "rb") as file:
@@ -133,16 +129,22 @@ class Application:
         if self.command is not None:
             self.command.stop(seconds=2)
 
-    def finish(self):
-        """End the application. One that runs until it is stopped, such as a server, may die of SIGTERM."""
+    def finish(self, first_fault=0):
+        """End the application. One that runs until it is stopped, such as a server, may die of SIGTERM.
+
+        `first_fault` is the monotonic time in ns at which the script's first fault began."""
         command = self.command
         if command is None:
             return
         has_ended = command.wait(self.grace_s)
-        command.stop()
-        status = command.status()
+        has_daemon = has_ended and bool(keeper.descendants(command.keeper.pid))
+        has_obeyed = command.stop()
+        status, ended = command.outcome()
+        if ended < first_fault and not has_daemon:
+            command.note = "(It ended before the first fault. To test it, keep it running or repeat it in a loop.)"
         if not has_ended:
-            command.note = f"(It still ran {self.grace_s:g} s after the script, and got SIGTERM. See --grace.)"
+            signals = "SIGTERM" if has_obeyed else f"SIGTERM, and {STOP_S} s later SIGKILL"
+            command.note = f"(It still ran {self.grace_s:g} s after the script, and got {signals}. See --grace.)"
             if status == 128 + signal.SIGTERM:
                 status = 0
         self.results.append(command.result(status))
@@ -154,7 +156,7 @@ class Application:
         self.command = command = Command("check", self.check_text, self.cluster)
         has_ended = command.wait(CHECK_S)
         command.stop()
-        status = command.status()
+        status, _ = command.outcome()
         if not has_ended:
             command.note = f"(It did not end within {CHECK_S} s, and got SIGTERM.)"
             status = 128 + signal.SIGTERM

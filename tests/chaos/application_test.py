@@ -4,13 +4,16 @@
 """
 
 import glob
+import math
 import os
 import pathlib
 import re
 import signal
 import subprocess
 import tempfile
+import types
 
+from tests.chaos.application import Application
 from tests.support.cases import arguments, main, run_cases
 from tests.support.checks import check, check_equal
 from tests.support.processes import END_WITH_PARENT, read_text
@@ -72,8 +75,43 @@ def a_signal_leaves_nothing_behind(ringfort):
         check_nothing_is_left(directory)
 
 
+def application_in(directory, text):
+    """Return an Application with the command `text`, for a cluster that exists only as an address."""
+    node = types.SimpleNamespace(index=0, host="127.0.0.1", port=1)
+    cluster = types.SimpleNamespace(
+        directory=directory, password="", is_users=True, nodes=[node], members=lambda: [node]
+    )
+    return Application(cluster, text)
+
+
+def a_daemon_without_its_environment_is_stopped(_):
+    """Servers such as nginx and redis-server overwrite their environment with their process title."""
+    with tempfile.TemporaryDirectory() as directory:
+        path = pathlib.Path(directory, "pid")
+        with application_in(directory, f"env -i setsid -f sh -c 'echo $$ >{path}; exec sleep 100'") as application:
+            wait_until(lambda: path.exists() and path.read_text(), "the daemon has started")
+            application.finish()
+        check(not os.path.exists(f"/proc/{int(path.read_text())}"), "the daemon is gone")
+        check_equal(application.results[0]["status"], 0, "the status of the command that started it")
+
+
+def an_application_that_met_no_fault_is_pointed_out(_):
+    with tempfile.TemporaryDirectory() as directory:
+        for first_fault, is_early in ((math.inf, True), (0, False)):
+            with application_in(directory, "exit 5") as application:
+                application.finish(first_fault)
+            (result,) = application.results
+            check_equal((result["status"], "before the first fault" in result["output_tail"]), (5, is_early), result)
+
+
 def body():
-    run_cases([a_false_expectation_outweighs_a_failed_check, a_signal_leaves_nothing_behind], arguments().ringfort)
+    cases = [
+        a_daemon_without_its_environment_is_stopped,
+        an_application_that_met_no_fault_is_pointed_out,
+        a_false_expectation_outweighs_a_failed_check,
+        a_signal_leaves_nothing_behind,
+    ]
+    run_cases(cases, arguments().ringfort)
 
 
 if __name__ == "__main__":

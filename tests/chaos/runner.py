@@ -140,7 +140,7 @@ def run_script(
                 chaos.heal()
                 run.load.stop()
             cluster.wait_whole(WHOLE_S)
-            application.finish()
+            application.finish(next((phase.begin for phase in chaos.phases if not phase.is_calm), 0))
             application.check()
             if chaos.expectations:
                 check_expectations(chaos, run.audit.finding("the expectations of the script were met"))
