@@ -105,6 +105,8 @@ def arguments():
         parser.error(f"--size must be from 3 to 9, not {given.size}")
     if not 0 <= given.grace < math.inf:
         parser.error(f"--grace takes a number of seconds, not {given.grace}")
+    if given.minutes is not None and not 0 < given.minutes < math.inf:
+        parser.error(f"--minutes takes a number above 0, not {given.minutes:g}")
     if not 2.5 <= given.phase < math.inf:
         parser.error(f"--phase must be at least 2.5 s so that nodes can detect a fault, not {given.phase}")
     if any("=" not in option for option in given.option):
@@ -127,19 +129,23 @@ def objection_to(binary, options):
     return result.stderr.strip().removeprefix("ringfort join: ") if result.returncode == 2 else None
 
 
-def option_mistakes(given, plan=None):
-    """Return {line number: message} for the options of a script file and of --option. The latter have the line 0."""
+def check_options(given, plan=None):
+    """Check the options of a script file and of --option. Return the options that they imply, and their mistakes.
+
+    Weak quorums imply the `quorum` level. The mistakes are {line number: message}, with the line 0 for --option."""
     extra = dict(option.split("=", 1) for option in given.option)
     options = {**(plan.options if plan else {}), **extra}
-    if not options:
-        return {}
+    may_add_level = "consistency" not in options and options.keys() & {"r", "w", "sloppy-quorum"}
     base = {}
     if plan and plan.regions:
         counts = plan.replicas_by_region()
         base = {"rack": f"{next(iter(plan.regions.values()))}/n1", **REGIONAL_OPTIONS}
         base["n"] = ",".join(f"{name}={count}" for name, count in counts.items())
-    mistakes = {}
-    while options and (objection := objection_to(given.ringfort, {**base, **options})):
+    level, mistakes = {}, {}
+    while options and (objection := objection_to(given.ringfort, {**base, **level, **options})):
+        if may_add_level and not level and "set consistency quorum" in objection:
+            level = {"consistency": "quorum"}
+            continue
         # The message begins with the option at fault. If that has its default, another one conflicts with it.
         words = re.findall(r"[\w.-]+", objection.partition("; did you mean")[0])
         named = [word for word in words if word in options]
@@ -150,14 +156,14 @@ def option_mistakes(given, plan=None):
             mistakes[plan.option_lines[key]] = objection
         for key in named or [key]:
             options.pop(key, None)
-    return mistakes
+    return level, mistakes
 
 
 def load(given, name, seed):
     """Return the Script for a name or a path, checked for this seed. Raise BadScript for a mistake."""
     script = SCRIPTS.get(name)
     if script is not None and not isinstance(script, FileScript):
-        for message in option_mistakes(given).values():
+        for message in check_options(given)[1].values():
             raise BadScript(message)
         return script
     size = len(given.nodes.split(",")) if given.nodes else given.size
@@ -166,7 +172,7 @@ def load(given, name, seed):
         size = size or NODES
     else:
         path = name
-    return FileScript(pathlib.Path(name).stem, path, size, NODES, seed, lambda plan: option_mistakes(given, plan))
+    return FileScript(pathlib.Path(name).stem, path, size, NODES, seed, lambda plan: check_options(given, plan)[1])
 
 
 def check_scripts(given, names):
@@ -185,6 +191,14 @@ def check_scripts(given, names):
     if mistakes:
         raise BadScript("\n".join(dict.fromkeys(mistakes)))
     return scripts
+
+
+def implied_options(given, script):
+    """Return the options that the chosen ones require, and say so."""
+    implied, _ = check_options(given, script.plan)
+    for key, value in implied.items():
+        print(f"{script.name}: the test adds `{key} {value}`, which these quorums need.", flush=True)
+    return implied
 
 
 def print_steps(script):
@@ -296,7 +310,7 @@ def run_one(given, name, seed):
     script = load(given, name, seed)
     script.needs |= {"copies"} if given.copies else set()
     script.needs |= {"application"} if given.run or given.check else set()
-    options = dict(option.split("=", 1) for option in given.option)
+    options = implied_options(given, script) | dict(option.split("=", 1) for option in given.option)
     if script.plan:
         options = {**script.plan.options, **options}
         size = script.plan.begins
@@ -305,7 +319,7 @@ def run_one(given, name, seed):
     again = f"{COMMAND} --seed {seed}" + ("" if script.begins else f" --size {size}") + f" --phase {given.phase:g}"
     again += application_words(given)
     again += (
-        "".join(f" --option {option}" for option in given.option) + " --copies" * given.copies + f" {shlex.quote(name)}"
+        "".join(f" --option {shlex.quote(option)}" for option in given.option) + " --copies" * given.copies + f" {shlex.quote(name)}"
     )
     how = f"{size} nodes (new cluster)" + "".join(f", {key} {value}" for key, value in options.items())
     with own_cluster(
@@ -349,6 +363,7 @@ def main():
     scripts = check_scripts(given, given.scripts or list(SCRIPTS))
     if given.dry_run:
         for script in scripts:
+            implied_options(given, script)
             print_steps(script)
         return PASSED
     check_program(given.checker)
@@ -405,7 +420,7 @@ def exit_status():
         message, status = f"chaos: {problem}", CANNOT_RUN
     if was_interrupted():
         message, status = "chaos: interrupted", INTERRUPTED
-    print(message, file=sys.stderr)
+    print(printable(message), file=sys.stderr)
     return status
 
 

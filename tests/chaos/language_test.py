@@ -116,14 +116,43 @@ def a_damaged_script_raises_no_other_error(_):
             pass
 
 
-def the_server_checks_the_options(ringfort):
+def dry_run(ringfort, text, *words):
+    """Return the exit status and the output of --dry-run for a script, whose path is replaced by `test`."""
     with tempfile.NamedTemporaryFile("w") as file:
-        file.write("option rr 1\noption sync = never\noption r=1\nwait 1\nsplit\n")
+        file.write(text.replace(";", "\n"))
         file.flush()
-        status, output = exit_of([ringfort, "chaos", file.name])
+        status, output = exit_of([ringfort, "chaos", "--dry-run", file.name, *words])
+    return status, output.replace(file.name, "test")
+
+
+def the_server_checks_the_options(ringfort):
+    status, output = dry_run(ringfort, "option rr 1; option sync = never; option n=5; wait 1; split")
     check_equal(status, 2, f"the exit status after {output}")
     parts = ("1: unknown key 'rr'", "2: sync must be", "3: consistency linearizable needs r + w", "5: the form")
-    check(all(f"{file.name}:{part}" in output for part in parts), output)
+    check(all(f"test:{part}" in output for part in parts), output)
+
+
+def weak_quorums_imply_their_level(ringfort):
+    for text, words, expected in (
+        ("option r 1; option w 1; wait", (), (0, True)),
+        ("wait", ("--option", "r=1", "--option", "w=1"), (0, True)),
+        ("option sloppy-quorum yes; wait", (), (0, True)),
+        ("option r 1; option w 3; wait", (), (0, False)),
+        ("option consistency linearizable; option r 1; wait", (), (2, False)),
+    ):
+        status, output = dry_run(ringfort, text, *words)
+        check_equal((status, "adds `consistency quorum`" in output), expected, f"'{text}' {words} gets: {output}")
+
+
+def a_message_has_no_control_characters(ringfort):
+    status, output = dry_run(ringfort, "kill \x1b[2J")
+    check(status == 2 and "'\\x1b[2J' names no node" in output, repr(output))
+
+
+def minutes_must_be_a_duration(ringfort):
+    for value in ("0", "-1", "nan"):
+        status, output = dry_run(ringfort, "wait", "--minutes", value)
+        check(status == 2 and "--minutes takes" in output, f"--minutes {value} gets: {output}")
 
 
 def the_manual_has_every_line(_):
@@ -139,6 +168,9 @@ def body():
         the_examples_fit_every_size,
         a_damaged_script_raises_no_other_error,
         the_server_checks_the_options,
+        weak_quorums_imply_their_level,
+        a_message_has_no_control_characters,
+        minutes_must_be_a_duration,
         the_manual_has_every_line,
     ]
     run_cases(cases, arguments().ringfort)

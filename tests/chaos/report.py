@@ -102,7 +102,7 @@ def report(script, run, again):
     facts = Facts(run)
     rows = facts.rows
     counts = totals(rows)
-    yield f"== {script.name}: {script.description}"
+    yield printable(f"== {script.name}: {script.description}")
     yield f"{run.how}; replay: {again}"
     yield f"Judged as {chaos.consistency}. {chaos.consistency.rule()}"
     yield ""
