@@ -114,11 +114,24 @@ class Chaos:
         copies, need_most, need_least = self.cluster_quorum()
         serves, refuses = [], []
         for group in groups:
-            if len(group) >= self.count - copies + need_most:
+            fewest, most = self._replicas_in(group, copies)
+            if fewest >= need_most:
                 serves += group
-            elif len(group) < need_least:
+            elif most < need_least:
                 refuses += group
         return serves, refuses
+
+    def _replicas_in(self, group, copies):
+        """Return the fewest and the most of a key's replicas that `group` can have. Fallbacks count towards the most."""
+        zones = {self.nodes[index].zone for index in self.everyone}
+        is_changing = self.joining or self.leaving or self.replaced
+        if None in zones or len(zones) != copies or self.nodes[0].region or is_changing:
+            return len(group) - (self.count - copies), len(group)
+        # Each zone has exactly one replica.
+        whole = zones - {self.nodes[index].zone for index in self.others(*group)}
+        if self.consistency.is_sloppy:
+            return len(whole), len(group)
+        return len(whole), len({self.nodes[index].zone for index in group})
 
     def cluster_quorum(self):
         """Return (N, max(R, W), min(R, W)) as they apply to the clients now."""

@@ -54,6 +54,7 @@ class ChaosNode(Node):
         self.index = index
         self.host, self.port = address
         self.password = password
+        self.zone = None
         self.freezer = None
         self.disk = None  # A Disk, if the node runs with the shim.
 
@@ -87,13 +88,13 @@ class LabNode(ChaosNode):
         self.has_left = False
         self.disk = Disk(self.directory) if cluster.disk_library else None
         self.region = cluster.region_of(index)
+        self.zone = cluster.zones.get(index)
 
     def rack(self):
         """Return the value of the option rack, or None. Without zones, each node of a region has its own rack."""
-        zone = self.cluster.zones.get(self.index)
-        if self.region is None and zone is None:
+        if self.region is None and self.zone is None:
             return None
-        return f"{self.region or 'lab'}/{zone or self.name}"
+        return f"{self.region or 'lab'}/{self.zone or self.name}"
 
     def command(self):
         options = {

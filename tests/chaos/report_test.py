@@ -13,8 +13,9 @@ import tempfile
 import types
 
 from tests.chaos.audit import STRICT, Terms, check_linearizable, judge_causal, judge_counter, judge_member
+from tests.chaos.chaos import Chaos
 from tests.chaos.client import OK, REFUSED, Operation
-from tests.chaos.consistency import check_weak_registers
+from tests.chaos.consistency import Consistency, check_weak_registers
 from tests.chaos.counters import FIELDS, Sample, counts_between
 from tests.chaos.finding import Finding
 from tests.chaos.folder import page_of, relocate
@@ -167,6 +168,23 @@ def messages_name_no_path_that_is_removed():
     check_equal([run.failure, *finding.objections], ["see /kept/n1.log.", "n1/store is damaged"], "the messages")
 
 
+def the_expected_sides_follow_the_quorums_and_zones(_):
+    """Six nodes are split into n1 to n4, and n5 and n6."""
+    many, few = [0, 1, 2, 3], [4, 5]
+    for zones, quorum, is_sloppy, expected in (
+        ([None] * 6, 2, False, ([], [])),
+        ("aabbcc", 2, False, (many, few)),
+        ("aabbcc", 1, False, (many + few, [])),
+        ("aabbcc", 2, True, (many, [])),
+        ("abcabc", 2, False, ([], [])),
+    ):
+        nodes = [types.SimpleNamespace(index=index, zone=zone, region=None) for index, zone in enumerate(zones)]
+        chaos = Chaos(types.SimpleNamespace(nodes=nodes, members=nodes.copy), None, 0, 0)
+        chaos.consistency = Consistency("quorum", 3, quorum, quorum, is_sloppy, "global")
+        chaos.cluster_quorum = lambda quorum=quorum: (3, quorum, quorum)
+        check_equal(chaos.expectation(many, few), expected, f"the sides for {zones} and {chaos.consistency}")
+
+
 def body():
     run_cases(
         [
@@ -180,6 +198,7 @@ def body():
             a_violation_shows_only_the_contradicting_operations,
             the_terminal_shows_nodes_and_seconds_but_no_control_characters,
             counts_survive_restarts_and_silence,
+            the_expected_sides_follow_the_quorums_and_zones,
             the_page_embeds_text_as_data,
             messages_name_no_path_that_is_removed,
         ]

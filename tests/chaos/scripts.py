@@ -369,16 +369,18 @@ def split_regions(chaos):
     name = chaos.random.choice(["eu", "us"])
     inside = chaos.region(name)
     rest = chaos.others(*inside)
-    with chaos.phase(f"{name} is cut off", rest, inside, regional=chaos.everyone):
+    with chaos.phase(f"{name} is cut off", *chaos.expectation(inside, rest), regional=chaos.everyone):
         chaos.split(inside, rest)
     victim = chaos.random.choice(inside)
+    serves, refuses = chaos.expectation([index for index in inside if index != victim], rest)
     with chaos.phase(
-        f"{name} is cut off, and {chaos.name(victim)} is dead", rest, inside, regional=chaos.others(victim)
+        f"{name} is cut off, and {chaos.name(victim)} is dead", serves, refuses, regional=chaos.others(victim)
     ):
         chaos.kill(victim)
     chaos.calm()
-    with chaos.phase("all regions are cut off", refuses=chaos.everyone, regional=chaos.everyone):
-        chaos.split(*map(chaos.region, REGIONS), how=chaos.random.choice(["drop", "reset"]))
+    sides = list(map(chaos.region, REGIONS))
+    with chaos.phase("all regions are cut off", *chaos.expectation(*sides), regional=chaos.everyone):
+        chaos.split(*sides, how=chaos.random.choice(["drop", "reset"]))
     chaos.calm()
 
 
