@@ -10,13 +10,14 @@ import pathlib
 import re
 import signal
 import subprocess
+import sys
 import tempfile
 import types
 
 from tests.chaos.application import Application
 from tests.support.cases import arguments, main, run_cases
 from tests.support.checks import check, check_equal
-from tests.support.processes import END_WITH_PARENT, read_text
+from tests.support.processes import END_WITH_PARENT, ROOT, read_text, run
 from tests.support.waiting import wait_until
 
 SETTINGS = "nodes 3\noption partitions 32\n"
@@ -104,12 +105,23 @@ def an_application_that_met_no_fault_is_pointed_out(_):
             check_equal((result["status"], "before the first fault" in result["output_tail"]), (5, is_early), result)
 
 
+def another_signal_does_not_reach_nft(_):
+    """The terminal sends Ctrl-C to the whole process group, also while nft removes the machine's rules."""
+    program = "import signal; from tests.chaos import users; signal.signal(signal.SIGINT, print); users.nft('')"
+    with tempfile.TemporaryDirectory() as directory:
+        nft = pathlib.Path(directory, "nft")
+        nft.write_text("#!/bin/sh\nkill -INT -$PPID\n")
+        nft.chmod(0o755)
+        run(["setsid", "--wait", "env", f"PATH={directory}", sys.executable, "-Bc", program], cwd=ROOT)
+
+
 def body():
     cases = [
         a_daemon_without_its_environment_is_stopped,
         an_application_that_met_no_fault_is_pointed_out,
         a_false_expectation_outweighs_a_failed_check,
         a_signal_leaves_nothing_behind,
+        another_signal_does_not_reach_nft,
     ]
     run_cases(cases, arguments().ringfort)
 

@@ -34,7 +34,13 @@ class Refused(Failed):
 
 def nft(text):
     result = subprocess.run(
-        ["nft", "-f", "-"], input=text, text=True, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        ["nft", "-f", "-"],
+        input=text,
+        text=True,
+        check=False,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        start_new_session=True,  # Ctrl-C must not interrupt the removal of the rules.
     )
     if result.returncode != 0:
         raise Failed(f"nft: {result.stdout.strip()}")
