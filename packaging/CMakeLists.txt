@@ -72,6 +72,7 @@ set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)
 # For ringfort-chaos, redis-cli, and remote and encrypted backups.
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "python3, iproute2, nftables, redis-tools, rclone, age, ca-certificates")
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS redis-server) # For the chaos scripts with backups and followers.
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
