@@ -319,7 +319,9 @@ def run_one(given, name, seed):
     again = f"{COMMAND} --seed {seed}" + ("" if script.begins else f" --size {size}") + f" --phase {given.phase:g}"
     again += application_words(given)
     again += (
-        "".join(f" --option {shlex.quote(option)}" for option in given.option) + " --copies" * given.copies + f" {shlex.quote(name)}"
+        "".join(f" --option {shlex.quote(option)}" for option in given.option)
+        + " --copies" * given.copies
+        + f" {shlex.quote(name)}"
     )
     how = f"{size} nodes (new cluster)" + "".join(f", {key} {value}" for key, value in options.items())
     with own_cluster(

@@ -132,7 +132,9 @@ class Lab:
     """The namespaces of one cluster. The constructor moves the calling thread into the switch."""
 
     def __init__(self, count):
-        os.environ["PATH"] += ":/usr/sbin:/sbin"  # An ordinary user's PATH lacks nft.
+        os.environ["PATH"] = (
+            os.environ.get("PATH", os.defpath) + ":/usr/sbin:/sbin"
+        )  # An ordinary user's PATH lacks nft.
         for program, package in (("ip", "iproute2"), ("nft", "nftables")):
             if shutil.which(program) is None:
                 raise CannotBuild(f"{program} is not installed (Debian package {package})")
