@@ -117,6 +117,7 @@ class Namespace:
                 stderr=subprocess.STDOUT,
                 text=True,
                 check=False,
+                start_new_session=True,  # Ctrl-C is for this program, which then removes the faults.
             )
         except FileNotFoundError as missing:
             raise CannotBuild(f"{missing.filename} is not installed (Debian package util-linux)") from None
@@ -132,9 +133,8 @@ class Lab:
     """The namespaces of one cluster. The constructor moves the calling thread into the switch."""
 
     def __init__(self, count):
-        os.environ["PATH"] = (
-            os.environ.get("PATH", os.defpath) + ":/usr/sbin:/sbin"
-        )  # An ordinary user's PATH lacks nft.
+        # An ordinary user's PATH lacks nft.
+        os.environ["PATH"] = os.environ.get("PATH", os.defpath) + ":/usr/sbin:/sbin"
         for program, package in (("ip", "iproute2"), ("nft", "nftables")):
             if shutil.which(program) is None:
                 raise CannotBuild(f"{program} is not installed (Debian package {package})")
