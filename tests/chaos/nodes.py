@@ -407,7 +407,8 @@ class Cluster:
                 node.process.wait()
             if node.freezer is not None:
                 remove_freezer(node.freezer)
-            with contextlib.suppress(FileNotFoundError):
+            # A marker that another user's node has left can have the same name, because inode numbers are reused.
+            with contextlib.suppress(FileNotFoundError, PermissionError):
                 os.unlink(note_of(node.directory))
         if self.proxy is not None:
             self.proxy.close()
