@@ -64,6 +64,13 @@ def a_false_expectation_outweighs_a_failed_check(ringfort):
         check_nothing_is_left(directory)
 
 
+def a_dead_node_is_replaced_with_weak_quorums(ringfort):
+    with tempfile.TemporaryDirectory() as directory:
+        process = start(ringfort, directory, "option r 1\noption w 1\nkill n2\nreplace n2 n4\nheal\nwait 0\n")
+        output, _ = process.communicate(timeout=250)
+        check(process.returncode == 0 and "Judged as quorum, N = 3, R = 1, W = 1" in output, output)
+
+
 def a_signal_leaves_nothing_behind(ringfort):
     stubborn = "trap '' TERM; setsid sleep 1000 & sleep 1000 & touch started; wait"
     with tempfile.TemporaryDirectory() as directory:
@@ -120,6 +127,7 @@ def body():
         a_daemon_without_its_environment_is_stopped,
         an_application_that_met_no_fault_is_pointed_out,
         a_false_expectation_outweighs_a_failed_check,
+        a_dead_node_is_replaced_with_weak_quorums,
         a_signal_leaves_nothing_behind,
         another_signal_does_not_reach_nft,
     ]

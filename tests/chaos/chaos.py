@@ -81,6 +81,7 @@ class Chaos:
         self.bad_disks, self.flipped = set(), set()
         self.joining = set()  # Since the cluster last settled.
         self.replaced = set()  # The running nodes that exit once their successors have their partitions.
+        self.unconfirmed = set()  # The dead nodes whose replacement waits for `ringfort remove`.
         self.bursts = []  # The running `ringfort bench` processes.
         self.expectations = []  # Those that a script file has stated (player.py).
         self.has_application = False  # The cluster also holds the keys of the user's application.
@@ -345,10 +346,24 @@ class Chaos:
             self.dead.discard(old)
             self.disks_lost += 1
             self._forget(old)
+            if self.consistency.r == 1:
+                self.unconfirmed.add(old)
         else:
             self.replaced.add(old)
         self.join(new)
         self.say(f"{self.name(new)} starts to replace {self.name(old)}")
+
+    def _confirm_replacement(self, old):
+        """With R = 1, an operator must confirm that a replaced node is lost (docs/operating/scale.md)."""
+        by, name = self._helper(), self.name(old)
+
+        def states():
+            status = by.status()
+            return status and [member["state"] for member in status["members"] if member["name"] == name]
+
+        wait_until(lambda: states() in ([], ["leaving"]), f"the replacement of {name} has begun", WHOLE_S)
+        if states():
+            self._run_commands(by, ("remove", "--force", name))
 
     def _forget(self, index):
         self.everyone = self.others(index)
@@ -357,6 +372,8 @@ class Chaos:
 
     def settle(self):
         """Wait until membership changes have finished and the cluster is healthy, and repair the changed bits."""
+        while self.unconfirmed:
+            self._confirm_replacement(self.unconfirmed.pop())
         self.finish_leaving()
         for index in sorted(self.replaced):
             self._wait_exit(index)
