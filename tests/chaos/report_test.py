@@ -168,7 +168,7 @@ def messages_name_no_path_that_is_removed():
     check_equal([run.failure, *finding.objections], ["see /kept/n1.log.", "n1/store is damaged"], "the messages")
 
 
-def the_expected_sides_follow_the_quorums_and_zones(_):
+def the_expected_sides_follow_the_quorums_and_zones():
     """Six nodes are split into n1 to n4, and n5 and n6."""
     many, few = [0, 1, 2, 3], [4, 5]
     for zones, quorum, is_sloppy, expected in (
