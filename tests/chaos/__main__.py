@@ -129,17 +129,18 @@ def objection_to(binary, options):
     return result.stderr.strip().removeprefix("ringfort join: ") if result.returncode == 2 else None
 
 
-def check_options(given, plan=None):
+def check_options(given, plan=None, regions=None):
     """Check the options of a script file and of --option. Return the options that they imply, and their mistakes.
 
+    `regions` has the replicas of each region, for a script without a plan.
     Weak quorums imply the `quorum` level. The mistakes are {line number: message}, with the line 0 for --option."""
     extra = dict(option.split("=", 1) for option in given.option)
     options = {**(plan.options if plan else {}), **extra}
     may_add_level = "consistency" not in options and options.keys() & {"r", "w", "sloppy-quorum"}
     base = {}
-    if plan and plan.regions:
-        counts = plan.replicas_by_region()
-        base = {"rack": f"{next(iter(plan.regions.values()))}/n1", **REGIONAL_OPTIONS}
+    counts = plan.replicas_by_region() if plan else regions
+    if counts:
+        base = {"rack": f"{next(iter(counts))}/n1", **REGIONAL_OPTIONS}
         base["n"] = ",".join(f"{name}={count}" for name, count in counts.items())
     level, mistakes = {}, {}
     while options and (objection := objection_to(given.ringfort, {**base, **level, **options})):
@@ -163,7 +164,7 @@ def load(given, name, seed):
     """Return the Script for a name or a path, checked for this seed. Raise BadScript for a mistake."""
     script = SCRIPTS.get(name)
     if script is not None and not isinstance(script, FileScript):
-        for message in check_options(given)[1].values():
+        for message in check_options(given, regions=script.regions)[1].values():
             raise BadScript(message)
         return script
     size = len(given.nodes.split(",")) if given.nodes else given.size
@@ -195,7 +196,7 @@ def check_scripts(given, names):
 
 def implied_options(given, script):
     """Return the options that the chosen ones require, and say so."""
-    implied, _ = check_options(given, script.plan)
+    implied, _ = check_options(given, script.plan, script.regions)
     for key, value in implied.items():
         print(f"{script.name}: the test adds `{key} {value}`, which these quorums need.", flush=True)
     return implied
@@ -217,6 +218,10 @@ def selected(given):
     if not given.scripts and not has_redis():
         names = [name for name in names if "copies" not in SCRIPTS[name].needs]
         print("Skipping the scripts with backups and followers: redis-server is not installed.", flush=True)
+    for name in [] if given.scripts else [name for name in names if SCRIPTS[name].regions]:
+        if mistakes := check_options(given, regions=SCRIPTS[name].regions)[1]:
+            names.remove(name)
+            print(f"Skipping {name}: {mistakes[0]}", flush=True)
     return names
 
 
@@ -362,7 +367,7 @@ def main():
     if given.seed is None:
         given.seed = random.SystemRandom().randrange(1 << 31)
     check_program(given.ringfort, is_needed=not given.nodes)
-    scripts = check_scripts(given, given.scripts or list(SCRIPTS))
+    scripts = check_scripts(given, given.scripts or [name for name in SCRIPTS if not SCRIPTS[name].regions])
     if given.dry_run:
         for script in scripts:
             implied_options(given, script)

@@ -144,6 +144,13 @@ def weak_quorums_imply_their_level(ringfort):
         check_equal((status, "adds `consistency quorum`" in output), expected, f"'{text}' {words} gets: {output}")
 
 
+def options_are_checked_for_the_regions_of_a_built_in_script(ringfort):
+    status, output = exit_of([ringfort, "chaos", "--dry-run", "split-regions", "--option", "r=1"])
+    check(status == 2 and "use db.N.r" in output, output)
+    status, output = exit_of([ringfort, "chaos", "--dry-run", "split-regions", "--option", "db.0.r=5"])
+    check_equal(status, 0, f"the exit status after {output}")
+
+
 def a_message_has_no_control_characters(ringfort):
     status, output = dry_run(ringfort, "kill \x1b[2J")
     check(status == 2 and "'\\x1b[2J' names no node" in output, repr(output))
@@ -169,6 +176,7 @@ def body():
         a_damaged_script_raises_no_other_error,
         the_server_checks_the_options,
         weak_quorums_imply_their_level,
+        options_are_checked_for_the_regions_of_a_built_in_script,
         a_message_has_no_control_characters,
         minutes_must_be_a_duration,
         the_manual_has_every_line,
