@@ -81,7 +81,7 @@ class Chaos:
         self.bad_disks, self.flipped = set(), set()
         self.joining = set()  # Since the cluster last settled.
         self.replaced = set()  # The running nodes that exit once their successors have their partitions.
-        self.unconfirmed = set()  # The dead nodes whose replacement waits for `ringfort remove`.
+        self.unconfirmed = set()  # The dead nodes whose replacement waits for an operator.
         self.bursts = []  # The running `ringfort bench` processes.
         self.expectations = []  # Those that a script file has stated (player.py).
         self.has_application = False  # The cluster also holds the keys of the user's application.
@@ -346,24 +346,43 @@ class Chaos:
             self.dead.discard(old)
             self.disks_lost += 1
             self._forget(old)
-            if self.consistency.r == 1:
+            if 1 in (self.consistency.r, self.consistency.w):
                 self.unconfirmed.add(old)
         else:
             self.replaced.add(old)
         self.join(new)
         self.say(f"{self.name(new)} starts to replace {self.name(old)}")
 
-    def _confirm_replacement(self, old):
-        """With R = 1, an operator must confirm that a replaced node is lost (docs/operating/scale.md)."""
-        by, name = self._helper(), self.name(old)
+    def _confirm_replacements(self):
+        """With R = 1 or W = 1, an operator must confirm that replaced nodes are lost (docs/operating/scale.md)."""
+        by, names = self._helper(), {self.name(index) for index in self.unconfirmed}
+        self.unconfirmed = set()
 
-        def states():
+        def have_begun():
             status = by.status()
-            return status and [member["state"] for member in status["members"] if member["name"] == name]
+            return status and all(one["state"] == "leaving" for one in status["members"] if one["name"] in names)
 
-        wait_until(lambda: states() in ([], ["leaving"]), f"the replacement of {name} has begun", WHOLE_S)
-        if states():
-            self._run_commands(by, ("remove", "--force", name))
+        wait_until(have_begun, f"the replacement of {', '.join(sorted(names))} has begun", WHOLE_S)
+        self._give_up(by, names)
+
+    def _give_up(self, by, names):
+        """Declare dead nodes lost. With W = 1, they may have had the only copy of a write, which needs `recover`."""
+        needs_recover = self.consistency.w == 1
+
+        def are_down():
+            """A node that dies behind a cut closes no connection, so it counts as alive until a timeout."""
+            status = by.status()
+            if status is None:
+                return False
+            down = {member["name"] for member in status["members"] if not member["live"]}
+            return down == names if needs_recover else down >= names  # `recover` gives up all that are down.
+
+        only = ", and no other node" if needs_recover else ""
+        wait_until(are_down, f"{by.name} reports {', '.join(sorted(names))} as down{only}", WHOLE_S)
+        if needs_recover:
+            self._run_commands(by, ("recover", "--i-accept-data-loss"))
+        else:
+            self._run_commands(by, *(("remove", "--force", name) for name in sorted(names)))
 
     def _forget(self, index):
         self.everyone = self.others(index)
@@ -372,8 +391,8 @@ class Chaos:
 
     def settle(self):
         """Wait until membership changes have finished and the cluster is healthy, and repair the changed bits."""
-        while self.unconfirmed:
-            self._confirm_replacement(self.unconfirmed.pop())
+        if self.unconfirmed:
+            self._confirm_replacements()
         self.finish_leaving()
         for index in sorted(self.replaced):
             self._wait_exit(index)
@@ -463,18 +482,7 @@ class Chaos:
         self.hit()
         self.everyone = self.others(*gone)
         self.disks_lost += len(gone)
-        names = {self.name(index) for index in gone}
-        by = self._helper()
-
-        def are_down():
-            """A node that dies behind a cut closes no connection, so it counts as alive until a timeout."""
-            status = by.status()
-            return status is not None and not any(
-                member["live"] and member["name"] in names for member in status["members"]
-            )
-
-        wait_until(are_down, f"{by.name} reports {', '.join(sorted(names))} as down", WHOLE_S)
-        self._run_commands(by, *(("remove", "--force", self.name(index)) for index in gone))
+        self._give_up(self._helper(), {self.name(index) for index in gone})
         for index in gone:
             self._forget(index)
             self.dead.discard(index)
