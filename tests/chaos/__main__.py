@@ -108,6 +108,8 @@ def arguments():
         parser.error(f"--size must be from 3 to 9, not {given.size}")
     if not 0 <= given.grace < math.inf:
         parser.error(f"--grace takes a number of seconds, not {given.grace}")
+    if given.minutes is not None and not 0 < given.minutes < math.inf:
+        parser.error(f"--minutes takes a number above 0, not {given.minutes:g}")
     if not 2.5 <= given.phase < math.inf:
         parser.error(f"--phase must be at least 2.5 s so that nodes can detect a fault, not {given.phase}")
     if any("=" not in option for option in given.option):
@@ -132,19 +134,24 @@ def objection_to(binary, options):
     return result.stderr.strip().removeprefix("ringfort join: ") if result.returncode == 2 else None
 
 
-def option_mistakes(given, plan=None):
-    """Return {line number: message} for the options of a script file and of --option. The latter have the line 0."""
+def check_options(given, plan=None, regions=None):
+    """Check the options of a script file and of --option. Return the options that they imply, and their mistakes.
+
+    `regions` has the replicas of each region, for a script without a plan.
+    Weak quorums imply the `quorum` level. The mistakes are {line number: message}, with the line 0 for --option."""
     extra = dict(option.split("=", 1) for option in given.option)
     options = {**(plan.options if plan else {}), **extra}
-    if not options:
-        return {}
+    may_add_level = "consistency" not in options and options.keys() & {"r", "w", "sloppy-quorum"}
     base = {}
-    if plan and plan.regions:
-        counts = plan.replicas_by_region()
-        base = {"rack": f"{next(iter(plan.regions.values()))}/n1", **REGIONAL_OPTIONS}
+    counts = plan.replicas_by_region() if plan else regions
+    if counts:
+        base = {"rack": f"{next(iter(counts))}/n1", **REGIONAL_OPTIONS}
         base["n"] = ",".join(f"{name}={count}" for name, count in counts.items())
-    mistakes = {}
-    while options and (objection := objection_to(given.ringfort, {**base, **options})):
+    level, mistakes = {}, {}
+    while options and (objection := objection_to(given.ringfort, {**base, **level, **options})):
+        if may_add_level and not level and "set consistency quorum" in objection:
+            level = {"consistency": "quorum"}
+            continue
         # The message begins with the option at fault. If that has its default, another one conflicts with it.
         words = re.findall(r"[\w.-]+", objection.partition("; did you mean")[0])
         named = [word for word in words if word in options]
@@ -155,14 +162,14 @@ def option_mistakes(given, plan=None):
             mistakes[plan.option_lines[key]] = objection
         for key in named or [key]:
             options.pop(key, None)
-    return mistakes
+    return level, mistakes
 
 
 def load(given, name, seed):
     """Return the Script for a name or a path, checked for this seed. Raise BadScript for a mistake."""
     script = SCRIPTS.get(name)
     if script is not None and not isinstance(script, FileScript):
-        for message in option_mistakes(given).values():
+        for message in check_options(given, regions=script.regions)[1].values():
             raise BadScript(message)
         return script
     size = len(given.nodes.split(",")) if given.nodes else given.size
@@ -171,7 +178,7 @@ def load(given, name, seed):
         size = size or NODES
     else:
         path = name
-    return FileScript(pathlib.Path(name).stem, path, size, NODES, seed, lambda plan: option_mistakes(given, plan))
+    return FileScript(pathlib.Path(name).stem, path, size, NODES, seed, lambda plan: check_options(given, plan)[1])
 
 
 def check_scripts(given, names):
@@ -195,6 +202,14 @@ def check_scripts(given, names):
     return scripts
 
 
+def implied_options(given, script):
+    """Return the options that the chosen ones require, and say so."""
+    implied, _ = check_options(given, script.plan, script.regions)
+    for key, value in implied.items():
+        print(f"{script.name}: the test adds `{key} {value}`, which these quorums need.", flush=True)
+    return implied
+
+
 def print_steps(script):
     print(f"{script.name}: no mistakes")
     for step in script.plan.steps if script.plan else ():
@@ -211,6 +226,10 @@ def selected(given):
     if not given.scripts and not has_redis():
         names = [name for name in names if "copies" not in SCRIPTS[name].needs]
         print("Skipping the scripts with backups and followers: redis-server is not installed.", flush=True)
+    for name in [] if given.scripts else [name for name in names if SCRIPTS[name].regions]:
+        if mistakes := check_options(given, regions=SCRIPTS[name].regions)[1]:
+            names.remove(name)
+            print(f"Skipping {name}: {mistakes[0]}", flush=True)
     return names
 
 
@@ -304,7 +323,7 @@ def run_one(given, name, seed):
     script = load(given, name, seed)
     script.needs |= {"copies"} if given.copies else set()
     script.needs |= {"application"} if given.run or given.check else set()
-    options = dict(option.split("=", 1) for option in given.option)
+    options = implied_options(given, script) | dict(option.split("=", 1) for option in given.option)
     if script.plan:
         options = {**script.plan.options, **options}
         size = script.plan.begins
@@ -313,7 +332,9 @@ def run_one(given, name, seed):
     again = f"{COMMAND} --seed {seed}" + ("" if script.begins else f" --size {size}") + f" --phase {given.phase:g}"
     again += application_words(given) + " --slow-machine" * given.slow_machine
     again += (
-        "".join(f" --option {option}" for option in given.option) + " --copies" * given.copies + f" {shlex.quote(name)}"
+        "".join(f" --option {shlex.quote(option)}" for option in given.option)
+        + " --copies" * given.copies
+        + f" {shlex.quote(name)}"
     )
     how = f"{size} nodes (new cluster)" + "".join(f", {key} {value}" for key, value in options.items())
     with own_cluster(
@@ -355,9 +376,10 @@ def main():
     if given.seed is None:
         given.seed = random.SystemRandom().randrange(1 << 31)
     check_program(given.ringfort, is_needed=not given.nodes)
-    scripts = check_scripts(given, given.scripts or list(SCRIPTS))
+    scripts = check_scripts(given, given.scripts or [name for name in SCRIPTS if not SCRIPTS[name].regions])
     if given.dry_run:
         for script in scripts:
+            implied_options(given, script)
             print_steps(script)
         return PASSED
     check_program(given.checker)
@@ -414,7 +436,7 @@ def exit_status():
         message, status = f"chaos: {problem}", CANNOT_RUN
     if was_interrupted():
         message, status = "chaos: interrupted", INTERRUPTED
-    print(message, file=sys.stderr)
+    print(printable(message), file=sys.stderr)
     return status
 
 

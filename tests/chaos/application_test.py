@@ -4,16 +4,20 @@
 """
 
 import glob
+import math
 import os
 import pathlib
 import re
 import signal
 import subprocess
+import sys
 import tempfile
+import types
 
+from tests.chaos.application import Application
 from tests.support.cases import arguments, main, run_cases
 from tests.support.checks import check, check_equal
-from tests.support.processes import END_WITH_PARENT, read_text
+from tests.support.processes import END_WITH_PARENT, ROOT, read_text, run
 from tests.support.waiting import wait_until
 
 SETTINGS = "nodes 3\noption partitions 32\n"
@@ -60,6 +64,13 @@ def a_false_expectation_outweighs_a_failed_check(ringfort):
         check_nothing_is_left(directory)
 
 
+def a_dead_node_is_replaced_with_weak_quorums(ringfort):
+    with tempfile.TemporaryDirectory() as directory:
+        process = start(ringfort, directory, "option r 1\noption w 1\nkill n2\nreplace n2 n4\nheal\nwait 0\n")
+        output, _ = process.communicate(timeout=250)
+        check(process.returncode == 0 and "Judged as quorum, N = 3, R = 1, W = 1" in output, output)
+
+
 def a_signal_leaves_nothing_behind(ringfort):
     stubborn = "trap '' TERM; setsid sleep 1000 & sleep 1000 & touch started; wait"
     with tempfile.TemporaryDirectory() as directory:
@@ -82,10 +93,53 @@ def a_word_that_is_never_printed_fails_the_application(ringfort):
             check(part in output, f"the output has {part!r}:\n{output}")
 
 
+def application_in(directory, text):
+    """Return an Application with the command `text`, for a cluster that exists only as an address."""
+    node = types.SimpleNamespace(index=0, host="127.0.0.1", port=1)
+    cluster = types.SimpleNamespace(
+        directory=directory, password="", is_users=True, nodes=[node], members=lambda: [node]
+    )
+    return Application(cluster, text)
+
+
+def a_daemon_without_its_environment_is_stopped(_):
+    """Servers such as nginx and redis-server overwrite their environment with their process title."""
+    with tempfile.TemporaryDirectory() as directory:
+        path = pathlib.Path(directory, "pid")
+        with application_in(directory, f"env -i setsid -f sh -c 'echo $$ >{path}; exec sleep 100'") as application:
+            wait_until(lambda: path.exists() and path.read_text(), "the daemon has started")
+            application.finish()
+        check(not os.path.exists(f"/proc/{int(path.read_text())}"), "the daemon is gone")
+        check_equal(application.results[0]["status"], 0, "the status of the command that started it")
+
+
+def an_application_that_met_no_fault_is_pointed_out(_):
+    with tempfile.TemporaryDirectory() as directory:
+        for first_fault, is_early in ((math.inf, True), (0, False)):
+            with application_in(directory, "exit 5") as application:
+                application.finish(first_fault)
+            (result,) = application.results
+            check_equal((result["status"], "before the first fault" in result["output_tail"]), (5, is_early), result)
+
+
+def another_signal_does_not_reach_nft(_):
+    """The terminal sends Ctrl-C to the whole process group, also while nft removes the machine's rules."""
+    program = "import signal; from tests.chaos import users; signal.signal(signal.SIGINT, print); users.nft('')"
+    with tempfile.TemporaryDirectory() as directory:
+        nft = pathlib.Path(directory, "nft")
+        nft.write_text("#!/bin/sh\nkill -INT -$PPID\n")
+        nft.chmod(0o755)
+        run(["setsid", "--wait", "env", f"PATH={directory}", sys.executable, "-Bc", program], cwd=ROOT)
+
+
 def body():
     cases = [
+        a_daemon_without_its_environment_is_stopped,
+        an_application_that_met_no_fault_is_pointed_out,
         a_false_expectation_outweighs_a_failed_check,
+        a_dead_node_is_replaced_with_weak_quorums,
         a_signal_leaves_nothing_behind,
+        another_signal_does_not_reach_nft,
         a_word_that_is_never_printed_fails_the_application,
     ]
     run_cases(cases, arguments().ringfort)

@@ -81,6 +81,7 @@ class Chaos:
         self.bad_disks, self.flipped = set(), set()
         self.joining = set()  # Since the cluster last settled.
         self.replaced = set()  # The running nodes that exit once their successors have their partitions.
+        self.unconfirmed = set()  # The dead nodes whose replacement waits for an operator.
         self.bursts = []  # The running `ringfort bench` processes.
         self.expectations = []  # Those that a script file has stated (player.py).
         self.application = None  # The commands of --run and --check (application.py).
@@ -115,11 +116,24 @@ class Chaos:
         copies, need_most, need_least = self.cluster_quorum()
         serves, refuses = [], []
         for group in groups:
-            if len(group) >= self.count - copies + need_most:
+            fewest, most = self._replicas_in(group, copies)
+            if fewest >= need_most:
                 serves += group
-            elif len(group) < need_least:
+            elif most < need_least:
                 refuses += group
         return serves, refuses
+
+    def _replicas_in(self, group, copies):
+        """Return the fewest and the most of a key's replicas that `group` can have. Fallbacks count towards the most."""
+        zones = {self.nodes[index].zone for index in self.everyone}
+        is_changing = self.joining or self.leaving or self.replaced
+        if None in zones or len(zones) != copies or self.nodes[0].region or is_changing:
+            return len(group) - (self.count - copies), len(group)
+        # Each zone has exactly one replica.
+        whole = zones - {self.nodes[index].zone for index in self.others(*group)}
+        if self.consistency.is_sloppy:
+            return len(whole), len(group)
+        return len(whole), len({self.nodes[index].zone for index in group})
 
     def cluster_quorum(self):
         """Return (N, max(R, W), min(R, W)) as they apply to the clients now."""
@@ -333,10 +347,43 @@ class Chaos:
             self.dead.discard(old)
             self.disks_lost += 1
             self._forget(old)
+            if 1 in (self.consistency.r, self.consistency.w):
+                self.unconfirmed.add(old)
         else:
             self.replaced.add(old)
         self.join(new)
         self.say(f"{self.name(new)} starts to replace {self.name(old)}")
+
+    def _confirm_replacements(self):
+        """With R = 1 or W = 1, an operator must confirm that replaced nodes are lost (docs/operating/scale.md)."""
+        by, names = self._helper(), {self.name(index) for index in self.unconfirmed}
+        self.unconfirmed = set()
+
+        def have_begun():
+            status = by.status()
+            return status and all(one["state"] == "leaving" for one in status["members"] if one["name"] in names)
+
+        wait_until(have_begun, f"the replacement of {', '.join(sorted(names))} has begun", WHOLE_S)
+        self._give_up(by, names)
+
+    def _give_up(self, by, names):
+        """Declare dead nodes lost. With W = 1, they may have had the only copy of a write, which needs `recover`."""
+        needs_recover = self.consistency.w == 1
+
+        def are_down():
+            """A node that dies behind a cut closes no connection, so it counts as alive until a timeout."""
+            status = by.status()
+            if status is None:
+                return False
+            down = {member["name"] for member in status["members"] if not member["live"]}
+            return down == names if needs_recover else down >= names  # `recover` gives up all that are down.
+
+        only = ", and no other node" if needs_recover else ""
+        wait_until(are_down, f"{by.name} reports {', '.join(sorted(names))} as down{only}", WHOLE_S)
+        if needs_recover:
+            self._run_commands(by, ("recover", "--i-accept-data-loss"))
+        else:
+            self._run_commands(by, *(("remove", "--force", name) for name in sorted(names)))
 
     def _forget(self, index):
         self.everyone = self.others(index)
@@ -345,6 +392,8 @@ class Chaos:
 
     def settle(self):
         """Wait until membership changes have finished and the cluster is healthy, and repair the changed bits."""
+        if self.unconfirmed:
+            self._confirm_replacements()
         self.finish_leaving()
         for index in sorted(self.replaced):
             self._wait_exit(index)
@@ -434,18 +483,7 @@ class Chaos:
         self.hit()
         self.everyone = self.others(*gone)
         self.disks_lost += len(gone)
-        names = {self.name(index) for index in gone}
-        by = self._helper()
-
-        def are_down():
-            """A node that dies behind a cut closes no connection, so it counts as alive until a timeout."""
-            status = by.status()
-            return status is not None and not any(
-                member["live"] and member["name"] in names for member in status["members"]
-            )
-
-        wait_until(are_down, f"{by.name} reports {', '.join(sorted(names))} as down", WHOLE_S)
-        self._run_commands(by, *(("remove", "--force", self.name(index)) for index in gone))
+        self._give_up(self._helper(), {self.name(index) for index in gone})
         for index in gone:
             self._forget(index)
             self.dead.discard(index)
