@@ -418,90 +418,105 @@ def beside_large_work(run):
     )
 
 
-def in_zones(run):
-    counts, first = run.distinct("x"), run.rows[0]
-    has_baseline = BASELINE in run.distinct("system")
+def zone_figure(run, system, case, count, figure):
+    """Format a figure of the section zones, without its unit."""
+    value = run.median(system, case, count, figure)
+    if figure == "p50":
+        return f"{value:.2f}"
+    if figure == "zone_share":
+        return f"{value:.0%}"
+    return number(value)
 
-    def figure(system, case, count, name):
-        """Format a figure. That of Ringfort is followed by its multiple of the baseline's, and that of a peer by Ringfort's multiple of it."""
-        value = run.median(system, case, count, name)
-        text = f"{value:.2f} ms" if name == "p50" else f"{number(value)} µs"
-        other = BASELINE if system == RINGFORT else system
-        return text + (
-            f" ({zones.multiple(run, other, case, count, name):.2f}×)" if other in run.distinct("system") else ""
+
+def zone_layouts(run, figure):
+    """Return a table of one of Ringfort's figures for each layout of clients, and one of its multiples of the baseline's."""
+    titles = {
+        zones.ONE_CLIENT: "One client",
+        zones.SPREAD: f"{zones.CLIENTS} clients in all zones",
+        zones.ONE_ZONE: f"{zones.CLIENTS} clients in one zone",
+    }
+
+    def by_layout(cell):
+        return table(
+            ["Request", *titles.values()],
+            [
+                [f"`{command}`, {count} nodes", *[cell(zones.workload(command, layout), count) for layout in titles]]
+                for count in run.distinct("x")
+                for command in zones.COMMANDS
+            ],
         )
 
-    def costs(system, command, layout, count):
-        return [figure(system, zones.workload(command, layout), count, name) for name in ("p50", "cpu_us")]
+    parts = [by_layout(lambda case, count: zone_figure(run, RINGFORT, case, count, figure))]
+    if BASELINE in run.distinct("system"):
+        parts += [
+            f"The next table divides each figure by that of version {run.row(BASELINE)['version']}.",
+            by_layout(lambda case, count: f"{zones.multiple(run, BASELINE, case, count, figure):.2f}×"),
+        ]
+    return parts
 
-    def share(command, count):
-        return f"{run.median(RINGFORT, zones.workload(command, zones.ONE_ZONE), count, 'zone_share'):.0%}"
 
-    cases = [(command, count) for count in counts for command in zones.COMMANDS]
-    peers = {
+def zone_shares(run):
+    """Return a sentence and a table that show how much of the work stays in the zone of the clients."""
+    cases = [zones.workload(command, zones.ONE_ZONE) for command in zones.COMMANDS]
+    return [
+        "With all clients in one zone, the nodes of that zone used these shares of the CPU time. An even share is 33%.",
+        table(
+            ["Cluster", *[f"`{command}`" for command in zones.COMMANDS]],
+            [
+                [f"{count} nodes", *[zone_figure(run, RINGFORT, case, count, "zone_share") for case in cases]]
+                for count in run.distinct("x")
+            ],
+        ),
+    ]
+
+
+def zone_peers(run):
+    """Return the sentences and tables that compare three nodes with Valkey and etcd, or nothing if neither has run."""
+    labels = {
+        RINGFORT: "**Ringfort**: three nodes",
         zones.VALKEY: "Valkey {version}: two synced replicas, `WAIT 1 0`",
         zones.ETCD: "etcd {version}: three members",
     }
-    peer_rows = [
-        [
-            label.format(**run.row(system)),
-            *[
-                cell
-                for command in zones.PEER_COMMANDS
-                for cell in costs(system, command, zones.ONE_CLIENT, emulation.ZONES)
-            ],
-        ]
-        for system, label in peers.items()
-        if system in run.distinct("system")
-    ]
-    syncs = "Syncs were real" if first["has_real_syncs"] else f"An emulated sync took {emulation.SYNC_US / 1000:g} ms"
-    return "\n\n".join(
-        filter(
-            None,
+    systems = [system for system in labels if system in run.distinct("system")]
+    if systems == [RINGFORT]:
+        return []
+    cases = [zones.workload(command, zones.ONE_CLIENT) for command in zones.PEER_COMMANDS]
+
+    def by_peer(figure):
+        return table(
+            ["System", *[f"`{command}`" for command in zones.PEER_COMMANDS]],
             [
-                f"{syncs}, and an emulated round trip between zones {emulation.ROUND_TRIP_US / 1000:g} ms. There were {first['keys']:,} keys, "
-                f"`MGET` read {zones.MGET_KEYS} of them, and the sorted set had {first['members']:,} members."
-                + (f" Multiples refer to version {run.row(BASELINE)['version']}." if has_baseline else ""),
-                table(
-                    ["One client", "Median latency", "CPU time"],
-                    [
-                        [f"`{command}`, {count} nodes", *costs(RINGFORT, command, zones.ONE_CLIENT, count)]
-                        for command, count in cases
-                    ],
-                ),
-                table(
-                    [
-                        f"{zones.CLIENTS} clients",
-                        "In all zones: median latency",
-                        "CPU time",
-                        "In one zone: median latency",
-                        "CPU time",
-                        "That zone's share",
-                    ],
-                    [
-                        [
-                            f"`{command}`, {count} nodes",
-                            *costs(RINGFORT, command, zones.SPREAD, count),
-                            *costs(RINGFORT, command, zones.ONE_ZONE, count),
-                            share(command, count),
-                        ]
-                        for command, count in cases
-                    ],
-                ),
-                peer_rows
-                and table(
-                    [
-                        "One client (three Ringfort nodes as a multiple)",
-                        *[
-                            title
-                            for command in zones.PEER_COMMANDS
-                            for title in (f"`{command}`: median latency", "CPU time")
-                        ],
-                    ],
-                    peer_rows,
-                ),
+                [
+                    labels[system].format(**run.row(system)),
+                    *[zone_figure(run, system, case, emulation.ZONES, figure) for case in cases],
+                ]
+                for system in systems
             ],
         )
+
+    return [
+        "The next table compares the median latency of one client with that of other systems, in ms.",
+        by_peer("p50"),
+        "The last table has the CPU time of those requests, in µs.",
+        by_peer("cpu_us"),
+    ]
+
+
+def in_zones(run):
+    first = run.rows[0]
+    syncs = "Syncs were real" if first["has_real_syncs"] else f"An emulated sync took {emulation.SYNC_US / 1000:g} ms"
+    return "\n\n".join(
+        [
+            f"{syncs}, and an emulated round trip between zones took {emulation.ROUND_TRIP_US / 1000:g} ms. "
+            f"There were {first['keys']:,} keys, `MGET` read {zones.MGET_KEYS} of them, "
+            f"and the sorted set had {first['members']:,} members.",
+            "Each figure is the median latency of a request in ms. Less is better.",
+            *zone_layouts(run, "p50"),
+            CPU_TIME,
+            *zone_layouts(run, "cpu_us"),
+            *zone_shares(run),
+            *zone_peers(run),
+        ]
     )
 
 
