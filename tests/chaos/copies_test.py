@@ -1,6 +1,6 @@
 """Runs the script `copies` on three nodes, and negative tests for its checks.
 
-    copies_test.py RINGFORT CHECK_HISTORY
+    python3 -m tests.chaos.copies_test RINGFORT CHECK_HISTORY
 
 The script waits for increments instead of for times, so a slow machine checks no less.
 """

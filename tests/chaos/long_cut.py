@@ -1,6 +1,6 @@
 """Checks that a node serves requests promptly after a long network partition heals.
 
-    long_cut.py RINGFORT
+    python3 -m tests.chaos.long_cut RINGFORT
 
 TCP retransmits after 0.2, 0.6, 1.4, 3, 6.2, 12.6 and 25.4 s. A node that relied on retransmission
 would stay disconnected for 11 s after this partition, and for a minute after a longer one.

@@ -1,6 +1,6 @@
 """Chaos smoke test: several scripts on three nodes, and negative tests for the checkers.
 
-    smoke.py RINGFORT CHECK_HISTORY
+    python3 -m tests.chaos.smoke RINGFORT CHECK_HISTORY
 
 The test fails with an explanation if network namespaces cannot be created.
 """

@@ -1,6 +1,6 @@
 """Tests `./dev chaos --nodes` against a demo cluster that runs in a private network namespace.
 
-    users_test.py RINGFORT CHECK_HISTORY
+    python3 -m tests.chaos.users_test RINGFORT CHECK_HISTORY
 
 Invalid arguments must be rejected with an explanation and without side effects. Valid runs must
 pass and remove their rules and keys.

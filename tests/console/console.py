@@ -1,6 +1,6 @@
 """Tests the web console in headless Chromium, and saves a screenshot of each state.
 
-    console.py RINGFORT DIRECTORY
+    python3 -m tests.console.console RINGFORT DIRECTORY
 """
 
 import os

@@ -1,6 +1,6 @@
 """Takes the three pictures of the console that the manual shows.
 
-    pictures.py RINGFORT DIRECTORY
+    python3 -m tests.console.pictures RINGFORT DIRECTORY
 """
 
 import os

@@ -1,6 +1,6 @@
 """Runs the `console` blocks of one document, in order, against a new demo cluster.
 
-    examples.py RINGFORT PAGE [--negative]
+    python3 -m tests.docs.examples RINGFORT PAGE [--negative]
 
 CONTRIBUTING.md describes the format of the blocks. The commands run in one Bash whose output is a terminal, so that
 redis-cli formats its replies as it does for a reader.

@@ -1,6 +1,6 @@
 """Checks that everything the documents refer to exists: links, anchors, files, tests, subcommands and names.
 
-    references.py BUILD [--negative]
+    python3 -m tests.docs.references BUILD [--negative]
 
 BUILD is the build directory, which lists the tests and the programs. File paths in source comments are
 checked too. --negative introduces one error of each kind, and succeeds only if every error is reported.

@@ -1,4 +1,4 @@
-"""corpus.py DIRECTORY - writes the deterministic seeds of all fuzzers to DIRECTORY/fuzz_NAME/NNNN.
+"""python3 -m tests.fuzz.corpus DIRECTORY - writes the deterministic seeds of all fuzzers to DIRECTORY/fuzz_NAME/NNNN.
 
 Each seed is one valid form of a grammar or one way to violate it. The fuzzers compute checksums
 themselves; the header of each fuzzer describes its input format.

@@ -1,6 +1,6 @@
 """Runs the commands of docs/operating/deploy.md on four machines in network namespaces.
 
-    guide.py BUILD
+    python3 -m tests.packaging.guide BUILD
 
 The `sh` blocks and the `<!-- test: COMMAND -->` comments of the page form one Bash script. A firewall on each machine admits
 only the ports in the page's table. The programs in admin/ stand in for SSH. Here the machines use a staged installation,

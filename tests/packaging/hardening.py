@@ -1,6 +1,6 @@
 """Checks the hardening of the program in the Debian package. `./dev package` runs it.
 
-    hardening.py PACKAGE BUILD
+    python3 -m tests.packaging.hardening PACKAGE BUILD
 
 BUILD is the directory in which the package was built.
 """

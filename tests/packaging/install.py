@@ -1,6 +1,6 @@
 """Tests the result of `cmake --install` in a staging directory.
 
-    install.py BUILD
+    python3 -m tests.packaging.install BUILD
 """
 
 import gzip

@@ -1,6 +1,6 @@
 """Tests the Debian package in bare Debian roots, and the container image: `./dev package --test`.
 
-    package.py PACKAGE BARE_ROOT [TEST ...]
+    python3 -m tests.packaging.package PACKAGE BARE_ROOT [TEST ...]
 
 BARE_ROOT is created on the first run. The test needs root, cgroup v2 and a Debian mirror. No root contains the source tree.
 """

@@ -1,6 +1,6 @@
 """Checks that the chart, the Compose file and the Debian package name the version of CMakeLists.txt.
 
-    versions.py BUILD
+    python3 -m tests.packaging.versions BUILD
 """
 
 import pathlib

@@ -1,7 +1,7 @@
 """Checks that the recordings of each release are unchanged, and that the peer protocol still has the numbers of
 this major version.
 
-    releases.py [--record RINGFORT TEST_RELEASED_FORMATS]
+    python3 -m tests.upgrade.releases [--record RINGFORT TEST_RELEASED_FORMATS]
 
 --record adds the recordings of this build to golden/, unless its release has some already.
 """

@@ -1,7 +1,7 @@
 """Starts a cluster on the data directories that each release has recorded, reads everything, and restores its backup.
 
-    stored_data.py RINGFORT SKEW_LIBRARY
-    stored_data.py RINGFORT --record DIRECTORY
+    python3 -m tests.upgrade.stored_data RINGFORT SKEW_LIBRARY
+    python3 -m tests.upgrade.stored_data RINGFORT --record DIRECTORY
 
 --record writes the files of this build to DIRECTORY, for releases.py. Each recording lists its own reads.
 Flushed keys and cursors expire, so the nodes get the clock of the recording, from SKEW_LIBRARY (tests/chaos/skew.c).

@@ -1,6 +1,6 @@
 """Checks that the files of release 1.0 are refused unchanged, and that directories which 2.0.0 has upgraded still work.
 
-    stores_of_1_0.py RINGFORT
+    python3 -m tests.upgrade.stores_of_1_0 RINGFORT
 
 golden/1.0-upgraded/stages.tar.xz holds these directories:
 

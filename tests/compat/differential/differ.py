@@ -1,6 +1,6 @@
 """Sends random commands to Ringfort and to a reference server, and requires byte-identical replies.
 
-    differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode MODE] [--server PROGRAM]
+    python3 -m tests.compat.differential.differ RINGFORT [--seed S] [--commands N] [--seconds N] [--mode MODE] [--server PROGRAM]
 
     one       a single node
     three     three nodes, with all commands sent to one of them

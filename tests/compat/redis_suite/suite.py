@@ -1,6 +1,6 @@
 """Runs Redis's test suite against Ringfort in the suite's external server mode.
 
-    suite.py RINGFORT DIRECTORY [--again] [--cluster-mode] [UNIT ...]
+    python3 -m tests.compat.redis_suite.suite RINGFORT DIRECTORY [--again] [--cluster-mode] [UNIT ...]
 
 The script downloads Debian's Redis source into DIRECTORY and starts a three-node cluster. Units
 that start their own servers, such as the AUTH and ACL units, get a single node each (server.py).

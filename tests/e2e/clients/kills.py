@@ -1,7 +1,7 @@
 """Kills nodes in turn under cluster-mode clients, and counts the failed requests by kind
 (kills_client.mjs).
 
-    kills.py RINGFORT NPM_DIR [--rounds N] [--redis] [--orderly]
+    python3 -m tests.e2e.clients.kills RINGFORT NPM_DIR [--rounds N] [--redis] [--orderly]
 
 --redis runs the same test against a Redis Cluster of three masters with one replica each, which
 shows the failures that the client library itself causes. --orderly uses SIGTERM instead of SIGKILL.

@@ -1,6 +1,6 @@
 """Tests Debian's unmodified PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm) clients.
 
-    languages.py RINGFORT
+    python3 -m tests.e2e.clients.languages RINGFORT
 
 Each program in languages/ checks basic commands in standalone and cluster mode, prints READY, and
 waits for a line of input. All programs then write keys for a few seconds while a node is killed,

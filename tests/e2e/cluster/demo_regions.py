@@ -1,6 +1,6 @@
 """Tests the link between the regions of a demo, with one node in each of two regions.
 
-    demo_regions.py RINGFORT
+    python3 -m tests.e2e.cluster.demo_regions RINGFORT
 """
 
 import json

@@ -1,6 +1,6 @@
 """Tests /metrics, the alerting rules, the Grafana dashboard, and the parts of SLOWLOG durations.
 
-    metrics.py RINGFORT STALL_LIBRARY
+    python3 -m tests.e2e.cluster.metrics RINGFORT STALL_LIBRARY
 
 Four nodes with N = 3 run with tests/bench/stall.c, so that all their disks can be stalled.
 """

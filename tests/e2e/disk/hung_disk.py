@@ -1,6 +1,6 @@
 """Tests that an idle node notices a disk that hangs, gives up its clients, and returns.
 
-    hung_disk.py RINGFORT STALL_LIBRARY
+    python3 -m tests.e2e.disk.hung_disk RINGFORT STALL_LIBRARY
 
 The first of three nodes runs with tests/bench/stall.c.
 """
