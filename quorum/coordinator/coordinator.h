@@ -1,4 +1,4 @@
-/* quorum/coordinator/coordinator.h - runs each operation as a request to R or W replicas.
+/* quorum/coordinator/coordinator.h - runs each operation as a request to R or W replicas (N/R/W).
  *
  * The algorithm is the atomic register of Attiya, Bar-Noy and Dolev (JACM 1995) on the replicas of
  * Dynamo (SOSP 2007, section 4.5). A write queries R replicas, and then stores on W replicas a

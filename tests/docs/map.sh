@@ -17,7 +17,9 @@ virtual node:ring/placement/place.h
 virtual node:quorum/vnode/vnode.h
 preference list:ring/placement/place.h
 gossip:gossip/gossip.h
+N/R/W:quorum/coordinator/coordinator.h
 vector clock:quorum/record/dotset.h
+vector clocks:quorum/record/dotset.h
 read repair:quorum/coordinator/read_repair.h
 sloppy quorum:quorum/round/sloppy.h
 hinted handoff:quorum/round/sloppy.h
