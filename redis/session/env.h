@@ -148,8 +148,8 @@ struct clients {
         uint64_t room_ns; /* When they last may have brought the data below a limit; 0: never. */
     } maxmemory;
     struct prng sampler; /* call_trace.c */
-    bool
-        is_tracking; /* tracking.c: the feed consumer runs, because there are clients or waiters. */
+    /* tracking.c: the feed consumer runs, because there are clients or waiters. */
+    bool is_tracking;
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;
