@@ -69,7 +69,7 @@ PRIVATE_UNIT = re.compile(r"\b(?:US|MS|MILLI|SECOND|(?:MS|SECOND)_NS|NS_PER_(?:U
 BARE_UNIT = re.compile(r"[*/%] (?:\(\w+\))?1000000(?:000)?U?L*\b")
 
 # A statement that assigns to a variable, a field or an element, and has a `?`.
-CONDITIONAL_ASSIGNMENT = re.compile(r"(?<=[;{}:=])\s*([*(\w][^;{}=?]*?)\s=\s(?=([^;]*\?[^;]*);)")
+CONDITIONAL_ASSIGNMENT = re.compile(r"(?<=[;{}:=])\s*([*(\w][^;{}=?:]*?)\s=(?=\s([^;]*\?[^;]*);)")
 
 COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|\'(?:[^\'\\\n]|\\.)*\'', re.S)
 FUNCTION_BODY = re.compile(r"^\{\n.*?^\}", re.S | re.M)

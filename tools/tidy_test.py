@@ -74,6 +74,8 @@ CASES = [
     ({**calls("storage/up", "down"), **calls("storage/down", "up")}, "storage/down.c:1: a call cycle in a folder"),
     ({"ring/m.h": "void f(void) { x = c ? y : x; }"}, "ring/m.h:1: x is assigned to itself"),
     ({"ring/n.h": "void f(void) { g();\n a->b[i] = c ? a->b[i]\n : 0; }"}, "ring/n.h:2: a->b[i] is assigned to itself"),
+    ({"ring/o.h": "void f(void) { a = b = c ? 0 : b; }\n"}, "ring/o.h:1: b is assigned to itself"),
+    ({"ring/p.h": "void f(void) { switch (a) { default: b = c ? 0 : b; } }\n"}, "ring/p.h:1: b is assigned to itself"),
     ({"tests/e.h": "void f(void) { *x = c ? 1 : d ? *x : 2; }"}, "tests/e.h:1: *x is assigned to itself"),
     (calls("quorum/dice", "rand"), "quorum/dice.c:1: rand in pure code"),
     (calls("redis/resp/runs", "uv_run"), "redis/resp/runs.c:1: uv_run in pure code"),

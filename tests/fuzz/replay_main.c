@@ -244,7 +244,9 @@ static void mutate_once(struct prng *prng, const struct corpus *corpus, struct b
         return;
     }
     default: /* Truncate. */
-        buf->size = prng_chance(prng, 4) ? at : buf->size;
+        if (prng_chance(prng, 4)) {
+            buf->size = at;
+        }
         return;
     }
 }

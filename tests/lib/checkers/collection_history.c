@@ -212,7 +212,9 @@ static struct collection_result apply(struct step *step, struct state *state)
         return op->kind == COLLECTION_DELETE ? number(existed) : (struct collection_result){0};
     case COLLECTION_RENAME:
     case COLLECTION_COPY:
-        *step->other = existed ? *step->value : *step->other;
+        if (existed) {
+            *step->other = *step->value;
+        }
         if (op->kind == COLLECTION_COPY) {
             return number(existed);
         }

@@ -561,7 +561,10 @@ static void restart(struct txn_cluster_node *node, uint32_t lost_epoch)
         }
     }
     cluster->parked_count = kept_count;
-    node->writes.size = node->synced_size = lost_epoch != 0 ? 0 : node->synced_size;
+    if (lost_epoch != 0) {
+        node->synced_size = 0;
+    }
+    node->writes.size = node->synced_size;
     node->stalled = false;
     timers_free(node->timers);
     start_node(node, lost_epoch);
