@@ -1,6 +1,6 @@
 """Takes the pictures that the manual shows: three of the console, and one of the report of a chaos test.
 
-    pictures.py RINGFORT DIRECTORY
+    python3 -m tests.console.pictures RINGFORT DIRECTORY
 """
 
 import os
