@@ -88,6 +88,10 @@ class Link:
         """Send all commands, then read all replies."""
         return self.connect().pipeline(commands)
 
+    def read(self):
+        """Return the next message that the node sends unasked, as to a subscriber."""
+        return self.connect().read()
+
     def status(self):
         """RF.STATUS JSON, or None when there is no answer. Closes the connection."""
         try:
