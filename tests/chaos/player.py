@@ -6,11 +6,12 @@ Each fault begins a phase, which is named by its line. The `wait` and `expect` l
 import dataclasses
 import time
 
-from tests.chaos.chaos import PROGRESS_S
+from tests.chaos.chaos import PROGRESS_S, WHOLE_S
 from tests.chaos.client import OK
 from tests.chaos.finding import Problem
 from tests.chaos.language import Step
 
+REQUESTS_MIN = 600  # The clients choose their requests at random, and this many include every kind.
 SHORT_CALM_S = 1  # Without a `wait`, the clients get this long to write before the first fault, and after `heal`.
 # Whether an expectation concerns writes (True), reads (False) or both.
 MUST_SUCCEED = {"available": (True, False), "writable": (True,), "readable": (False,)}
@@ -171,3 +172,17 @@ def play(chaos, plan):
         play_phase(chaos, fault, steps, number == len(phases))
     if not is_calm(phases[-1][0]):
         chaos.calm()
+    complete_history(chaos)
+
+
+def complete_history(chaos):
+    """Keep the healed cluster under load until the clients have used every kind of request.
+
+    A check that has examined nothing fails. After a script of one second, that would be reported as a broken
+    guarantee, only because no client has happened to delete a key."""
+    deadline = time.monotonic() + WHOLE_S
+    while time.monotonic() < deadline:
+        has_deleted = any(client.members.removed for client in chaos.load.clients)
+        if has_deleted and len(chaos.load.rows()) >= REQUESTS_MIN:
+            return
+        chaos.stay(0.1)
