@@ -8,7 +8,7 @@ static const struct option_subject SUBJECTS[] = {
      "[Connecting](../clients/connecting.md) and [Sentinel](../clients/sentinel.md).",
      {"*-listen", "advertise-*", "sentinel-master-names", "peer-address-map"}},
     {"Membership",
-     "Who a node is, how it enters a cluster, and how much of the data it stores. See "
+     "The identity of a node, how it enters a cluster, and its share of the data. See "
      "[Scaling](../operating/scale.md).",
      {"join", "rejoin-id", "replace", "cluster-name", "node-name", "instances", "weight",
       "partitions"}},
@@ -33,7 +33,7 @@ static const struct option_subject SUBJECTS[] = {
      "[Eviction](../operating/eviction.md).",
      {"maxmemory", "maxmemory-policy", "maxmemory-samples", "lfu-*", "access-table-bytes"}},
     {"Security",
-     "Who may connect, and how connections are encrypted. See "
+     "The authentication and encryption of connections. See "
      "[Security](../operating/security.md).",
      {"accept-secret-file", "tls-*", "requirepass", "users-*", "allow-open",
       "enable-debug-command"}},

@@ -34,8 +34,8 @@ REPLICAS = frozenset(range(3))
 W = 2
 TIMEOUT, HORIZON, LAST_TICK = 1, 2, 5
 
-# `uploading`, `held`, `writes`, `stored` and `acks` are sets of replicas. `writes` have a WRITE on its way to them, and
-# `coordinator` has the FORWARD on its way. `forwarded` and `ended` are times. A field is None until it has a value.
+# `uploading`, `held`, `writes`, `stored` and `acks` are sets of replicas. `writes` have a WRITE in flight to them, and
+# `coordinator` has the FORWARD in flight. `forwarded` and `ended` are times. A field is None until it has a value.
 State = collections.namedtuple(
     "State", "now uploading held forwarded coordinator rank writes stored acks reply ended has_fault"
 )

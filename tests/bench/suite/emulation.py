@@ -155,7 +155,7 @@ class ZonedValkey(Zoned):
             lambda: (ask(primary, "INFO", "replication") or b"").count(b"state=online") == ZONES - 1,
             "the replicas are online",
         )
-        # A replica writes its append-only file anew after it has copied the primary.
+        # A replica rewrites its append-only file after it has copied the primary.
         self.wait_for(
             lambda: all(
                 re.search(

@@ -233,7 +233,7 @@ TEST(a_refresh_shows_that_a_member_has_given_up_its_copy)
     finish();
 }
 
-/* The same part stands for many. They may take half of what the fullest disk has to spare. */
+/* One part is added many times. Parts may take half of the spare space of the fullest disk. */
 TEST(parts_take_room_until_one_disk_is_full)
 {
     enum { SPARE_BYTES = 1000000, PART_BYTES_MIN = FIELDS * VALUE_SIZE };
