@@ -802,6 +802,9 @@ static void on_summaries(void *context, uint64_t token, const void *answer)
         }
         request->tasks = ARENA_ARRAY(&request->arena, struct task, poll->summaries_count);
         request->result.summaries_count = poll->summaries_count;
+        if (poll->silent_count > 0) {
+            request->result.refusal = CHANGES_MEMBER_SILENT;
+        }
     } else if (alike_count >= CURSORS_MAX && !is_known) {
         /* Concurrent requests displace the same hold, so the number can exceed the limit. */
         if (request->query.action == CHANGES_HOLD && alike_count < 2 * CURSORS_MAX &&
@@ -850,10 +853,12 @@ static void begin_stage(struct changes_request *request)
         return;
     case STAGE_SUMMARIES:
         cursor_poll_start(layer, (struct bytes){NULL, 0},
+                          query->action == CHANGES_LIST /* awaits_all */,
                           (struct callback){on_summaries, request, 0});
         return;
     case STAGE_DUE:
-        cursor_poll_start(layer, query->name, (struct callback){on_due, request, 0});
+        cursor_poll_start(layer, query->name, false /* awaits_all */,
+                          (struct callback){on_due, request, 0});
         return;
     case STAGE_CHECK:
     case STAGE_FIRST:

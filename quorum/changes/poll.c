@@ -19,7 +19,7 @@ struct poll {
     struct callback waiter;
     struct arena arena;
     bool *awaited; /* By member. */
-    unsigned awaited_count;
+    unsigned awaited_count, silent_count;
     bool is_patient;
     struct polled_partition *partitions;
     struct cursor_summary summaries[SUMMARIES_MAX];
@@ -229,8 +229,9 @@ static void finish(struct pending_request *pending)
     struct poll *poll = poll_of(pending);
 
     pending_remove(env, pending);
-    callback_run(&poll->waiter, &(struct poll_result){has_majorities(env, poll), poll->partitions,
-                                                      poll->summaries, poll->summaries_count});
+    callback_run(&poll->waiter,
+                 &(struct poll_result){has_majorities(env, poll), poll->partitions, poll->summaries,
+                                       poll->summaries_count, poll->silent_count});
     poll_free(poll);
 }
 
@@ -255,6 +256,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
                         const struct message *message)
 {
     if (poll_of(pending)->awaited[from]) {
+        poll_of(pending)->silent_count--;
         take(pending->context, poll_of(pending), from, &message->poll_response);
         stop_awaiting(poll_of(pending), from);
     }
@@ -282,7 +284,8 @@ static const struct pending_kind POLL = {
     .on_member = on_member,
 };
 
-void cursor_poll_start(struct vnode_layer *layer, struct bytes name, struct callback waiter)
+void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits_all,
+                       struct callback waiter)
 {
     struct env *env = layer->env;
     struct poll *poll = mem_alloc_zero(1, sizeof(*poll));
@@ -296,7 +299,9 @@ void cursor_poll_start(struct vnode_layer *layer, struct bytes name, struct call
         arena_alloc_zero(&poll->arena, env->options.partitions_count * sizeof(*poll->partitions));
     pending_add(env, &poll->pending, &POLL, env,
                 env->now.ns + env->config->request_timeout_ms * NS_PER_MS);
-    pending_wake_at(env, &poll->pending, env->now.ns + PATIENCE_MS * NS_PER_MS);
+    if (!awaits_all) {
+        pending_wake_at(env, &poll->pending, env->now.ns + PATIENCE_MS * NS_PER_MS);
+    }
     take(env, poll, env->options.self, &own);
     for (uint32_t i = 0; i < env->options.partitions_count; i++) {
         for (unsigned replica = 0; replica < env->replicas[i].count; replica++) {
@@ -307,6 +312,7 @@ void cursor_poll_start(struct vnode_layer *layer, struct bytes name, struct call
                     .type = MESSAGE_POLL, .request = poll->pending.id, .poll = {name}};
                 poll->awaited[member] = true;
                 poll->awaited_count++;
+                poll->silent_count++;
                 send_message(env, member, &message);
             }
         }

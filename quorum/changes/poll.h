@@ -28,11 +28,16 @@ struct poll_result {
     const struct polled_partition *partitions; /* With a name: by partition. */
     const struct cursor_summary *summaries;    /* Without: in the order of the names. */
     uint32_t summaries_count;
+    /* The members that were asked, and have not answered. Only one replica describes a partition,
+     * so the summaries then lack some partitions, even if `is_complete` is true. */
+    unsigned silent_count;
 };
 
 /* Poll the cursors of `name`, which is borrowed for the call, or of all names if it is empty.
- * `waiter` receives a struct poll_result, possibly before this function returns. */
-void cursor_poll_start(struct vnode_layer *layer, struct bytes name, struct callback waiter);
+ * With `awaits_all`, majorities do not end the wait for a slow member. `waiter` receives a struct
+ * poll_result, possibly before this function returns. */
+void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits_all,
+                       struct callback waiter);
 /* Respond to the MESSAGE_POLL of member `from`. */
 void cursor_poll_on_request(struct vnode_layer *layer, uint16_t from,
                             const struct message *message);

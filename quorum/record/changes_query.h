@@ -71,6 +71,7 @@ enum changes_refusal {
     CHANGES_TOO_MANY_NAMES,
     CHANGES_NOT_OWNER,
     CHANGES_ROLLED_BACK,
+    CHANGES_MEMBER_SILENT, /* LIST: a member has not described its partitions. */
 };
 
 /* Everything is borrowed for the duration of the callback. */

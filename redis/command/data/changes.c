@@ -204,6 +204,9 @@ static bool check_result(const struct call *call, struct reply *reply,
         const struct reading *kept = call->state;
         reply_error(reply, "NOPERM this consumer belongs to another user; choose another name");
         audit_on_refused(call, (struct bytes){kept->name + 1, kept->name_size - 1});
+    } else if (result->refusal == CHANGES_MEMBER_SILENT) {
+        reply_error(reply,
+                    "TRYAGAIN a member has not answered, so the list would omit its partitions");
     } else if (result->refusal == CHANGES_ROLLED_BACK) {
         reply_error(reply, "ROLLBACK the cluster has gone back to a state from before this token "
                            "was acknowledged; delete the consumer, and create it again");
