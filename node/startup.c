@@ -374,7 +374,7 @@ void startup_on_durable(struct node *node, uint64_t sequence)
     node_env_move(&node->env, NODE_BOOTSTRAPPING);
     rejoin_begin_wait(&node->rejoin);
     if (node->members.count > 1 || node->env.options.members_count > 0 ||
-        rejoin_is_listening(&node->rejoin)) {
+        node->links.port == PORT_OPEN || rejoin_is_listening(&node->rejoin)) {
         link_tick_soon(&node->links);
     }
     bootstrap_step(&node->bootstrap);
