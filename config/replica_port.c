@@ -1,8 +1,10 @@
 #include "config/replica_port.h"
 
 #include "config/address.h"
+#include "config/instances.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { SENTINEL_DISTANCE = 1000 };
@@ -29,13 +31,24 @@ static bool is_translated(const struct options *options, uint16_t sentinel_port)
     return address_parse(options->advertise_sentinel, host, &port) && port != sentinel_port;
 }
 
-/* A node without peers opens this port only when another node joins it. */
-static bool is_peer_port(const struct options *options, unsigned port)
+/* Return true if a listener of this node, or of another instance of its host, may have `port`. That
+ * listener need not be open yet: the instances start in any order, and a node without peers opens
+ * peer-listen only when another node joins it. */
+static bool is_configured(const struct options *options, unsigned port)
 {
+    struct instances_ports listeners[INSTANCES_LISTENERS_COUNT];
     char host[128];
-    uint16_t peer_port;
+    uint16_t own_port;
 
-    return address_parse(options->peer_listen, host, &peer_port) && peer_port == port;
+    instances_list_ports(options, listeners);
+    for (unsigned i = 0; i < INSTANCES_LISTENERS_COUNT; i++) {
+        int count = options->instances > 1 ? (int)listeners[i].count : 1;
+        if (address_parse(listeners[i].address, host, &own_port) &&
+            abs((int)port - own_port) < count) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool replica_port_derive(const struct options *options, struct replica_port *out)
@@ -56,7 +69,7 @@ bool replica_port_derive(const struct options *options, struct replica_port *out
         return false;
     }
     unsigned port = (unsigned)sentinel_port + SENTINEL_DISTANCE;
-    if (is_peer_port(options, port)) {
+    if (is_configured(options, port)) {
         return false;
     }
     with_port(options->client_listen, port, out->listen);

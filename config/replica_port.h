@@ -18,7 +18,7 @@ bool replica_port_is_set(const struct options *options);
 /* Store in `out` the addresses for which `replica-listen auto` stands. Return false, and leave
  * `out` unchanged, if the option has another value, or if auto means off. It does so
  *   - without client-listen or sentinel-listen, and if the port would exceed 65535;
- *   - if the port is that of peer-listen;
+ *   - if the port may be that of another listener, of any instance of this host;
  *   - if other hosts could reach the data without a password, because a firewall that protects
  *     client-listen may not know the new port;
  *   - if sentinel-listen is advertised with another port, unless advertise-replica is set, because

@@ -60,6 +60,11 @@ void datadir_resume_writes(struct datadir *datadir);
  * finds its peers whatever its options are. Nothing is kept if the store has no readable
  * configuration. Return false after logging an error. */
 bool datadir_keep_configuration(struct datadir *datadir);
+/* Remember that another program was found to listen on `address`, which `replica-listen auto`
+ * stands for. A failure is logged. */
+void datadir_note_port_taken(const struct datadir *datadir, const char *address);
+/* Return true if `address` is the last one that was passed to datadir_note_port_taken. */
+bool datadir_port_was_taken(const struct datadir *datadir, const char *address);
 /* Move the closed store aside, so that the next start finds none; `why` goes to the log. Return
  * false after logging an error. */
 bool datadir_set_aside(struct datadir *datadir, const char *why);

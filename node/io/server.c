@@ -864,7 +864,8 @@ static int stop_status(const struct server *server)
 }
 
 /* Open the port of `replica-listen auto`, and record it in the options. Nobody has asked for that
- * port, so the node also starts without it. */
+ * port, so the node also starts without it. Once another program has had the port, the node leaves
+ * it alone for good. That program would otherwise fail whenever it starts after this node. */
 static void open_derived_replica_port(struct server *server, struct options *options)
 {
     struct replica_port port;
@@ -872,7 +873,17 @@ static void open_derived_replica_port(struct server *server, struct options *opt
     if (!replica_port_derive(options, &port)) {
         return;
     }
+    if (datadir_port_was_taken(&server->datadir, port.listen)) {
+        log_line(&server->log, LOG_WARNING,
+                 "replica-listen %s was in use at an earlier start. Sentinel clients will not get "
+                 "this node as a replica; set replica-listen to a free port, or to off",
+                 port.listen);
+        return;
+    }
     int result = client_set_listen_on(&server->clients, LISTENER_REPLICA, port.listen);
+    if (result == UV_EADDRINUSE) {
+        datadir_note_port_taken(&server->datadir, port.listen);
+    }
     if (result != 0) {
         log_line(&server->log, LOG_WARNING,
                  "replica-listen %s cannot be opened: %s. Sentinel clients will not get this node "

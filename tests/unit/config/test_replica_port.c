@@ -59,6 +59,15 @@ TEST(the_peer_port_is_left_free_for_a_node_that_has_no_peers_yet)
 }
 END_TEST
 
+TEST(the_ports_of_the_other_instances_are_left_free)
+{
+    ck_assert(DERIVE(SENTINEL, "http-listen", "127.0.0.1:27378"));
+    ck_assert(!DERIVE(SENTINEL, "http-listen", "127.0.0.1:27378", "instances", "2"));
+    ck_assert(!DERIVE(SENTINEL, "http-listen", "127.0.0.1:27380", "instances", "2"));
+    ck_assert(DERIVE(SENTINEL, "http-listen", "127.0.0.1:27381", "instances", "2"));
+}
+END_TEST
+
 TEST(translated_ports_need_an_advertised_address)
 {
     ck_assert(!DERIVE(SENTINEL, "advertise-sentinel", "gateway:30001"));
@@ -72,4 +81,5 @@ UNIT_MAIN(the_port_follows_sentinel_listen_on_the_host_of_client_listen,
           nothing_is_derived_without_sentinel_listen_or_against_the_operator,
           data_without_a_password_gets_no_further_port,
           the_peer_port_is_left_free_for_a_node_that_has_no_peers_yet,
+          the_ports_of_the_other_instances_are_left_free,
           translated_ports_need_an_advertised_address)
