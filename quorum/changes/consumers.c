@@ -69,7 +69,7 @@ struct task {
     const struct seen_dot *context;
     uint32_t context_count;
     struct forward *forward;        /* While a page is awaited. Owned. */
-    bool has_gap;                   /* The log of some replica lacks dots that the cursor lacks. */
+    unsigned gaps_count;            /* The replicas whose logs lack dots that the cursor lacks. */
     enum outcome refusal;           /* Of a replica that could not say whether it has them. */
     struct cursor_summary *summary; /* In STAGE_OWNERS. */
 };
@@ -207,8 +207,13 @@ static void store_reset(struct task *task, struct log_cursor cursor)
     store(task, encode(task->request, &cursor));
 }
 
-static void fall_behind(struct task *task)
+/* Begin to send the partition whole. `why` goes to the log. */
+static void fall_behind(struct task *task, const char *why)
 {
+    struct bytes name = task->request->query.name;
+
+    env_log(task->request->env, LOG_WARNING, "the consumer '%.*s' gets partition %u whole: %s",
+            (int)name.size - 1, (const char *)name.data + 1, task->partition, why);
     task->request->env->stats.changes_partitions_behind++;
     store_reset(task, (struct log_cursor){.phase = CURSOR_STARTING,
                                           .reason = RESET_BEHIND,
@@ -265,6 +270,20 @@ static void end_forward(struct task *task)
     task->forward = NULL;
 }
 
+static const char *describe_gaps(const struct task *task)
+{
+    struct changes_request *request = task->request;
+    int64_t age_ms = request->env->now.wall_ms - head_of(task->stored).renewed_ms;
+
+    if (age_ms >= holds_max_age_ms(&request->consumers->layer->vnodes)) {
+        return "its cursor was too old to hold the log (log-hold-max-age-s)";
+    }
+    return arena_printf(&request->arena,
+                        "the logs of %u of its %u replicas lack some writes, which have arrived by "
+                        "a transfer or were no longer held (see log-max-bytes)",
+                        task->gaps_count, request->env->replicas[task->partition].count);
+}
+
 /* No replica has moved the cursor. The partition is sent whole only if all that are reachable have
  * said that they cannot. */
 static void on_no_page(struct task *task)
@@ -274,8 +293,8 @@ static void on_no_page(struct task *task)
                                    ? task->refusal
                                    : OUTCOME_NO_QUORUM;
         task_fail(task, &(struct op_result){.outcome = outcome, .slot = key_slot(task->key)});
-    } else if (task->has_gap) {
-        fall_behind(task);
+    } else if (task->gaps_count > 0) {
+        fall_behind(task, describe_gaps(task));
     } else {
         task_end(task);
     }
@@ -288,11 +307,11 @@ static void on_page(struct forward *forward, uint16_t from, const struct message
     const struct log_cursor before = head_of(task->stored), after = head_of(page->cursor);
     bool has_moved = page->outcome == OUTCOME_DONE && after.sequence > before.sequence;
 
-    task->has_gap = task->has_gap || page->has_gap;
+    task->gaps_count += page->has_gap;
     if (page->outcome != OUTCOME_DONE) {
         task->refusal = page->outcome;
     }
-    bool asks_next = !has_moved && (task->has_gap || page->outcome != OUTCOME_DONE);
+    bool asks_next = !has_moved && (task->gaps_count > 0 || page->outcome != OUTCOME_DONE);
     if (!forward_settle(forward, from, asks_next ? FORWARD_REFUSED : FORWARD_SERVED)) {
         return;
     }
@@ -332,7 +351,7 @@ static void continue_reading(struct task *task)
     struct log_cursor cursor;
 
     if (!log_cursor_decode(task->stored, &cursor)) {
-        fall_behind(task);
+        fall_behind(task, "its cursor is missing or invalid");
         return;
     }
     if (cursor.phase == CURSOR_RESETTING) {
@@ -352,7 +371,7 @@ static void continue_reading(struct task *task)
         task->member = cursor.member;
     }
     ASSERT(task->forward == NULL);
-    task->has_gap = false;
+    task->gaps_count = 0;
     task->refusal = OUTCOME_DONE;
     task->forward = mem_alloc(sizeof(*task->forward));
     *task->forward = (struct forward){.kind = &PAGE,

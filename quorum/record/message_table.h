@@ -548,7 +548,9 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
      * dots, but drops a sibling among them that a listed version can have replaced. */
     FIELD_POINTER(9, message_vector, withheld)
     /* The sender cannot read a part of the partition, so keys may be missing. `vector` is empty. */
-    FIELD_NUMBER(10, bool, has_gap))
+    FIELD_NUMBER(10, bool, has_gap)
+    /* From a leaving member: its recent log entries whose dots the request lacked, oldest first. */
+    FIELD_LIST(11, message_logged, logged))
 
 /* A write of the key, to be stored for an unreachable replica. The response is ACKS, or
  * REFUSE_BUSY if the hint store is full. */

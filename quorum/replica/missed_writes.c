@@ -256,11 +256,37 @@ static void list_dots(struct env *env, const struct key_set *set,
     response->logged = logged;
 }
 
+/* Return an empty set in the step's arena, for at most `units` keys and as many kilobytes. */
+static struct key_set *key_set_new(struct env *env, uint32_t units)
+{
+    struct key_set *set = arena_alloc_zero(&env->step, sizeof(*set));
+
+    set->count_max = MIN(units, (uint32_t)RESPONSE_KEYS_MAX);
+    set->bytes_max = (size_t)MIN((uint64_t)units * 1024, (uint64_t)RESPONSE_BYTES_MAX);
+    set->keys = ARENA_ARRAY(&env->step, struct message_key, RESPONSE_KEYS_MAX);
+    set->dots = ARENA_ARRAY(&env->step, struct missed_dot, RESPONSE_DOTS_MAX);
+    return set;
+}
+
+const struct message_logged *missed_writes_list(struct store *store, uint16_t partition,
+                                                const struct dotset *theirs, uint32_t *count)
+{
+    struct env *env = store->env;
+    struct key_set *set = key_set_new(env, UINT32_MAX);
+
+    (void)choose_recent(store, &store->vnodes->partitions[partition], theirs, set);
+    struct message_logged *logged = ARENA_ARRAY(&env->step, struct message_logged, set->dots_count);
+    for (uint32_t i = 0; i < set->dots_count; i++) {
+        logged[i] = logged_of(env, &set->dots[i], set->keys[set->dots[i].key_index].key);
+    }
+    *count = set->dots_count;
+    return logged;
+}
+
 void missed_writes_on_request(struct store *store, uint16_t from, const struct message *pull)
 {
     struct env *env = store->env;
     struct vnode *partition = &store->vnodes->partitions[pull->partition];
-    struct key_set *set = arena_alloc_zero(&env->step, sizeof(*set));
     struct message_vector vector = {.partition = pull->partition, .vector = partition->vector};
     struct message message = {
         .type = MESSAGE_PULL_RESPONSE,
@@ -278,10 +304,7 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     }
     const struct dotset *theirs = &pull->pull.vector->vector;
     uint32_t units = pull->pull.units_max != 0 ? pull->pull.units_max : UINT32_MAX;
-    set->count_max = MIN(units, (uint32_t)RESPONSE_KEYS_MAX);
-    set->bytes_max = (size_t)MIN((uint64_t)units * 1024, (uint64_t)RESPONSE_BYTES_MAX);
-    set->keys = ARENA_ARRAY(&env->step, struct message_key, RESPONSE_KEYS_MAX);
-    set->dots = ARENA_ARRAY(&env->step, struct missed_dot, RESPONSE_DOTS_MAX);
+    struct key_set *set = key_set_new(env, units);
     enum archive_result archived = choose_archived(store, from, pull, set);
     /* A logged write may have replaced one that is no longer logged. With only the later dot, the
      * receiver would accept the earlier write from a stale replica, and keep it as a sibling. */

@@ -560,6 +560,19 @@ static void sender_done_with_gap(struct receiver *receiver)
                             receiver->sends_past_gaps);
 }
 
+/* Log the writes that the last chunk names, among those whose dots sender_done is about to add. */
+static void take_log(struct receiver *receiver, const struct message_chunk *chunk)
+{
+    for (uint32_t i = 0; i < chunk->logged_count; i++) {
+        const struct message_logged *write = &chunk->logged[i];
+        if (dotset_has(&receiver->position.vector, write->dot) &&
+            partition_of_key(receiver->env, write->key) == receiver->partition) {
+            (void)vnode_add_dot(receiver->vnodes, receiver->partition, write->dot, write->key,
+                                write->replaced, write->replaced_count);
+        }
+    }
+}
+
 /* Advance the cursor to `until`, or past the last key if that is empty. The keys in between are
  * merged with the state that `chunk` describes. Both arguments may be freed by the call. */
 static void advance(struct receiver *receiver, const struct message_chunk *chunk,
@@ -577,13 +590,17 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
     buf_clear(&receiver->position.cursor);
     buf_put_bytes(&receiver->position.cursor, until);
     receiver->has_gap |= chunk->has_gap;
+    bool is_done = until.size == 0 && !receiver->needs_other_source && !receiver->has_gap;
+    if (is_done && receiver->rules.is_drain) {
+        take_log(receiver, chunk);
+    }
     release_chunk(receiver);
     transfer_schedule_by(receiver->schedule, 0);
     if (until.size == 0 && receiver->needs_other_source) {
         receiver->hooks->on_postponed(receiver->context);
     } else if (until.size == 0 && receiver->has_gap) {
         sender_done_with_gap(receiver);
-    } else if (until.size == 0) {
+    } else if (is_done) {
         sender_done(receiver, is_corrupt);
     } else if (!receiver->needs_other_source) { /* Otherwise a restart reads this range again. */
         receiver->hooks->on_advanced(receiver->context);
@@ -858,6 +875,8 @@ static void send_request(struct receiver *receiver, struct bytes after)
         message.chunk_request.accepts_gaps = receiver->rules.accepts_gaps;
         /* The only replica wants all values, in case it cannot read its own. */
         message.chunk_request.vector = placement_has_other_copy(env, partition) ? &vector : NULL;
+    } else if (receiver->rules.is_drain) {
+        message.chunk_request.vector = &vector; /* It selects the log entries of the response. */
     }
     send_message(env, receiver->sender, &message);
 }

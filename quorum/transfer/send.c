@@ -17,6 +17,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
+#include "quorum/replica/missed_writes.h"
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/handoff.h"
@@ -654,6 +655,19 @@ static struct message job_response(struct transfers *transfers, const struct sen
             &transfers->vnodes->partitions[job->partition], &transfers->env->step)};
 }
 
+/* Add to a response that may end a drain the log entries that the requester lacks. A write that was
+ * in flight when the epoch changed can be in no other log, and this one is about to be deleted.
+ * Consumers and backups would then have to read the whole partition. */
+static void hand_over_log(struct transfers *transfers, const struct send_job *job,
+                          struct message_chunk *chunk)
+{
+    if (transfers->env->replicas[job->partition].self < 0 &&
+        !dotset_covers(&job->held, &chunk->vector->vector)) {
+        chunk->logged =
+            missed_writes_list(transfers->store, job->partition, &job->held, &chunk->logged_count);
+    }
+}
+
 /* Send the digests and the dot set, which are both in memory and so describe the same state. */
 static void job_send_digests(struct transfers *transfers, struct send_job *job)
 {
@@ -671,6 +685,7 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
     if (job->hands_over) {
         response.chunk.handed = txn_voter_hand_over(transfers->voter, partition);
     }
+    hand_over_log(transfers, job, &response.chunk);
     response.chunk.digests =
         digest_list(transfers->layer, partition,
                     transfer_next_slot(transfers->env, partition, buf_bytes(&job->from)));
@@ -713,6 +728,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     chunk.chunk.has_gap = job->check->has_gap;
     set_chunk_end(transfers, job, last, &chunk.chunk);
     if (chunk.chunk.complete) {
+        hand_over_log(transfers, job, &chunk.chunk);
         job->check = NULL;
         check_remove(transfers, job->member, job->partition);
     }
