@@ -290,6 +290,7 @@ class Cluster:
         self.directory = os.path.realpath(tempfile.mkdtemp(prefix="ringfort-chaos-"))
         self.secret = os.path.join(self.directory, "secret")
         self.clock_offset_s = 0  # Of all nodes at their first start.
+        self.moved = []  # The indexes of the nodes that have another peer address from their first start.
         self.lab = self.proxy = None
         self.nodes = []
 
@@ -340,6 +341,8 @@ class Cluster:
     def __enter__(self):
         try:
             self.lab = Lab(self.count)
+            for index in self.moved:
+                self.lab.move(index)
             if self.has_proxy:
                 self.proxy = Proxy(
                     [f"n{index + 1}" for index in range(self.count)], os.path.join(self.directory, "proxy.log")

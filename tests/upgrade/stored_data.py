@@ -20,8 +20,10 @@ import time
 
 from tests.chaos.lab import enter_user_namespace
 from tests.chaos.nodes import Cluster
+from tests.crash.going_back import ends_in_zeros
 from tests.support.cases import main
 from tests.support.checks import check, check_equal, count
+from tests.support.node import note_of
 from tests.support.processes import read_text, run
 from tests.support.resp import Error, fields
 from tests.support.waiting import wait_until
@@ -83,11 +85,13 @@ WRITES = [
     ("ACL", "SETUSER", "limited", "on", ">secret", "max-requests-per-second=1000", "max-connections=7"),
     ("CONFIG", "SET", "db.3.maxmemory", "64kb", "db.3.maxmemory-policy", "allkeys-lru"),
     ("CONFIG", "SET", "db.1.r", 2),
+    ("CONFIG", "SET", "redis-version", "8.2.1", "stream-node-max-bytes", 8192, "notify-keyspace-events", "Eoc"),
     ("SET", "replaced", "first"),
     ("SET", "removed", "first"),
     ("SELECT", 1),
     ("SET", "string", "value"),
     ("PEXPIREAT", "string", YEAR_2200_MS),
+    ("SET", "largest-record", "0123456789" * 5000),
     ("INCRBY", "counter", 40),
     ("INCRBYFLOAT", "counter", 1.5),
     ("PEXPIREAT", "counter", YEAR_2200_MS),
@@ -168,6 +172,7 @@ READS = [
     ("RF.CONSISTENCY", "SET", "SCOPE", "global", "R", 3),
     ("GET", "string"),
     ("PEXPIRETIME", "string"),
+    ("STRLEN", "largest-record"),
     ("GET", "counter"),
     ("PEXPIRETIME", "counter"),
     ("SMISMEMBER", "set", "a", "b", "c"),
@@ -189,6 +194,8 @@ class RegionalCluster(Cluster):
         self.clock_offset_s = 0 if clock_s is None else clock_s - time.time()
         self.password = "password"
         if recording is not None:
+            # The nodes that have moved can find each other only by the addresses that they have stored.
+            self.moved = json.loads((recording / "tokens.json").read_text()).get("moved", [])
             with tarfile.open(recording / "cluster.tar.xz") as archive:
                 archive.extractall(self.directory)
 
@@ -274,11 +281,36 @@ def kill_in_transactions(victim, others):
     return counts
 
 
+def move_all(cluster):
+    for node in cluster.nodes:
+        node.terminate()
+        cluster.move(node)
+        node.start()
+        cluster.wait_whole(60)
+        cluster.wait_ready()
+
+
+def lose_unsynced_commits(cluster, node):
+    """Make a node believe that its power has failed under `sync = interval`. It records that in its store."""
+    node.terminate()
+    cluster.options = {**OPTIONS, "sync": "interval"}
+    node.start()
+    cluster.wait_ready()
+    node.kill()
+    os.unlink(note_of(node.directory))
+    cluster.options = OPTIONS
+    node.start()
+    cluster.wait_ready()
+    check("the last plain writes may be missing" in read_text(node.log), f"{node.name} has noticed the failure")
+
+
 def record(binary, directory):
     with RegionalCluster(binary) as cluster:
         first, second, third, fourth = cluster.nodes
         cluster.wait_ready()
         cluster.subcommand("rebalance", "n2=2")
+        lose_unsynced_commits(cluster, second)
+        move_all(cluster)
         call_all(first, [("SET", "blob", "0123456789" * 7000)])
         wait_until(
             lambda: cluster.subcommand("compact") and list(pathlib.Path(first.directory).glob("store/*.blob")),
@@ -310,6 +342,10 @@ def record(binary, directory):
         first.kill()
         for node in (second, third):
             node.terminate()
+        check(
+            any(map(ends_in_zeros, pathlib.Path(cluster.directory).glob("n?/store/*.log"))),
+            "a write-ahead log ends in zeros, for which TMPDIR must be on ext4 or XFS",
+        )
         with tarfile.open(directory / "cluster.tar.xz", "w:xz") as archive:
             for name in ("backup", "encrypted", "key", *(node.name for node in cluster.nodes)):
                 archive.add(os.path.join(cluster.directory, name), name, filter=anonymous)
@@ -317,6 +353,7 @@ def record(binary, directory):
         "context": fields(causal)["context"].decode(),
         "session": session.decode(),
         "feature_level": level,
+        "moved": [node.index for node in cluster.nodes],
         "acknowledged": acknowledged,
         "time_s": int(time.time()),
     }

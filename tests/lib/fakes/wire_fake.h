@@ -127,9 +127,14 @@ static inline struct bytes some_string(struct maker *maker, const struct schema_
     for (;;) {
         uint64_t form = prng_below(&maker->prng, 5);
         size_t size = field->shape == SCHEMA_LIST ? some(maker) : some_within(maker, field, 200);
-        struct bytes bytes = form == 0   ? some_key(maker)
-                             : form == 2 ? BYTES_LITERAL("sixteen.letters.")
-                                         : some_bytes(maker, size);
+        struct bytes bytes = BYTES_LITERAL("sixteen.letters.");
+        if (form == 0) {
+            bytes = some_key(maker);
+        } else if (form == 1) {
+            bytes = key_of_job(maker->arena, 1 /* slot */, 2 /* origin */, number(maker));
+        } else if (form > 2) {
+            bytes = some_bytes(maker, size);
+        }
         bool fits = field->shape == SCHEMA_LIST ||
                     (bytes.size >= field->min && (field->max == 0 || bytes.size <= field->max));
         if (fits && (field->is_valid == NULL || field->is_valid(bytes))) {

@@ -4,6 +4,8 @@
  * Each release has a directory in tests/upgrade/golden. With RECORD_RELEASE=DIRECTORY, the program
  * instead records this build, for tests/upgrade/releases.py. It overwrites no file. */
 #include "base/hash.h"
+#include "base/map.h"
+#include "config/parse.h"
 #include "gossip/datagram.h"
 #include "node/env/event.h"
 #include "node/io/config_file.h"
@@ -112,29 +114,104 @@ static void check_recordings(const char *name, line_check *own, line_check *earl
 
 /* -- Frames. */
 
-static void record_frames(FILE *file)
+/* Return true if an encoder would leave out a field with this value. */
+static bool is_default(const struct schema_field *field, const char *item)
 {
-    enum { SAMPLES = 8 }; /* Each omits a quarter of the optional fields. */
-    struct maker maker = {.arena = &arena};
-    struct buf out;
+    if (field->kind == SCHEMA_BYTES) {
+        return ((const struct bytes *)(const void *)item)->size == 0;
+    }
+    if (field->kind == SCHEMA_CUSTOM) {
+        return ((const struct dotset *)(const void *)item)->count == 0;
+    }
+    return memcmp(item, arena_alloc_zero(&arena, field->size), field->size) == 0;
+}
 
-    buf_init(&out, SIZE_MAX);
-    prng_init(&maker.prng, 1);
-    for (unsigned i = 0; i < 256 * SAMPLES; i++) {
-        unsigned type = i / SAMPLES;
-        buf_clear(&out);
-        if (message_row(type) != NULL) {
-            struct message message = some_message(&maker, (enum message_type)type);
-            wire_put_message(&out, &message);
-        } else if (control_schema(type) != NULL) {
-            struct control control = some_control(&maker, (enum wire_type)type);
-            wire_put_control(&out, &control, 1);
-        } else {
+/* Add the fields that `value` has, at any depth, to `seen`. Only the first item of a list counts.
+ * Return the number of new ones. */
+static unsigned note_fields(struct map *seen, const struct schema *schema, const char *value)
+{
+    unsigned count = 0;
+
+    for (uint32_t i = 1; i < schema->fields_end; i++) {
+        const struct schema_field *field = &schema->fields[i];
+        const char *item = value + field->offset;
+        if (field->shape != SCHEMA_VALUE) {
+            memcpy(&item, item, sizeof(item));
+        }
+        if (item == NULL || is_default(field, item)) {
             continue;
         }
-        put_line(file, arena_printf(&arena, "frame-%u", type), buf_bytes(&out));
+        count += map_set(seen, (uintptr_t)field, seen) == NULL;
+        if (field->kind == SCHEMA_STRUCT) {
+            count += note_fields(seen, field->schema(), item);
+        }
+    }
+    return count;
+}
+
+static void check_fields_seen(const struct map *seen, const struct schema *schema)
+{
+    for (uint32_t i = 1; i < schema->fields_end; i++) {
+        const struct schema_field *field = &schema->fields[i];
+        ck_assert_msg(field->kind == SCHEMA_UNUSED || map_get(seen, (uintptr_t)field) != NULL,
+                      "no sample has the field %s of %s", field->name, schema->name);
+        if (field->kind == SCHEMA_STRUCT) {
+            check_fields_seen(seen, field->schema());
+        }
+    }
+}
+
+/* Append a random frame. Return the number of fields that it has added to `seen`. */
+static unsigned put_sample(struct maker *maker, unsigned type, struct map *seen, struct buf *out)
+{
+    const struct message_row *row = message_row(type);
+
+    if (row != NULL) {
+        struct message message = some_message(maker, (enum message_type)type);
+        wire_put_message(out, &message);
+        return note_fields(seen, row->schema(), (const char *)&message + row->offset);
+    }
+    struct control control = some_control(maker, (enum wire_type)type);
+    wire_put_control(out, &control, 1);
+    return note_fields(seen, control_schema(type), (const char *)&control + CONTROL_BODY_OFFSET);
+}
+
+/* Record some samples of each type, and then those that have a field which all before them lack. */
+static void record_frames(FILE *file)
+{
+    enum { SAMPLES_MIN = 8, TRIES = 200 };
+    struct maker maker = {.arena = &arena};
+    struct map seen;
+    struct buf out;
+
+    map_init(&seen);
+    buf_init(&out, SIZE_MAX);
+    prng_init(&maker.prng, 1);
+    for (unsigned type = 0; type < 256; type++) {
+        const struct message_row *row = message_row(type);
+        const struct schema *schema = row != NULL ? row->schema() : control_schema(type);
+        if (schema == NULL) {
+            continue;
+        }
+        for (unsigned i = 0; i < TRIES; i++) {
+            buf_clear(&out);
+            if (put_sample(&maker, type, &seen, &out) > 0 || i < SAMPLES_MIN) {
+                put_line(file, arena_printf(&arena, "frame-%u", type), buf_bytes(&out));
+            }
+        }
+        check_fields_seen(&seen, schema);
     }
     buf_release(&out);
+    map_release(&seen);
+}
+
+TEST(a_recording_of_this_build_would_have_every_field)
+{
+    FILE *file = fopen("/dev/null", "w");
+
+    ck_assert_ptr_nonnull(file);
+    record_frames(file);
+    fclose(file);
 }
 
 /* A new field is absent from the frame, and is not written because it is zero. */
@@ -522,6 +599,29 @@ static void put_alert_kinds(struct buf *out)
     }
 }
 
+static void put_alert_kinds_2_2(struct buf *out)
+{
+    for (unsigned kind = ALERT_DISK_EVICTION + 1; kind <= ALERT_WRONG_SECRET; kind++) {
+        buf_printf(out, "%s ", alerts_kind_name(kind));
+    }
+}
+
+static void put_later_effects(struct buf *out)
+{
+    effects_add(out, &(struct side_effect){.kind = EFFECT_TIME, .number = 300});
+    effects_add(out, &(struct side_effect){.kind = EFFECT_BLOCK_CONDITION,
+                                           .number = 400,
+                                           .first = BYTES_LITERAL("condition")});
+}
+
+/* The header of a program has one bit for each class of keyspace events. */
+static void put_event_classes(struct buf *out)
+{
+    for (uint32_t bit = 1; bit <= NOTIFY_TYPE_CHANGED; bit *= 2) {
+        buf_printf(out, "%s ", parse_format_notify_events(bit, &arena));
+    }
+}
+
 /* Nodes refuse each other, or their own data, if one of these options differs. */
 static void put_shared_defaults(struct buf *out)
 {
@@ -587,6 +687,9 @@ static const struct {
     {"flush-record", put_flush_record},
     {"key-uses", put_key_uses},
     {"alert-kinds", put_alert_kinds},
+    {"alert-kinds-2.2", put_alert_kinds_2_2},
+    {"later-effects", put_later_effects},
+    {"event-classes", put_event_classes},
 };
 
 static struct bytes encoding(size_t index)
@@ -683,6 +786,7 @@ TEST(every_line_of_a_recorded_configuration_file_is_accepted)
     globfree(&found);
 }
 
-UNIT_MAIN(every_recorded_frame_is_kept_or_is_refused_for_its_version,
+UNIT_MAIN(a_recording_of_this_build_would_have_every_field,
+          every_recorded_frame_is_kept_or_is_refused_for_its_version,
           every_recorded_encoding_is_unchanged,
           every_line_of_a_recorded_configuration_file_is_accepted)
