@@ -1,6 +1,7 @@
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
-The part `release` goes from the older version to this build (from_release.py). The others go to this build with newer.patch. That adds
+The part `release` goes from the older version to this build (from_release.py). `mixed` stays between the two during faults (mixed.py), and
+`crashes` goes back after power failures (tests/crash/going_back.py). The others go to this build with newer.patch. That adds
 fields to messages and records, for the part `extensions`, and a data type, whose feature level the part `finalize` adopts (finalize.py).
 """
 
@@ -12,18 +13,18 @@ import re
 
 from tests.chaos.lab import enter_user_namespace
 from tests.chaos.nodes import Cluster
-from tests.chaos.runner import run_script
+from tests.chaos.runner import find_library, run_script
 from tests.chaos.scripts import Script
 from tests.chaos.workload import PACE_S
 from tests.support.cases import main
 from tests.support.checks import check, check_equal, count
-from tests.support.processes import read_text, run
+from tests.support.processes import ROOT, module_command, read_text, run
 from tests.support.waiting import wait_until
-from tests.upgrade import finalize, from_release
+from tests.upgrade import finalize, from_release, mixed
 from tests.upgrade.programs import built, earlier_releases, version_of
 
 NODES = 3
-PARTS = ("release", "extensions", "finalize")
+PARTS = ("release", "mixed", "crashes", "extensions", "finalize")
 QUICK_PACE_S = 0.1
 KEPT_KEYS = [f"kept-{number}" for number in range(10)]
 
@@ -43,7 +44,7 @@ def arguments():
     parser.add_argument(
         "--quick",
         action="store_true",
-        help="use a light load, no crashes, and this build as the older version; omit the part `release`",
+        help="use a light load, no crashes, and this build as the older version; run only `extensions` and `finalize`",
     )
     return parser.parse_args()
 
@@ -146,6 +147,11 @@ def test_rolling(given, old, again):
     options = {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}
     if "release" in given.only and not given.quick:
         from_release.test(old, given.ringfort, given.checker, replace_program, run_under_load)
+    if "mixed" in given.only and not given.quick:
+        mixed.test(old, given.ringfort, given.checker, replace_program, run_under_load)
+    if "crashes" in given.only and not given.quick:
+        shim = find_library(given.checker, "../crash/libcrash_shim.so")
+        print(run(module_command("tests.crash.going_back", given.ringfort, shim, old), 1800, cwd=ROOT), flush=True)
     if "extensions" in given.only:
         with Cluster(old, NODES, options) as cluster:
             run_under_load(rolling_script(old, given.newer, not given.quick), cluster)

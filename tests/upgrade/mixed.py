@@ -1,0 +1,105 @@
+"""Operates a cluster that stays half upgraded, through faults and changes of its members, for rolling.py."""
+
+import glob
+import itertools
+import tempfile
+
+from tests.chaos.runner import own_cluster
+from tests.chaos.scripts import Script
+from tests.support.checks import check, check_equal
+from tests.support.waiting import wait_until
+from tests.upgrade.finalize import expect, wait_ready
+from tests.upgrade.programs import version_of
+from tests.upgrade.stored_data import call_all
+
+SLOWDOWN = 4  # A busy machine must not cause a timeout.
+OPTIONS = {"partitions": 32, "request-timeout-ms": 1000 * SLOWDOWN}
+# Release 2.1 does not know the first setting, and ignores the second.
+SETTINGS = {"redis-version": "7.2.4", "stream-node-max-bytes": "8192"}
+
+
+def check_subcommands(programs, nodes):
+    """Each program works against each node, and continues the backup of the other."""
+    with tempfile.TemporaryDirectory() as directory:
+        for node in nodes:
+            for program in programs:
+                expect(program, node, ("status", "--check", "restart", "--wait", "60"), 0)
+                expect(program, node, ("status", "--check", "traffic"), 0)
+                expect(program, node, ("status", "--wait", "60"), 0, *(other.name for other in nodes))
+                expect(program, node, ("ring",), 0, node.name)
+                expect(program, node, ("rebalance", "--plan", f"{node.name}=2"), 0)
+                expect(program, node, ("backup", f"{directory}/backup"), 0, "is complete")
+            call_all(node, [("SENTINEL", "REPLICAS", "mymaster")])
+        for program in programs:
+            expect(program, nodes[0], ("backup", "--verify", f"{directory}/backup"), 0, "is intact")
+
+
+def check_hung_disk(chaos, programs, hung, asked):
+    """Both nodes run this build, so no program may take the second for safe to restart."""
+    with chaos.phase(f"the disk of {hung.name} hangs", chaos.others(hung.index)):
+        chaos.hang_disk(hung.index)
+        wait_until(lambda: "disk_hung" in str(asked.status()["alerts"]), f"{asked.name} reports the hung disk")
+        for program in programs:
+            expect(program, asked, ("status", "--check", "restart"), 3)
+    chaos.calm()
+
+
+def change_bit(chaos, node):
+    with chaos.phase(f"a file of {node.name} is corrupt", chaos.others(node.index)):
+        chaos.flip_bit(node.index)
+        chaos.settle()
+        wait_until(lambda: glob.glob(f"{node.directory}/store.damaged-*"), f"{node.name} sets its store aside", 120)
+        wait_ready(chaos.cluster)
+    chaos.calm()
+
+
+def mixed_script(old, new, replace_program):
+    def operate_both_versions(chaos):
+        """Use subcommands, settings, a hung disk, a new address, changed bits, joins and a leave in a mixed cluster."""
+        older, newer, changing = (chaos.nodes[index] for index in chaos.pick(3))
+
+        def restart(node, program, action):
+            replace_program(chaos, node.index, program, action, chaos.kill, lambda *_: None)
+
+        chaos.calm("all nodes run the older program")
+        # A bit is changed in the largest table file, which must therefore hold records and not the dot log.
+        values = {f"filler:{number}": chaos.random.randbytes(500) for number in range(4000)}
+        call_all(older, [("MSET", *itertools.chain(*values.items()))])
+        restart(newer, new, "upgraded")
+        restart(changing, new, "upgraded")
+        check_subcommands((old, new), (older, newer))
+        call_all(newer, [("CONFIG", "SET", *setting) for setting in SETTINGS.items()])
+        check_hung_disk(chaos, (old, new), changing, newer)
+        change_bit(chaos, older)
+
+        with chaos.phase(f"{changing.name} moves", chaos.others(changing.index)):
+            chaos.move(changing.index)
+        chaos.calm()
+        restart(changing, old, "downgraded at its new address")
+        restart(older, old, "restarted")
+        call_all(changing, [("CONFIG", "SET", "slowlog-max-len", 200)])
+        change_bit(chaos, newer)
+
+        for spare, program in zip(chaos.nodes[3:], (old, new)):
+            spare.binary = program
+            with chaos.phase(f"{spare.name} joins with {version_of(program)}", chaos.everyone):
+                chaos.join(spare.index)
+            chaos.calm()
+        with chaos.phase(f"{older.name} leaves", chaos.others(older.index)):
+            chaos.leave(older.index)
+        chaos.calm()
+        restart(newer, old, "downgraded with its rebuilt store")
+        restart(changing, new, "upgraded again")
+        check(call_all(newer, [("MGET", *values)])[0] == list(values.values()), "the damaged values are intact")
+        for name, value in SETTINGS.items():
+            check_equal(call_all(changing, [("CONFIG", "GET", name)])[0][1].decode(), value, f"the setting {name}")
+
+    return Script("mixed", operate_both_versions, 3, ("kill", "members", "disks"), None, 2)
+
+
+def test(old, new, checker, replace_program, run_under_load):
+    script = mixed_script(old, new, replace_program)
+    cluster = own_cluster(old, 3, script.needs, OPTIONS, checker, script.spares)
+    cluster.has_all_listeners = True
+    with cluster:
+        run_under_load(script, cluster, new, SLOWDOWN)
