@@ -1,7 +1,7 @@
 """Operates a cluster that stays half upgraded, through faults and changes of its members, for rolling.py."""
 
 import glob
-import itertools
+import pathlib
 import tempfile
 
 from tests.chaos.runner import own_cluster
@@ -44,9 +44,18 @@ def check_hung_disk(chaos, programs, hung, asked):
     chaos.calm()
 
 
-def change_bit(chaos, node):
+def change_bit(chaos, node, values):
+    """Damage one of `values` in every table file that has it. The node is stopped for that, so that no cache hides it."""
     with chaos.phase(f"a file of {node.name} is corrupt", chaos.others(node.index)):
-        chaos.flip_bit(node.index)
+        expect(node.binary, node, ("compact",), 0)
+        chaos.terminate(node.index)
+        tables = {path: path.read_bytes() for path in pathlib.Path(node.directory).glob("store/*.sst")}
+        value = next(value for value in values if any(value in content for content in tables.values()))
+        for path, content in tables.items():
+            path.write_bytes(content.replace(value, bytes([value[0] ^ 1]) + value[1:]))
+        chaos.flipped.add(node.index)  # settle() runs `ringfort repair`.
+        chaos.disks_lost += 1
+        chaos.start(node.index)
         chaos.settle()
         wait_until(lambda: glob.glob(f"{node.directory}/store.damaged-*"), f"{node.name} sets its store aside", 120)
         wait_ready(chaos.cluster)
@@ -62,15 +71,14 @@ def mixed_script(old, new, replace_program):
             replace_program(chaos, node.index, program, action, chaos.kill, lambda *_: None)
 
         chaos.calm("all nodes run the older program")
-        # A bit is changed in the largest table file, which must therefore hold records and not the dot log.
-        values = {f"filler:{number}": chaos.random.randbytes(500) for number in range(4000)}
-        call_all(older, [("MSET", *itertools.chain(*values.items()))])
+        values = {f"filler:{number}": chaos.random.randbytes(100) for number in range(20)}
+        call_all(older, [("SET", *pair) for pair in values.items()])
         restart(newer, new, "upgraded")
         restart(changing, new, "upgraded")
         check_subcommands((old, new), (older, newer))
         call_all(newer, [("CONFIG", "SET", *setting) for setting in SETTINGS.items()])
         check_hung_disk(chaos, (old, new), changing, newer)
-        change_bit(chaos, older)
+        change_bit(chaos, older, values.values())
 
         with chaos.phase(f"{changing.name} moves", chaos.others(changing.index)):
             chaos.move(changing.index)
@@ -78,7 +86,7 @@ def mixed_script(old, new, replace_program):
         restart(changing, old, "downgraded at its new address")
         restart(older, old, "restarted")
         call_all(changing, [("CONFIG", "SET", "slowlog-max-len", 200)])
-        change_bit(chaos, newer)
+        change_bit(chaos, newer, values.values())
 
         for spare, program in zip(chaos.nodes[3:], (old, new)):
             spare.binary = program
