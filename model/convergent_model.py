@@ -502,6 +502,8 @@ def is_extended(ttl, events):
 
 def may_be_lost(world, add, view, shown):
     """Return whether a documented rule allows the final value to lack `add`."""
+    # Excuse: An addition to a convergent collection may be lost to a write of another type, to a later value of its
+    # element, or to a TTL. An increment may be lost with a sum whose removal it had not seen.
     if view.kind == "string" or view.kind and TYPES.index(view.kind) > TYPES.index(add.kind):
         return True
     if add.verb != "increment" and any(

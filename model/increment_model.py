@@ -204,6 +204,8 @@ class World:
         """A whole read can show a replaced sibling that an earlier one has left out, if it has since got a second holder."""
         replaced = {dot for w in self.writes if any(w.dot in c.vector for c in copies) for dot in w.replaced}
         stored = self.backup.records.get(CAUSAL, set())
+        # Excuse: An incremental backup may lack a sibling that a full one has, if some replica has replaced that
+        # sibling.
         return stored <= siblings and all(w.dot in replaced for w in siblings - stored)
 
     def snapshot(self, _):

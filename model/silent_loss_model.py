@@ -250,6 +250,8 @@ class Sim:
             r, a = self.reps[n], Response(self.reps[n])
             if offered and not r.lost and (digest(r) == offered or "digest_not_compared" in MUTANTS):
                 a.confirm(own)
+                # Excuse: A `GET` that is confirmed by digests may return an earlier value to which the coordinator's
+                # disk has reverted (guarantee 6).
                 o["excused"] = reverted and from_disk and o["kind"] == "get"
             return a
 
@@ -476,6 +478,8 @@ class Sim:
     def run_with_early_damage(self):
         """Let one disk return earlier states while other replicas lag. Requests may then act on those states, so the
         history is not checked."""
+        # Excuse: The history is not checked in runs in which a disk returns earlier records while the other replicas
+        # lag (guarantee 6).
         r, states = self.reps["a"], [{}]
         self.lost_at, self.loss = r.node, 0.15
         for i in range(12):

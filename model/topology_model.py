@@ -309,6 +309,8 @@ class Run:
             and all(self.nodes[n].epoch != e for n, e in earlier)
             and all(self.nodes[n].conf != self.newest() for n in self.alive())
         )
+        # Excuse: No progress is expected once the intact voters lack a majority, or both of two have lost their disks.
+        # The same holds if a sole voter loses its disk before anyone has learned that it has admitted a second one.
         if lost_pair or lost_sole or len(self.kept(self.newest())) < (1 if is_pair else majority(len(voters))):
             return  # too many disks are lost, so an operator must intervene
         for _ in range(12):

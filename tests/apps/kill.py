@@ -126,5 +126,7 @@ def kill_one_node(command, log, cluster, victim):
 
 def kill_each_node(command, log, cluster):
     """Run the test once for each node, because one of them schedules the queue's transactions. Return a summary."""
+    # Excuse: When a node is killed, a job may be executed more than once, and a process of the application may exit and
+    # be restarted.
     acknowledged, repeated = map(sum, zip(*(kill_one_node(command, log, cluster, victim) for victim in cluster)))
     return f"{len(cluster.nodes)} kills, {acknowledged} jobs acknowledged, none lost, {repeated} executed again"

@@ -125,6 +125,9 @@ class Trial:
     def must_stop(self):
         if self.machine.control.fault == FAULTS.index("short") or self.scene.arms_at == "stop":
             return False
+        # Excuse: A node need not stop after a failed call that loses no data: on an informational file, a
+        # preallocation, the zeros ahead of its log, a deletion, the sync of a directory, or a compaction on a full
+        # disk.
         return any(STORE_FILES.fullmatch(call) for call in self.failed_calls() if not self.is_merge(call))
 
     def is_merge(self, call):
@@ -185,7 +188,8 @@ class Trial:
         """Check that the error line gives the path, the cause and the remedy."""
         reason = ERRORS[self.machine.control.error]
         check(self.machine.data in line, f"no directory in: {line}")
-        # RocksDB probes direct I/O with a temporary file and reports any failure as unsupported.
+        # Excuse: The log may omit the cause of a disk error if RocksDB does not pass it on. For example, RocksDB probes
+        # direct I/O with a temporary file and reports any failure as unsupported.
         lost = ("cause unknown", "Direct I/O is not supported")
         check(reason in line or any(message in line for message in lost), f"no reason in: {line}")
         check(any(advice in line for advice in ADVICE), f"no advice in: {line}")

@@ -226,6 +226,8 @@ class Machine(Node):
         behind = [line for line in self.log_lines("warning") if "write stall: compaction" in line]
         self.rig.count("compactions_behind", len(behind))
         relaxed = [line for line in self.log_lines("warning") if "sync" in self.options and "while sync was" in line]
+        # Excuse: The log may warn of a manifest that a power failure has torn, of a compaction that is behind, and of a
+        # power failure under a weaker setting of `sync`.
         complaints = [line for line in self.log_lines("error", "warning") if line not in left + behind + relaxed]
         if complaints or LOG_ALARMS.search(text):
             raise Broken(f"{what}: the log complains:\n{tail(self.log)}")

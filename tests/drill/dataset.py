@@ -20,7 +20,8 @@ SLOTS = 16384
 NAMES = 40  # The number of names for each type in each database.
 FAR_MS = 4_000_000_000_000
 SHORT_TTL_MS = 5000
-CLOCK_MS = 2000  # A key whose expiry is this close to a read may be present or absent.
+# Excuse: A key that expires within CLOCK_MS of a read may be present or absent.
+CLOCK_MS = 2000
 NEVER = -1
 ODD_NAMES = (b"%s %d", b"{tag}%s:%d", b'%s\n"\xff\\%d')
 
@@ -232,7 +233,9 @@ def read_value(connection, kind, key):
     try:
         groups = map(fields, served(connection, "XINFO", "GROUPS", key))
     except Failed as failure:
-        if "no such key" in str(failure):  # It has just expired or been evicted.
+        # Excuse: A stream that disappears while it is read counts as absent, because it may just have expired or been
+        # evicted.
+        if "no such key" in str(failure):
             return None
         raise
     return entries, {group["name"]: group["last-delivered-id"] for group in groups}

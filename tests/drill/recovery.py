@@ -44,6 +44,8 @@ class Operator:
                 {
                     name: how
                     for name, how in differences(self.state, state, read_ms).items()
+                    # Excuse: Data may be missing after a subcommand that names it and exits with status 3. A user that
+                    # it names as not created may be missing with any status.
                     if not (how == "missing" and losses and losses.cover(name))
                 }
                 for state in states
@@ -167,6 +169,8 @@ class Operator:
             result.status != 0 or not any(".data" in file for file in scene.damaged & needed),
             "`backup --verify` exits with 0, and a data file is damaged",
         )
+        # Excuse: `backup --verify` may exit with status 3 for intact files in a round that has backed up an unfinished
+        # restore.
         is_half_restored = result.status == 3 and "kill-restore-and-back-up" in scene.played
         scene.expect(
             result.status == 0 or scene.damaged or is_half_restored,
@@ -224,7 +228,8 @@ class Operator:
                     for name, entry in keys_of(state).items()
                     if database in (None, str(name[0])) and slot_of(name[1]) in slots
                 }
-            # The backup may not know that a user was deleted. Such a user may return only if the operator was told.
+            # Excuse: A restore may bring back a deleted user if it tells the operator, because the backup may not know
+            # of the deletion.
             state = {
                 name: entry
                 for name, entry in state.items()

@@ -234,6 +234,7 @@ class Campaign:
                 "cluster-mode",
                 self.load.clients[CLIENTS:],
             ):
+                # Excuse: Failed requests are counted, but do not fail the run, even if they had their quorums.
                 failed = [row[4] != OK for client in clients for row in client.session.rows if row[1] > began_ns]
                 text += f"; {sum(failed)} of {len(failed)} {kind} requests failed" if failed else ""
             self.done += weight / sum(weight for _, weight, _ in steps)

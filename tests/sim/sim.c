@@ -308,8 +308,9 @@ uint64_t sim_copying_ms(const struct sim *sim)
  * reconfiguration that lost votes can require. */
 static void settle(struct sim *sim)
 {
-    /* Only the periodic replica comparison finds a record that was silently lost before a
-     * restart. With slow disks, a consumer of changes passes only a few writes with each read. */
+    /* Excuse: Convergence may take four times as long after a silent loss, or with a consumer of
+     * changes. Only the periodic replica comparison finds a record that was silently lost before a
+     * restart. With slow disks, a consumer passes only a few writes with each read. */
     bool is_slow = sim->swarm.faults[FAULT_SILENT_LOSS] || scans_have_consumer(sim);
     uint64_t max_ms = (is_slow ? 4ULL : 1ULL) * SETTLE_MAX_MS + sim_copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
@@ -318,6 +319,9 @@ static void settle(struct sim *sim)
     char detail[sizeof(sim->detail)];
     while (sim->failed == CHECK_NONE && !invariants_converged(sim, detail, sizeof(detail))) {
         unsigned damaged = damaged_replicas(sim);
+        /* Excuse: If too many members have lost their votes, convergence may need one `ringfort
+         * recover`. Its time limit then restarts, as it does whenever the number of damaged
+         * replicas reaches a new minimum. */
         bool recovers = sim->now_ns >= until_ns && !has_recovered && recover_lost_votes(sim);
         has_recovered |= recovers;
         if (damaged < damaged_min || recovers) {

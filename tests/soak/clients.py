@@ -16,6 +16,8 @@ from tests.support.resp import Connection, Error
 
 GIVE_UP_S = 60
 RETRY_S = 0.05
+# Excuse: Temporary errors and broken connections are retried at any time. They fail the run only if one request has not
+# succeeded after GIVE_UP_S.
 RETRIED = ("TRYAGAIN", "UNCERTAIN", "BUSY", "LOADING")
 SESSIONS_DATABASE = 1  # It also holds the queues.
 SESSIONS = 2000  # The sessions that one client remembers and reads.

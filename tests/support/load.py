@@ -23,7 +23,8 @@ FRESH_PART = 0.5  # Fraction of writes that go to a new key.
 ANSWER_S = 5
 BURST = 10  # Operations between two pauses.
 AUDIT_KEYS = 100  # Reads in one pipeline.
-CLOCK_S = 1.0  # Tolerance for expiry times.
+# Excuse: A key may expire up to CLOCK_S early or late.
+CLOCK_S = 1.0
 PADDING = " and so on" * 10000  # The suffix of a large value. A KeyTruth leaves it out.
 NEVER = (math.inf, math.inf)
 

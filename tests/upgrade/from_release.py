@@ -37,6 +37,8 @@ def unexcused(rows, outages, causal_writes):
         # A client notices a closed connection only with its next request.
         since = invoked if invoked in ERRORS else last_used.get(node, invoked)
         last_used[node] = invoked
+        # Excuse: While a node restarts, its own clients may get errors, and a causal write through any node may end
+        # with `-UNCERTAIN`.
         is_excepted = outcome == UNCERTAIN and invoked in causal_writes  # By guarantee 18.
         if outcome != OK and not any(
             (down == node or is_excepted) and since <= end and begin <= answered for down, begin, end in outages

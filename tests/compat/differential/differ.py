@@ -63,7 +63,8 @@ OPTIONS = {
     "enable-debug-command": "yes",
     "slowlog-log-slower-than": 0,
 }
-# In a skip list with different scores, the result of a lexicographical range depends on the list's random levels.
+# Excuse: The reference server keeps long members out of skip lists. In a skip list with different scores, the result of
+# a lexicographical range depends on the list's random levels.
 NO_SKIP_LISTS = ["--zset-max-listpack-value", "1000000"]
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000  # Command limit for the slow TALKS modes when all modes run.
@@ -399,6 +400,7 @@ def compare(world, commands, seconds):
             told = done
             print(f"  {done} commands, {len(found)} differences", flush=True)
         ready = answered(world)
+        # Excuse: The replies that are in flight while the whole machine stalls for STILL_S are not compared.
         if time.monotonic() - seen_at > STILL_S:  # The nodes may have timed out on each other.
             for lane in lanes:
                 lane.void = True

@@ -34,7 +34,9 @@ SKIPPED = os.path.join(HERE, "skipped.txt")
 IN_MEMORY = "/dev/shm"  # The tests run their transactions in sequence, and would mostly wait for fsync.
 UNIT_S = 3600
 TEST_S = 900  # One test runs 20,000 transactions in sequence.
-KINDS = ("unit/", "integration/redis-")  # Units that work with an external server.
+# Excuse: Of Redis's integration tests, only those of its tools run. Tests that need a server of their own run only in
+# the units of OWN, and not in cluster mode.
+KINDS = ("unit/", "integration/redis-")
 # A long timeout tolerates a busy machine. The suite begins each test with DEBUG LOG.
 OPTIONS = {
     "enable-debug-command": "yes",
@@ -45,10 +47,10 @@ OPTIONS = {
 }
 # These units start their own servers, which server.py provides.
 OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits", "unit/maxmemory")
-# Ringfort does not have Redis's encodings of collections, and CONFIG SET of their thresholds has no
-# effect. Only these units, which are about strings, check OBJECT ENCODING.
+# Excuse: Only the units about strings check `OBJECT ENCODING`. Ringfort does not have Redis's encodings of collections,
+# and `CONFIG SET` of their thresholds has no effect.
 CHECK_ENCODING = ("unit/type/string", "unit/type/incr", "unit/bitops")
-# Errors that Redis 7.2 has reworded. The script changes the tests to expect the new texts.
+# Excuse: The tests are changed to expect the new texts of the errors that Redis 7.2 has reworded.
 REWORDED = {
     "*NOPERM*keys*": "*NOPERM*key*",
     "*NOPERM*channels*": "*NOPERM*channel*",
@@ -56,7 +58,8 @@ REWORDED = {
     "{This user has no": "{User * has no",
     '"*no longer exists*"': '"*NOGROUP*"',
 }
-# A cluster client sends FUNCTION DELETE to every node, and the first one deletes the library for all of them.
+# Excuse: In cluster mode, the deletion of a missing library is not tested. A cluster client sends `FUNCTION DELETE` to
+# every node, and the first one deletes the library for all of them.
 SKIPPED_IN_CLUSTER_MODE = {"FUNCTION - test delete on not exiting library"}
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
@@ -208,7 +211,8 @@ def run_suite():
                 whole += 1
                 continue
             more = [] if given.again else ["--skipfile", SKIPPED]
-            # One group of each unit calls DEBUG or sets appendfsync outside any test that could be skipped.
+            # Excuse: In the units on scripts and consumer groups, the tests that need `DEBUG` do not run. One group of
+            # each unit calls it or sets appendfsync outside any test that could be skipped.
             if unit in ("unit/scripting", "unit/type/stream-cgroups"):
                 more += ["--tags", "-needs:debug"]
             results = run_unit(source, port, unit, *mode, *more)

@@ -51,8 +51,8 @@ class Excuse:
     used: int = 0
 
 
-# The victim has lost the record, and another node may have missed its last write: see expose. This lasts until the
-# key is set again, or the cluster has healed.
+# Excuse: A request may act on an earlier state of a key if one node has lost the record, and another may have missed
+# its last write (guarantee 6). This lasts from `expose` until the key is set again, or the cluster has healed.
 LAST_WRITE_MISSED = Excuse(
     "last_write_missed",
     "concepts/guarantees.md",
@@ -193,6 +193,7 @@ def repair(cluster, node):
     try:
         run([cluster.binary, "repair", "-p", str(node.port)], ROUND_S)
     except Failed as failure:
+        # Excuse: `ringfort repair` may fail if its node restarts with an empty store because of a corrupt file.
         wait_until(
             lambda: "this node restarts with an empty store" in read_text(node.log)[log_from:],
             f"a restart explains this failure: {failure}",

@@ -186,7 +186,8 @@ def nodes_started_on_full_disks_serve_reads(cluster):
 
 
 def audited(cluster, writers):
-    """Return None while a node is down. A failed compaction can stop a node after space is freed."""
+    """Return None while a node is down."""
+    # Excuse: A compaction that has failed on a full disk may stop a node even after space was freed.
     try:
         return load.audit(cluster, writers)
     except OSError:

@@ -31,6 +31,9 @@ struct history {
 
 /* Bounds on the accuracy of expiry. */
 struct history_clocks {
+    /* Excuse: A read that finds no value is not checked while the clocks may disagree on its
+     * expiry. If they differ by more than `max-clock-drift-ms`, a `DEL` of such a value may do
+     * nothing. */
     uint64_t spread_ms; /* Largest difference between two nodes' wall clocks. */
     /* With a larger spread, a DEL of a possibly expired value may do nothing. */
     uint64_t drift_max_ms;

@@ -104,6 +104,8 @@ bool audit_on_keys(struct sim *sim, const struct sim_client *client, const struc
             continue;
         }
         bool listed = lists(reply, key->name);
+        /* Excuse: `KEYS` may list or omit a key with a TTL, and any key before the replicas have
+         * converged. */
         bool loose = key->class == KEY_EXPIRY || !sim->converged;
         if (listed != (key->audit_value[node] != 0) && !loose &&
             !workload_excuses(sim, key, ANOMALY_UNLISTED)) {

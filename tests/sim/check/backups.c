@@ -384,6 +384,8 @@ static struct object without_replaced(struct sim_backups *backups, struct bytes 
         const struct dotset *vector = quorum_dotset(node_quorum(sim->nodes[node].core), partition);
         for (uint32_t i = 0; i < whole->versions_count; i++) {
             struct dot dot = whole->versions[i].dot;
+            /* Excuse: An incremental backup may lack a sibling that a full one has, if some replica
+             * has replaced that sibling. */
             if ((whole->versions[i].flags & VERSION_CAUSAL) != 0 &&
                 object_find(stored, dot) == NULL && copy.versions_count > 0 &&
                 object_find(&copy, dot) == NULL && object_covers(&copy, vector, dot)) {
@@ -413,6 +415,8 @@ static void compare(struct sim_backups *backups, const struct image *whole)
             const struct object read = object_of(backups, whole, key);
             uint64_t have = digest_of(backups, stored), expected = digest_of(backups, read);
             struct key_parts parts = {0};
+            /* Excuse: An incremental backup may differ from a full one in a key of which some
+             * replica has a corrupt record. */
             if (have != expected && key_decode(key, &parts) == OK && !is_unreadable(backups, key) &&
                 have != digest_of(backups, without_replaced(backups, key, &read, &stored)) &&
                 !excuses_allow_ever(backups->sim, ANOMALY_CHANGED_RECORD | ANOMALY_DISJOINT_QUORUMS,
@@ -511,7 +515,8 @@ static void back_up(struct sim_backups *backups, struct snapshot_sources *source
     snapshot_reader_init(&reader, sources, (struct snapshot_io){backups, on_send, on_receive});
     if (image_update(&backups->image, &reader)) {
         check_accounts(backups);
-        /* After a failure, the other copies may lack writes that were never acknowledged. */
+        /* Excuse: An incremental backup during which a source fails is not compared with a full
+         * one, because the other copies may lack writes that were never acknowledged. */
         if (!has_failure && image_update(&whole, &reader)) {
             compare(backups, &whole);
             backups->sim->marks.counts[MARK_INCREMENT_CHECKED] += backups->image.incremental_count;

@@ -410,8 +410,9 @@ static void check_read(struct sim *sim, unsigned key, const struct causal_read *
                       "lost an acknowledged value that nothing replaced:", write->value);
             return;
         }
-        /* Read repair spreads a version without the list of versions that it replaced. A read may
-         * return both until the write is acknowledged or the replicas converge. */
+        /* Excuse: A read may return a sibling together with the one that it has replaced, until the
+         * write is acknowledged or the replicas converge. Read repair spreads a version without the
+         * list of versions that it replaced. */
         bool stays = shown && read->audit;
         for (uint32_t j = 0; (before || stays) && j < write->replaced.count; j++) {
             if (set_has(&read->shown, write->replaced.values[j]) &&

@@ -576,6 +576,8 @@ struct subject collections_subject(const struct sim *sim)
 
 bool collections_are_guaranteed(struct sim *sim)
 {
+    /* Excuse: If a lost write or disjoint quorums are excused for the collections at any time of a
+     * run, their errors, histories and pages are not checked. */
     return !excuses_allow_ever(sim, ANOMALY_LOST_WRITE | ANOMALY_DISJOINT_QUORUMS,
                                collections_subject(sim));
 }

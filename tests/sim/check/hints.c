@@ -133,6 +133,8 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
         return;
     }
     hint->gone = true;
+    /* Excuse: That a deleted hint has reached its target is not checked if the replicas change, if
+     * either node has a clone, or if the target has since exited or lost data. */
     if (members_replicas_change(sim) || clone_is_duplicated(sim, hint->target)) {
         return; /* The hint may have gone to another replica. */
     }
@@ -238,6 +240,8 @@ void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t s
                     unsigned fallbacks)
 {
     uint64_t key_hash = hash_xxh3(bytes_of(key));
+    /* Excuse: During a move, an outgoing replica counts as a fallback of a sloppy write, without a
+     * check that it has stored the write. */
     uint32_t nodes = outgoing_replicas(sim, key);
     for (const struct sim_hint *hint = sim->hints.last; hint != NULL; hint = hint->before) {
         if (hint->key_hash == key_hash && hint->value == value &&

@@ -329,6 +329,9 @@ void invariants_check_transfers(struct sim *sim, unsigned node)
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
         closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
     }
+    /* Excuse: Anti-entropy may copy a whole partition in a run with short logs, lost or damaged
+     * data, a clone, actor GC, a change of the replicas, or a write that only a transfer could
+     * verify. */
     bool logs_whole = !sim->swarm.log_small && sim->data_losses == 0 && !damage_has_occurred(sim) &&
                       !sim->clone.made && !closed && !members_replicas_change(sim);
     if (logs_whole && !has_verified_by_transfer(sim)) {
@@ -673,6 +676,8 @@ static bool nothing_was_rebuilt(struct sim *sim, char *detail, size_t detail_siz
         bool noticed = stats.corrupt_records > 0 || stats.scrub_slots_lost > 0;
         const struct subject rebuilt = {.key = UINT64_MAX /* none */,
                                         .partitions = sim->damage.rebuilt[i]};
+        /* Excuse: The comparison of replicas may rebuild one whose disk is intact, if that replica
+         * had an excuse for accepting a replaced sibling. */
         if (stats.scrub_corrupt_vnodes > 0 && !noticed && !damage_has_rebuilt_loss(sim, i) &&
             !excuses_allow_ever(sim, ANOMALY_SIBLING_ACCEPTED, rebuilt)) {
             (void)snprintf(detail, detail_size,

@@ -61,6 +61,9 @@ static bool has_fault(const struct sim *sim, unsigned index)
  * than a request can follow. */
 static bool affects_all(const struct sim *sim)
 {
+    /* Excuse: In a run with faults, any request may be refused while the load exceeds the capacity
+     * or the whole network is slow. With a clone or with replicas that move at random, that holds
+     * until convergence. */
     return !swarm_is_within_capacity(&sim->swarm) || sim->net.slow_until_ns > sim->now_ns ||
            (!sim->converged && (sim->clone.made || replica_moves_enabled(sim)));
 }
@@ -92,6 +95,8 @@ static unsigned spare_nodes_count(const struct sim *sim)
     unsigned replicas = MIN(shape->n, shape->nodes - swarm->late - swarm->leavers);
     unsigned needed = MAX(shape->r, shape->w);
 
+    /* Excuse: If a run raises the quorums of some requests, moves replicas or changes its regions,
+     * one fault anywhere allows any request to be refused. */
     if (swarm->raised_percent > 0 || replica_moves_enabled(sim) ||
         swarm->layout.change != LAYOUT_FIXED) {
         return 0;
@@ -110,6 +115,7 @@ static bool is_recent(const struct sim *sim, unsigned a, unsigned b, uint64_t se
 {
     uint64_t until_ns = sim->refusals->until_ns[a][b];
 
+    /* Excuse: A fault explains a refused request for RECOVERY_MS after its end. */
     return until_ns != 0 && until_ns + RECOVERY_MS * NS_PER_MS >= sent_ns;
 }
 

@@ -132,7 +132,8 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
     for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
         bool is_replica =
             replica_set_index(&replicas->old, i) >= 0 || replica_set_index(&replicas->new, i) >= 0;
-        /* The report may have come from the other process. */
+        /* Excuse: A tombstone may be collected although a replica with a clone lacks it, because
+         * the report may have come from the other process. */
         is_replica = is_replica && !clone_is_duplicated(sim, i);
         const struct dotset *vector = is_replica ? vector_of(sim, i, partition) : NULL;
         if (vector != NULL && !dotset_has(vector, state->dot) &&
@@ -225,8 +226,8 @@ static void check_kept(struct sim *sim, unsigned node, struct bytes key, uint64_
                      (epoch != state->value_epoch ||
                       state_env(sim, node)->replicas[invariants_partition(sim, key)].self < 0);
     const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(key));
-    /* The rebuild of a stale store deletes the records with dots outside its vector, and then
-     * fetches again what its sources hold. */
+    /* Excuse: The rebuild of a stale store may drop a version that nothing has replaced. It deletes
+     * the records with dots outside its vector, and then fetches again what its sources hold. */
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
     bool is_discarded =
         state->shows && state_rebuilds_stale(sim, node, partition) &&

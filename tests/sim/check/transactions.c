@@ -178,6 +178,8 @@ static void draw_token(struct sim *sim, const struct sim_client *client, struct 
     bool has_long_pauses =
         swarm->faults[FAULT_PAUSE] && swarm->load_ns / 1000000000 >= sim->options->txn_token_ttl_s;
 
+    /* Excuse: Idempotency tokens are not tested in runs with wrong clocks, silently lost records,
+     * clones, or pauses that can outlast a token. */
     command->has_token = command->marker == 0 && !has_long_pauses && !swarm->faults[FAULT_CLOCK] &&
                          !swarm->faults[FAULT_SILENT_LOSS] && !swarm->faults[FAULT_CLONE] &&
                          swarm->wall_spread_ms < TOKEN_CLOCK_SPREAD_MAX_MS &&

@@ -26,7 +26,9 @@ TEST(the_default_cache_follows_rlimits_and_a_given_size_stays)
     getrlimit(RLIMIT_DATA, &low);
     uint64_t each = memory_budget_cache_bytes(3);
     setrlimit(RLIMIT_DATA, &before);
-    if (low.rlim_cur == 96 * MB) { /* qemu-user reports success, but sets no limit on memory. */
+    /* Excuse: The effect of a resource limit on the memory budget is not checked under qemu-user,
+     * which reports success but sets no limit. */
+    if (low.rlim_cur == 96 * MB) {
         ck_assert_uint_eq(each, 4 * MB);
     }
 #endif
