@@ -11,6 +11,7 @@ import re
 import subprocess
 import sys
 
+from tools.qualify import excuses
 from tools.select_tests import read_tests
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -33,12 +34,13 @@ FOLDERS = [
 PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
+QUALIFICATION = "docs/internals/qualification.md"
 README_LINES_MAX = 170
 
 # Pages whose names belong to other programs, are examples, or are generated from the source.
 NAMES_UNCHECKED = {"docs/clients/libraries.md", "docs/internals/style.md", "docs/reference/configuration.md"}
 # Scripts that contain invented paths or path prefixes.
-SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py"}
+SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py", "qualify_test.py"}
 
 
 def read_pages():
@@ -114,7 +116,7 @@ class Checker:
         for target, anchor in links(page, text):
             if not (ROOT / target).exists() or (anchor and anchor not in anchors(pages.get(target, ""))):
                 yield f"broken link to {target}#{anchor}"
-        own = prose(text) if page == "docs/internals/qualification.md" else text  # That page quotes other programs.
+        own = prose(text) if page == QUALIFICATION else text  # That page quotes other programs.
         yield from self.missing_paths(re.sub(r"\]\([^)]*\)", "", own))
         yield from self.missing_subcommands(text)
         yield from (f"{name}: no such test" for name in sorted(set(re.findall(TEST, text)) - self.tests))
@@ -141,6 +143,7 @@ class Checker:
 
 def main():
     checker, pages = Checker(pathlib.Path(sys.argv[1])), read_pages()
+    pages[QUALIFICATION] += "\n".join(excuses.section(ROOT))  # The next report must pass too.
     found = checker.document_problems(pages)
     if "--negative" in sys.argv:
         errors = [

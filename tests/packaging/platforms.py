@@ -253,7 +253,7 @@ def body():
                 print(f"FAILED {given.name}: {title}: {problem}", flush=True)
                 if name == first:
                     break  # The other steps need the program.
-    print(f"{passed} passed, {failed} failed")
+    print(f"{passed} steps passed, {failed} failed")
     raise SystemExit(failed > 0)
 
 

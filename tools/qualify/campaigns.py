@@ -19,6 +19,7 @@ THREADED_TESTS = (
 )
 TOTALS = r"^[1-9]\d* passed, .*failed$"
 APPS_TOTALS = r"^[1-9]\d* passed, .*skipped$"
+PLATFORM_TESTS = {"tests": r"^(\d+) passed, \d+ failed$"}  # As `./dev test` prints them there.
 CASES = {"cases": r"^ok \w+ \("}  # As tests/support/cases.py prints them.
 
 
@@ -33,6 +34,7 @@ class Step:
     # For each unit of work, a pattern for the numbers to add up. Without a group, its matches are counted.
     counts: dict = dataclasses.field(default_factory=dict)
     summary: str = ""  # Or a pattern for the line that says how much has run. It must not match if that is nothing.
+    excerpts: tuple = ()  # Patterns for the parts of the output that the report quotes. Each must match.
     failure: str = r"^(FAILED|  FAILED)\b.*(\n  .*){0,3}"  # A pattern for the report of one failure.
 
     def is_timed(self):
@@ -119,7 +121,7 @@ STEPS = [
         "test",
         "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
         "./dev test --all",
-        20,
+        40,
         summary=TOTALS,
         failure=r"^  NOT PASSED: .*",
     ),
@@ -129,6 +131,7 @@ STEPS = [
         "./dev coverage",
         8,
         summary=r"^[\d.]+% of [1-9][\d,]* lines ran; .*",
+        excerpts=(r"^Folder +Lines .*(\n.+)+", r"^These functions never ran:(\n  .*)*"),
     ),
     Step(
         "damage",
@@ -148,7 +151,7 @@ STEPS = [
         "mutants",
         "The simulator and the transcripts find every known bug",
         "./dev sim --mutants",
-        7,
+        4,
         summary=r"^killed \d+ of [1-9]\d*",
         failure=r"^\w+ .*SURVIVED.*",
     ),
@@ -171,7 +174,7 @@ STEPS = [
         "scale",
         "A hundred real nodes through failures, joins and leaves",
         "./dev scale",
-        4,
+        3,
         is_alone=True,
         counts={"requests": counted("scale_requests")},
     ),
@@ -179,7 +182,7 @@ STEPS = [
         "soak",
         "300 MB of data with 256 MB of memory, through restarts and a join, on an idle machine",
         "./dev soak --size 300mb --minutes 4",
-        7,
+        5,
         is_alone=True,
         counts={"keys checked": r"^keys_checked: (\d+)$"},
     ),
@@ -190,8 +193,8 @@ STEPS = [
         7,
         counts={"operations": counted("upgrade_operations")},
     ),
-    Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 4, summary=APPS_TOTALS),
-    Step("apps/calm", "Unmodified applications", "./dev apps", 3, summary=APPS_TOTALS),
+    Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 2, summary=APPS_TOTALS),
+    Step("apps/calm", "Unmodified applications", "./dev apps", 2, summary=APPS_TOTALS),
     long_cases(
         "backup/long", "The long cases of backup and restore", "backup", {"restores": counted("backup_restores")}
     ),
@@ -200,34 +203,34 @@ STEPS = [
         "tsan",
         "The tests with threads, under ThreadSanitizer",
         f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'",
-        6,
+        5,
         summary=r"\d+ tests failed out of [1-9]\d*$",
         failure=r"^\s+\d+ - \w+ \(.*",
     ),
-    Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 7, summary=TOTALS),
+    Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 4, summary=TOTALS),
     Step(
         "platform/debian-13",
         "The build, the short suite and the crash tests on Debian 13",
         "./dev platform debian-13",
-        10,
-        summary=TOTALS,
+        6,
+        counts=PLATFORM_TESTS,
     ),
-    Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 7, summary=TOTALS),
+    Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 6, counts=PLATFORM_TESTS),
     Step(
         "platform/arm64",
         "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
         "./dev platform arm64",
-        14,
-        summary=TOTALS,
+        12,
+        counts=PLATFORM_TESTS,
     ),
     Step(
         "package",
         "The Debian package under systemd, and a cluster from the image that buildah builds",
         "./dev package --test",
-        8,
+        6,
         counts=CASES,
     ),
-    Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
+    Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 9, summary=TOTALS),
     Step("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 5, summary=TOTALS),
     Step(
         "clients",
@@ -236,5 +239,5 @@ STEPS = [
         1,
         counts={"cases": counted("npm_client_claims")},
     ),
-    Step("console", "The web console in Chromium", "./dev console", 3, counts=CASES),
+    Step("console", "The web console in Chromium", "./dev console", 2, counts=CASES),
 ]

@@ -17,7 +17,7 @@ import subprocess
 import sys
 import time
 
-from tools.qualify import campaigns, report
+from tools.qualify import campaigns, excuses, report
 from tools.qualify.record import Record
 
 PAGE = "docs/internals/qualification.md"
@@ -80,6 +80,10 @@ class Qualification:
         self.directory = root / "build/qualify"
         self.path = self.directory / "record.json"
         self.record = None
+        try:
+            self.excuses = excuses.section(root)
+        except (OSError, ValueError) as problem:
+            raise Refusal(f"cannot list the excuses of the checkers: {problem}") from problem
 
     # -- The commit.
 
@@ -219,7 +223,7 @@ class Qualification:
 
     def save(self):
         self.record.save(self.path)
-        (self.root / PAGE).write_text(report.page(self.record, self.steps))
+        (self.root / PAGE).write_text(report.page(self.record, self.steps, self.excuses))
 
 
 def arguments(words):

@@ -1,12 +1,16 @@
 """Tests `./dev qualify` in a scratch repository, with steps that end at once."""
 
+import contextlib
+import io
 import pathlib
+import re
 import subprocess
 import tempfile
 import unittest
 from unittest import mock
 
-from tools.qualify import qualify
+from tools import coverage
+from tools.qualify import excuses, qualify, report
 from tools.qualify.campaigns import STEPS, Step
 from tools.qualify.record import Record
 
@@ -17,6 +21,30 @@ IDLE = Step("idle", "Does nothing", "true", 1, counts={"seeds": r"(\d+) seeds"})
 INTERRUPTED = Step(
     "interrupted", "Is interrupted once", "test -f build/once || (touch build/once; kill -INT $PPID; sleep 60)", 1
 )
+SIMULATOR, ACCEPTED, SKIPPED = (name for _, name, _ in excuses.TABLES)
+CHECKERS = {
+    SIMULATOR: """#define PAGE "errors.md"
+    /* Another comment. */
+    /* The node
+     * starts. */
+    [EXCUSE_START] =
+        {"start", ANOMALY_ERROR, NULL, PAGE, "It may "
+                                             "refuse."},
+""",
+    ACCEPTED: "SPOP | not sent | It is random.\n\n[Valkey]\n> types.md: Any order.\nKEYS | any order | By slot.\n",
+    SKIPPED: "# The header.\n\n# There is no\n# SWAPDB.\nfirst\n!second\n",
+    "tests/check.c": "/* Another comment. */\n/* Excuse: A read may\n * be stale. */\n",
+    "model/check.py": "# Another comment.\n# Excuse: A key may\n# expire.\n# Excuse: a | b\npass\n# Another comment.\n",
+}
+
+
+def coverage_output():
+    """Return what `./dev coverage` prints for a file of which one half has run."""
+    function = {"lineno": 7, "name": "unused", "execution_count": 0}
+    file = {"file": "ring/ring.c", "lines": [{"count": 1}, {"count": 0}], "functions": [function]}
+    with contextlib.redirect_stdout(io.StringIO()) as output:
+        coverage.print_report([file], {"unused": "It needs a disk."})
+    return output.getvalue()
 
 
 class QualifyTest(unittest.TestCase):
@@ -24,6 +52,9 @@ class QualifyTest(unittest.TestCase):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.root / "docs/images").mkdir(parents=True)
         (self.root / "docs/internals").mkdir()
+        for name, text in CHECKERS.items():
+            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.root / name).write_text(text)
         subprocess.run(["git", "init", "-q", self.root], check=True)
         self.commit(".gitignore", "build\n")
 
@@ -89,6 +120,53 @@ class QualifyTest(unittest.TestCase):
         self.commit("README.md", readme.format("Faster", 2))
         self.assertEqual(self.qualify([GOOD]), 2)
 
+    def test_the_report_lists_each_kind_of_excuse(self):
+        self.assertEqual(self.qualify([GOOD]), 0)
+        for row in (
+            "| `tests/check.c` | A read may be stale. |",
+            "| `model/check.py` | A key may expire. |",
+            "| `model/check.py` | a \\| b |",
+            '| `start` | The node starts. | [errors](../errors.md): "It may refuse." |',
+            "| `SPOP` | All | Not sent at random. It is random. |",
+            "| `KEYS` | Valkey | By slot. |",
+            "| 2 | There is no SWAPDB. |",
+        ):
+            self.assertIn(row, self.page())
+        self.assertNotIn("Another comment", self.page())
+
+    def test_an_excuse_that_cannot_be_listed_prevents_the_start(self):
+        for name, addition in (
+            ("tests/check.c", "/* First. Excuse: Second. */\n"),
+            ("model/check.py", "pass  # Excuse: After code.\n"),
+            (SIMULATOR, '    [EXCUSE_BARE] = {"bare", PAGE, "No cause."},\n'),
+            (SKIPPED, "\nno reason\n"),
+        ):
+            self.commit(name, CHECKERS[name] + addition)
+            self.assertEqual(self.qualify([GOOD], "--restart"), 2, name)
+            self.commit(name, CHECKERS[name])
+
+    def test_every_excuse_of_the_real_simulator_is_listed(self):
+        root = qualify.campaigns.ROOT
+        listed = "\n".join(excuses.section(root))
+        names = re.findall(r"(?m)^    EXCUSE_(\w+),", (root / SIMULATOR).with_suffix(".h").read_text())
+        self.assertTrue(names)
+        for name in names:
+            self.assertIn(f"| `{name.lower()}` |", listed)
+
+    def test_the_report_gives_the_coverage(self):
+        step, record = next(step for step in STEPS if step.name == "coverage"), Record("", "", "")
+        self.assertFalse(record.add(step, step.command, 1, "", coverage_output()).failures)
+        page = report.page(record, [step], [])
+        self.assertRegex(page, r"\nring +2 +50.0% +1\n```")
+        self.assertIn("ring/ring.c:7 unused\n      It needs a disk.\n```", page)
+        self.assertTrue(record.add(step, step.command, 1, "", coverage_output().splitlines()[-1]).failures)
+
+    def test_a_platform_counts_its_tests(self):
+        for step in STEPS:
+            if step.name.startswith("platform/"):
+                run = Record("", "", "").add(step, "", 1, "", "216 passed, 0 failed\n5 steps passed, 0 failed\n")
+                self.assertEqual(report.amount([run]), "216 tests")
+
     def schedule(self, steps, total_s, overrun):
         """Return the names and minutes of all runs, if the fixed steps take `overrun` times their estimate."""
         qualification, runs = qualify.Qualification(self.root, steps), []
@@ -129,9 +207,8 @@ class QualifyTest(unittest.TestCase):
             for output in [] if step.name.startswith("build/") else ["", totals.format(0)]:
                 self.assertTrue(Record("", "", "").add(step, "", 1, "", output).failures, step.name)
             if step.summary or step.counts == qualify.campaigns.CASES:
-                self.assertFalse(
-                    Record("", "", "").add(step, "", 1, "", totals.format(10) + "ok a_case (0.1 s)").failures, step.name
-                )
+                output = totals.format(10) + "ok a_case (0.1 s)" + coverage_output()
+                self.assertFalse(Record("", "", "").add(step, "", 1, "", output).failures, step.name)
 
     def test_the_timed_steps_have_half_an_hour(self):
         self.assertGreaterEqual(sum(step.minutes for step in STEPS if step.is_timed()), 30)

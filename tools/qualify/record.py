@@ -24,6 +24,7 @@ class Run:
     seconds: float
     counts: dict
     summary: str
+    excerpts: list
     failures: list
 
 
@@ -60,14 +61,19 @@ class Record:
         """Record a run with this output. `problem` says how the command has failed, or is empty. Return the run."""
         counts = {unit: total(pattern, output) for unit, pattern in step.counts.items()}
         summaries = [match[0] for match in re.finditer(step.summary, output, re.MULTILINE)] if step.summary else []
+        excerpts = [match[0] for pattern in step.excerpts if (match := re.search(pattern, output, re.MULTILINE))]
         texts = [match[0] for match in re.finditer(step.failure, output, re.MULTILINE)] if problem else []
         if problem and not texts:
             texts = ["\n".join([problem, *output.splitlines()[1 - FAILURE_LINES_MAX :]])]
         if not problem and (not all(counts.values()) or step.summary and not summaries):
             texts = ["The command has succeeded, but reports that it did nothing."]
+        elif not problem and len(excerpts) < len(step.excerpts):
+            texts = ["The command has succeeded, but its output lacks a part that the report quotes."]
         first = len(self.failures()) + 1
         failures = [Failure(first + i, shortened(text)) for i, text in enumerate(dict.fromkeys(texts))]
-        self.runs.append(Run(step.name, command, round(seconds, 1), counts, "".join(summaries[-1:]), failures))
+        self.runs.append(
+            Run(step.name, command, round(seconds, 1), counts, "".join(summaries[-1:]), excerpts, failures)
+        )
         return self.runs[-1]
 
 

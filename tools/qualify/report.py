@@ -46,7 +46,19 @@ def verdict(record, steps):
     return "All steps have run, and none has failed.", True
 
 
-def page(record, steps):
+def excerpts(record):
+    """Return a section for each run whose output the report quotes, such as the coverage."""
+    lines = []
+    for run in record.runs:
+        if run.excerpts:
+            lines += ["", f"## {run.step.capitalize()}", "", f"`{run.command}` has printed these results."]
+        for excerpt in run.excerpts:
+            lines += ["", "```text", excerpt, "```"]
+    return lines
+
+
+def page(record, steps, excuses):
+    """Return the report. `excuses` has the lines of its last section."""
     lines = [
         "# Qualification",
         "",
@@ -76,4 +88,4 @@ def page(record, steps):
             failure.text.replace("```", "'''"),
             "```",
         ]
-    return "\n".join(lines) + "\n"
+    return "\n".join([*lines, *excerpts(record), "", *excuses]) + "\n"
