@@ -35,7 +35,7 @@ PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
 QUALIFICATION = "docs/internals/qualification.md"
-README_LINES_MAX = 170
+README_WORDS_MAX = 1000  # Five minutes of reading.
 
 # Pages whose names belong to other programs, are examples, or are generated from the source.
 NAMES_UNCHECKED = {"docs/clients/libraries.md", "docs/internals/style.md", "docs/reference/configuration.md"}
@@ -55,6 +55,12 @@ def read_sources():
 
 def prose(text):
     return re.sub(r"^ *```.*?^ *```", "", text, flags=re.MULTILINE | re.DOTALL)
+
+
+def words_count(text):
+    """Count the words and numbers that a reader sees, including those of commands and tables."""
+    visible = re.sub(r"<!--.*?-->|!\[.*?\]\(.*?\)|\]\(.*?\)|```\w*", "", text)
+    return sum(1 for word in visible.split() if re.search(r"\w", word))
 
 
 def anchors(text):
@@ -129,8 +135,8 @@ class Checker:
         found += [
             f"{page}: not in docs/README.md" for page in pages if page.startswith("docs/") and page not in indexed
         ]
-        if len(pages["README.md"].splitlines()) > README_LINES_MAX:
-            found.append(f"README.md: more than {README_LINES_MAX} lines")
+        if (count := words_count(pages["README.md"])) > README_WORDS_MAX:
+            found.append(f"README.md: {count} words, but at most {README_WORDS_MAX} are allowed")
         return found
 
     def source_problems(self):
@@ -162,6 +168,8 @@ def main():
             for error in errors
             if checker.document_problems({**pages, "CHANGELOG.md": pages["CHANGELOG.md"] + error}) == found
         ]
+        if checker.document_problems({**pages, "README.md": pages["README.md"] + "word " * README_WORDS_MAX}) == found:
+            missed.append("a README that is too long")
         print("\n".join(f"not reported: {error}" for error in missed) or f"COUNT docs_errors_detected {len(errors)}")
         return 1 if missed else 0
     found += checker.source_problems()

@@ -5,8 +5,8 @@ The text between `<!-- bench:NAME -->` and `<!-- /bench -->` in a page belongs t
 
 import re
 
-from tests.bench.suite import plots, results, sizing, tables
-from tests.bench.suite.sections import STORED_SIZES
+from tests.bench.suite import plots, results, sizing, tables, zones
+from tests.bench.suite.sections import README_SECTIONS, STORED_SIZES
 from tests.support.checks import check
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
@@ -46,7 +46,7 @@ def generated_files(runs):
     if all(name in runs for name in sizing.SECTIONS):
         page = results.ROOT / "docs/operating/sizing.md"
         files[page] = fill(page, {"sizing": sizing.example(runs)})
-    if "default" in runs:
+    if all(name in runs for name in README_SECTIONS):
         files[readme] = fill(readme, {"summary": tables.summary(runs)})
     return files
 
@@ -60,6 +60,7 @@ def publish(runs):
         check(
             name != "zones" or not run.rows[0]["has_real_syncs"], "the section zones must be measured without --volumes"
         )
+        check(name != "zones" or zones.ETCD in run.distinct("system"), "the README needs etcd in the section zones")
     merged = {**results.read(PUBLISHED), **runs}
     check(merged, "there are no results: run ./dev bench first")
     files = generated_files(merged)

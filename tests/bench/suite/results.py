@@ -8,6 +8,7 @@ A round of writes on Ringfort also has the flushes and compactions of the node t
 Its `load` has the keys_per_s of loading the data, and the bytes written per key and replica.
 A round of the section interference has only requests, failed, the percentiles, and the `seconds` that it lasted.
 A round of the section zones has requests, p50, p99, cpu_us, and the `zone_share` of the CPU time that the first zone used.
+Valkey's rows there name the command with which its writes `wait` for a replica.
 """
 
 import datetime

@@ -324,4 +324,5 @@ SECTIONS = {
     section.__name__: section
     for section in (default, sequential, commands, scans, apps, cache, latency, interference, nodes, zones, types, keys)
 }
+README_SECTIONS = ("default", "zones")
 TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

@@ -39,6 +39,13 @@ LABELS = {
     "valkey-server": "Valkey {version}: one node, `appendfsync always`",
     KVROCKS: "Kvrocks {version}: synced, two asynchronous replicas",
 }
+SHORT_LABELS = {
+    RINGFORT: "**Ringfort**, three nodes",
+    REDIS: "Redis {version}, one node",
+    "valkey-server": "Valkey {version}, one node",
+    KVROCKS: "Kvrocks {version}, three nodes",
+}
+ZONED_LABELS = {RINGFORT: "**Ringfort**", zones.ETCD: "etcd {version}", zones.VALKEY: "Valkey {version} with `{wait}`"}
 
 
 def number(value):
@@ -166,69 +173,31 @@ def spread(name, run):
     )
 
 
-def growth_with_nodes(run):
-    count = scaling.sizes(run, RINGFORT)[-1]
-    direct, forwarded = (scaling.multiple(run, f"SET, {clients}", count) for clients in scaling.CLIENTS)
-    return (
-        f"**[With more nodes](docs/benchmarks.md#cost-against-the-number-of-nodes):** from 3 to {count} nodes on one machine, the CPU "
-        f"time of a `SET` changes by a factor of {direct:.1f} with cluster-mode clients, and of {forwarded:.1f} with ordinary clients, "
-        "whose requests are forwarded."
-    )
-
-
-def growth_beyond_memory(run):
-    def cold(command, size):
-        ours = run.mean(RINGFORT, command + COLD, size)
-        peer = (
-            f" ({ratio_text(ours / run.mean(KVROCKS, command + COLD, size))}× Kvrocks)"
-            if KVROCKS in run.distinct("system")
-            else ""
-        )
-        return amounts([ours], "cpu_us") + peer
-
-    largest = run.distinct("x")[-1]
-    return (
-        "**[Beyond memory](docs/benchmarks.md#data-larger-than-the-cache):** in a small store with ten times the data of its cache, "
-        f"and with the page cache dropped, `GET` takes {cold('GET', VALUE_SIZE)} of CPU time and `SET` {cold('SET', VALUE_SIZE)}. "
-        f"For values of {stored.size_name(largest)}, they take {cold('GET', largest)} and {cold('SET', largest)}."
-    )
-
-
 def summary(runs):
-    """Return the README's table of CPU times, a paragraph on elapsed times, one on the method, and one on growth."""
-    run = runs["default"]
-    times = [
-        [label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "cpu_us").items()
+    """Return the README's part on speed: latency beside systems of equal durability, and CPU time beside the others."""
+    zoned, local = runs["zones"], runs["default"]
+    # Unlike WAITAOF, WAIT does not promise that a replica has synced.
+    equals = [system for system in zoned_systems(zoned) if not zoned.row(system).get("wait", "").startswith("WAIT ")]
+    costs = [
+        [
+            SHORT_LABELS[system].format(**local.row(system)),
+            *[number(local.median(system, workload)) for workload in ("GET -P 1", "SET -P 1", "SET -P 16")],
+        ]
+        for system in local.distinct("system")
     ]
-    elapsed = {}
-    if "sequential" in runs and "INCR" in runs["sequential"].distinct("workload"):
-        ours, theirs = (
-            number(runs["sequential"].median(system, "INCR", figure="time_us")) for system in (RINGFORT, REDIS)
-        )
-        elapsed[
-            "sequential"
-        ] = f"A single client waits {ours} µs for the reply to an `INCR`, and {theirs} µs with redis-server. "
-    if "apps" in runs and "BullMQ" in runs["apps"].distinct("workload"):
-        ours, theirs = (number(runs["apps"].median(system, "BullMQ", figure="rate")) for system in (RINGFORT, REDIS))
-        elapsed["apps"] = f"BullMQ with one producer completes {ours} jobs per second, and {theirs} with redis-server. "
-
-    settings = (
-        f"Settings are the defaults, except that `write-buffer-bytes` is {write_buffers(run)} in the table, "
-        "so that writes include flushes and a compaction. "
-        if write_buffers(run)
-        else "All settings are the defaults. "
+    return "\n\n".join(
+        [
+            "Latency is how long one client waits, and CPU time is what a request costs all servers together. Less is better.",
+            "These systems sync a write on two of three nodes before they reply. "
+            f"Round trips ({emulation.ROUND_TRIP_US / 1000:g} ms) and syncs ({emulation.SYNC_US / 1000:g} ms) are emulated."
+            + (" Valkey's reads ask no other node." if zones.VALKEY in equals else ""),
+            by_peer(zoned, "Median latency, ms", equals, "p50"),
+            f"In the next table, with {CONNECTIONS} clients, the other systems wait for only one disk. "
+            f"Ringfort's write buffer is reduced to {write_buffers(local)}, so that compaction counts.",
+            table(["CPU time, µs", "`GET`", "`SET`", "Pipelined `SET`"], costs),
+            f"{origin([zoned, local])} [Benchmarks](docs/benchmarks.md) has the settings, larger clusters and data beyond memory.",
+        ]
     )
-    growth = {
-        name: text(runs[name])
-        for name, text in (("nodes", growth_with_nodes), ("cache", growth_beyond_memory))
-        if name in runs
-    }
-    return (
-        f"{CPU_TIME} {CONNECTIONS} clients use {run.rows[0]['keys']:,} keys of 100 bytes, and `-P` is the pipeline depth.\n\n"
-        + table(["CPU time, µs", *run.distinct("workload")], times)
-        + f"\n\n{''.join(elapsed.values())}{settings}{origin(runs[name] for name in ['default', *elapsed, *growth])} "
-        f"[Benchmarks](docs/benchmarks.md) has more results.\n\n{' '.join(growth.values())}"
-    ).strip()
 
 
 def default(run):
@@ -470,35 +439,35 @@ def zone_shares(run):
     ]
 
 
+def zoned_systems(run):
+    return [system for system in ZONED_LABELS if system in run.distinct("system")]
+
+
+def by_peer(run, title, systems, figure):
+    """Return a table of a figure of one client, with a row for each of some systems of three nodes."""
+    cases = [zones.workload(command, zones.ONE_CLIENT) for command in zones.PEER_COMMANDS]
+    return table(
+        [title, *[f"`{command}`" for command in zones.PEER_COMMANDS]],
+        [
+            [
+                ZONED_LABELS[system].format(**run.row(system)),
+                *[zone_figure(run, system, case, emulation.ZONES, figure) for case in cases],
+            ]
+            for system in systems
+        ],
+    )
+
+
 def zone_peers(run):
     """Return the sentences and tables that compare three nodes with Valkey and etcd, or nothing if neither has run."""
-    labels = {
-        RINGFORT: "**Ringfort**: three nodes",
-        zones.VALKEY: "Valkey {version}: two synced replicas, `WAIT 1 0`",
-        zones.ETCD: "etcd {version}: three members",
-    }
-    systems = [system for system in labels if system in run.distinct("system")]
+    systems = zoned_systems(run)
     if systems == [RINGFORT]:
         return []
-    cases = [zones.workload(command, zones.ONE_CLIENT) for command in zones.PEER_COMMANDS]
-
-    def by_peer(figure):
-        return table(
-            ["System", *[f"`{command}`" for command in zones.PEER_COMMANDS]],
-            [
-                [
-                    labels[system].format(**run.row(system)),
-                    *[zone_figure(run, system, case, emulation.ZONES, figure) for case in cases],
-                ]
-                for system in systems
-            ],
-        )
-
     return [
-        "The next table compares the median latency of one client with that of other systems, in ms.",
-        by_peer("p50"),
+        "The next table compares the median latency of one client with that of other systems of three nodes, in ms.",
+        by_peer(run, "System", systems, "p50"),
         "The last table has the CPU time of those requests, in µs.",
-        by_peer("cpu_us"),
+        by_peer(run, "System", systems, "cpu_us"),
     ]
 
 

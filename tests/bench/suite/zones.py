@@ -20,6 +20,7 @@ from tests.bench.suite.sections import BASELINE, RINGFORT, SORTED_SET, VALUE_SIZ
 from tests.bench.systems import ask, cpu_seconds
 from tests.support.checks import check
 from tests.support.processes import END_WITH_PARENT, run
+from tests.support.resp import Connection
 
 VALKEY, ETCD = "valkey-server", "etcd"
 SIZES = (3, 9)
@@ -34,13 +35,14 @@ COMMANDS = {
     "ZSCORE": ("key:", f"ZSCORE {SORTED_SET} __number__"),
 }
 PEER_COMMANDS = ("GET", "SET")
-# With `appendfsync always`, a replica syncs before it acknowledges, so WAIT waits for its disk. WAITAOF waits for the
-# same sync, but often learns of it only from the replica's next periodic report, up to a second later.
-VALKEY_SET = "SET __key__ __value__ ; WAIT 1 0"
+# This waits until the primary and one replica have synced. Valkey sometimes learns of that only from the replica's next
+# periodic report, up to a second later. In a pipeline, that happens to every other write, so the command is sent alone.
+VALKEY_WAIT = "WAITAOF 1 1 0"
+CALLS_MIN = 30  # A few such delays must not decide the median of a round.
 # The limits of one client's median latency, as multiples of that of version 2.1.0.
 TARGETS = {(9, "GET"): 0.8, (9, "INCR"): 0.8, (9, "SET"): 0.7, (3, "MGET"): 0.6, (3, "ZSCORE"): 0.6}
 VOLUME_TARGETS = {(3, "SET"): 0.7, (3, "INCR"): 0.7}
-ETCD_VALUE = b"v" * VALUE_SIZE
+VALUE = b"v" * VALUE_SIZE
 
 
 def keys_count(given):
@@ -77,7 +79,7 @@ def load(given, system):
     if isinstance(system, ZonedEtcd):
         with contextlib.closing(EtcdClient(system.ports[0])) as client:
             for number in range(keys_count(given)):
-                client.put(key_of(number), ETCD_VALUE)
+                client.put(key_of(number), VALUE)
         return
     for prefix, template in COMMANDS["SET"], COMMANDS["INCR"]:
         bench(
@@ -97,15 +99,13 @@ def load(given, system):
     load_sorted_set(system, Dataset(members_count(given)), 0)
 
 
-def run_etcd(given, system, command):
-    """Return the latencies of one client of the leader, like run_resp."""
+def time_calls(given, call):
+    """Call call(key, value) for the length of a round. Return the same as run_resp."""
     waits, end = [], time.monotonic() + given.seconds * ROUND_LENGTH
-    with contextlib.closing(EtcdClient(system.ports[0])) as client:
-        call = client.put if command == "SET" else client.check_value
-        while not waits or time.monotonic() < end:
-            key, began = key_of(random.randrange(keys_count(given))), time.perf_counter()
-            call(key, ETCD_VALUE)
-            waits.append(1000 * (time.perf_counter() - began))
+    while len(waits) < CALLS_MIN or time.monotonic() < end:
+        key, began = key_of(random.randrange(keys_count(given))), time.perf_counter()
+        call(key, VALUE)
+        waits.append(1000 * (time.perf_counter() - began))
     waits.sort()
     return {
         "requests": len(waits),
@@ -113,11 +113,27 @@ def run_etcd(given, system, command):
     }
 
 
+def run_etcd(given, system, command):
+    """Measure one client of the leader."""
+    with contextlib.closing(EtcdClient(system.ports[0])) as client:
+        return time_calls(given, client.put if command == "SET" else client.check_value)
+
+
+def run_valkey_writes(given, system):
+    """Measure one client of the primary, which waits for two disks after each SET."""
+    with Connection(system.ports[0], 120) as connection:
+
+        def write(key, value):
+            check(connection.call("SET", key, value) == "OK", "Valkey accepts a write")
+            synced = connection.call(*VALKEY_WAIT.split())
+            check(synced in ([1, 1], [1, 2]), f"{VALKEY_WAIT} answers {synced}")
+
+        return time_calls(given, write)
+
+
 def run_resp(given, system, command, layout):
     """Return the number of requests in a round, and their p50 and p99 in milliseconds."""
     prefix, template = COMMANDS[command]
-    if isinstance(system, ZonedValkey) and command == "SET":
-        template = VALKEY_SET
     ports = {ONE_CLIENT: system.ports[:1], SPREAD: system.ports, ONE_ZONE: system.ports[::ZONES]}[layout]
     output = bench(
         given,
@@ -144,9 +160,12 @@ def measure(given, system, command, layout):
         return sum(time.clock_gettime(~pid << 3 | 2) for pid in system.pids()[::ZONES])
 
     total_before, zone_before = cpu_seconds(system), first_zone_seconds()
-    figures = (
-        run_etcd(given, system, command) if isinstance(system, ZonedEtcd) else run_resp(given, system, command, layout)
-    )
+    if isinstance(system, ZonedEtcd):
+        figures = run_etcd(given, system, command)
+    elif isinstance(system, ZonedValkey) and command == "SET":
+        figures = run_valkey_writes(given, system)
+    else:
+        figures = run_resp(given, system, command, layout)
     zone, total = first_zone_seconds() - zone_before, cpu_seconds(system) - total_before
     return {
         **figures,
@@ -191,6 +210,7 @@ def rows_of_size(given, tools, count):
             "keys": keys_count(given),
             "members": members_count(given),
             "has_real_syncs": bool(given.volumes),
+            **({"wait": VALKEY_WAIT} if name == VALKEY else {}),
             "rounds": figures,
         }
         for (name, case), figures in rounds.items()
