@@ -46,6 +46,14 @@ void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns)
     }
 }
 
+void latency_refused(struct latency *latency, uint64_t id, uint64_t now_ns)
+{
+    if (latency_is_timing(latency, id)) {
+        latency->received_ns = now_ns;
+        latency->timed = 0;
+    }
+}
+
 void latency_busy(struct latency *latency, uint64_t now_ns)
 {
     latency->mean_ns = MAX(latency->mean_ns, BUSY_MS * NS_PER_MS);

@@ -42,8 +42,10 @@ static inline bool latency_is_timing(const struct latency *latency, uint64_t id)
     return id == latency->timed && id != 0;
 }
 
-/* Record a response or refusal. Ids that are not being timed are ignored. */
+/* Record a response. Ids that are not being timed are ignored. */
 void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns);
+/* Record a refusal. It ends the timing without a sample, because the member has done no work. */
+void latency_refused(struct latency *latency, uint64_t id, uint64_t now_ns);
 /* Record that the member refused a request as overloaded, which makes it slow for a while. */
 void latency_busy(struct latency *latency, uint64_t now_ns);
 /* Return how long the timed request has been unanswered, or 0 if there is none. */

@@ -47,8 +47,9 @@ uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_
     for (unsigned i = 0; i < env->replicas[partition].count; i++) {
         withdrawn |= (uint32_t)env->members[env->replicas[partition].members[i]].is_withdrawn << i;
     }
-    return (others & withdrawn) | slow_at(env, partition, others, LATENCY_READ) |
-           slow_at(env, partition, others, LATENCY_ACK);
+    uint32_t compared = others & ~withdrawn;
+    return (others & withdrawn) | slow_at(env, partition, compared, LATENCY_READ) |
+           slow_at(env, partition, compared, LATENCY_ACK);
 }
 
 unsigned snitch_preferred(const struct env *env, uint16_t partition, uint32_t among)

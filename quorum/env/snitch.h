@@ -14,7 +14,8 @@ struct message;
 enum { SNITCH_VERY_SLOW_TIMES = 4, SNITCH_VERY_SLOW_MS = 20 };
 
 /* Return the replicas in `among` whose reads or writes are much slower than those of the best one.
- * A member that has withdrawn is always slow, and this node never is. */
+ * A member that has withdrawn is always slow, and is no measure for the others. This node is never
+ * slow. */
 uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_t among);
 /* Return snitch_slow_replicas as far as their times are recent, plus the replicas that are slow to
  * coordinate forwarded operations and are not due for a probe. */

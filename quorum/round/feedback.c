@@ -3,7 +3,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 
-/* A refusal counts as a response for replica selection. REFUSE_BUSY makes the member slow. */
+/* A quick refusal must not make the other replicas look slow. REFUSE_BUSY makes the member slow. */
 static void observe_refusal(struct vnode_layer *layer, uint16_t from, const struct message *message)
 {
     struct env *env = layer->env;
@@ -11,7 +11,7 @@ static void observe_refusal(struct vnode_layer *layer, uint16_t from, const stru
     enum refuse_reason reason = message->refusal.reason;
 
     for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
-        latency_received(&member->latencies[kind], message->request, env->now.ns);
+        latency_refused(&member->latencies[kind], message->request, env->now.ns);
     }
     if (reason == REFUSE_BUSY) {
         latency_busy(&member->latencies[LATENCY_READ], env->now.ns);
