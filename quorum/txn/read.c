@@ -332,9 +332,9 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                     .vnodes = protocol->vnodes,
                     .plan = {.partition = partition_of_key(env, key),
                              .order = FORWARD_SELF_OR_FIRST,
-                             /* A quorum read repairs the replica that makes it, which needs disk
-                              * space. */
-                             .fullest = wants_latest ? DISK_SPACE_OK : DISK_SPACE_FULL,
+                             /* The copies of a fuller replica fall behind, and a quorum read
+                              * cannot repair them. */
+                             .fullest = DISK_SPACE_OK,
                              .takes_any = true,
                              .repeatable = true,
                              .patience_ns = (deadline_ns - MIN(deadline_ns, env->now.ns)) /
@@ -354,12 +354,13 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
               struct txn_read_waiter waiter)
 {
     struct vnode_layer *layer = protocol->rounds->layer;
+    const struct member *self = &protocol->env->members[protocol->env->options.self];
     const struct lock_filter filter = decided_locks(key);
     struct object object;
     uint64_t sequence;
 
     if (!rounds_can_run(protocol->rounds, partition_of_key(protocol->env, key)) ||
-        protocol->env->members[protocol->env->options.self].is_withdrawn ||
+        self->is_withdrawn || self->disk_space != DISK_SPACE_OK ||
         locks_find(&layer->locks, &filter) != NULL ||
         !store_peek_for(&layer->store, key, LOAD_METADATA, &object, &sequence)) {
         start(protocol, key, false /* wants_latest */, NO_RANGE, deadline_ns, waiter);
