@@ -2,7 +2,9 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/record/message.h"
@@ -318,6 +320,20 @@ static struct bytes list_unreadable_slots(const struct set_aside *aside, uint16_
     return (struct bytes){bits, size};
 }
 
+/* The part of condition 1 that only the asked replica knows. */
+static bool can_serve_with_the_others(const struct env *env, uint16_t partition)
+{
+    const struct replica_list *list = &env->replicas[partition];
+
+    for (unsigned i = 0; i < list->count; i++) {
+        if ((int)i != list->self && !member_is_live(env, list->members[i])) {
+            return false;
+        }
+    }
+    return disk_space_here(env, false /* deletes */) &&
+           !env->members[env->options.self].is_withdrawn;
+}
+
 bool set_aside_on_request(struct set_aside *aside, uint16_t from, const struct message *request,
                           struct message_scrub_response *response)
 {
@@ -331,6 +347,9 @@ bool set_aside_on_request(struct set_aside *aside, uint16_t from, const struct m
         start_over(aside);
     }
     if (request->scrub.scan_age_max_ms != 0 && aside->env->replicas[partition].self >= 0) {
+        if (!can_serve_with_the_others(aside->env, partition)) {
+            return false;
+        }
         response->is_scanning =
             !disk_scan_require(aside->disk_scan, partition, request->scrub.scan_age_max_ms);
         response->unreadable_slots = list_unreadable_slots(aside, partition);

@@ -6,6 +6,7 @@
  * aside only if two conditions hold (model/set_aside_model.py):
  *
  *   1. Every other replica of every partition is live, and none is being rebuilt or about to be.
+ *      Those of this node's partitions can store writes and reach each other.
  *   2. For each slot in which this node has records, some other replica has applied all of this
  *      node's writes to the partition, and has read the slot from its disk since it was
  *      first asked.
@@ -57,8 +58,8 @@ void set_aside_release(struct set_aside *aside);
 /* Begin to work towards io.discard_store, if a file is corrupt and that has not begun yet. */
 void set_aside_check(struct set_aside *aside);
 /* Handle the MESSAGE_SCRUB with which `from` asks to rebuild a vnode or its store. Return false if
- * the request must be refused, because this node goes first. Otherwise add to `response` what this
- * node can read, in the step's arena. */
+ * the request must be refused, because this node goes first or needs `from` for its quorums.
+ * Otherwise add to `response` what this node can read, in the step's arena. */
 bool set_aside_on_request(struct set_aside *aside, uint16_t from, const struct message *request,
                           struct message_scrub_response *response);
 /* Return true if the store stays because acknowledged writes of this partition could be lost. */
