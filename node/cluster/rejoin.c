@@ -63,10 +63,11 @@ static bool is_probe(struct bytes bytes)
     return datagram_get(bytes, &key, &datagram) == OK;
 }
 
+/* A joining node has got a later configuration with its admission, and awaits no other cluster. */
 void rejoin_on_datagram(struct rejoin *rejoin, struct bytes datagram)
 {
     if (rejoin->env->state == NODE_BOOTSTRAPPING && rejoin->identity->phase == PHASE_EMPTY &&
-        !rejoin->was_probed && is_probe(datagram)) {
+        rejoin->topology->latest.number == 1 && !rejoin->was_probed && is_probe(datagram)) {
         rejoin->was_probed = true;
         rejoin->wait_until_ns = node_env_after_ns(rejoin->env, PROBED_WAIT_MS);
     }
