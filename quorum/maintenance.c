@@ -63,6 +63,11 @@ void quorum_on_corrupt_file(struct quorum *quorum, struct now now)
     env_leave(&quorum->env);
 }
 
+bool quorum_has_corrupt_file(const struct quorum *quorum)
+{
+    return quorum->vnode.health.file_corrupt;
+}
+
 unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
                              struct large_key out[LARGEST_KEYS_MAX])
 {

@@ -35,6 +35,8 @@ void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32
 uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last);
 /* Note that the storage engine has met a corrupt file. Further calls have no effect. */
 void quorum_on_corrupt_file(struct quorum *quorum, struct now now);
+/* Return true if this process has found a corrupt file in its store. */
+bool quorum_has_corrupt_file(const struct quorum *quorum);
 /* Return the largest keys of a database that this node has scrubbed, as largest_list does. */
 unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
                              struct large_key out[LARGEST_KEYS_MAX]);

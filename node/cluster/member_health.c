@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "node/cluster/disk_space.h"
+#include "quorum/maintenance.h"
 #include "quorum/membership.h"
 
 #include <string.h>
@@ -30,6 +31,7 @@ static bool store(struct health_report *stored, struct health_report report)
 
     if (stored->is_known == report.is_known && stored->disk_is_slow == report.disk_is_slow &&
         stored->disk_hangs == report.disk_hangs &&
+        stored->has_corrupt_file == report.has_corrupt_file &&
         stored->unreached_count == report.unreached_count &&
         (size == 0 || memcmp(stored->unreached, report.unreached, size) == 0)) {
         return false;
@@ -40,10 +42,14 @@ static bool store(struct health_report *stored, struct health_report report)
     return true;
 }
 
+static bool is_other_member(const struct member_health *health, uint16_t member)
+{
+    return member != health->members->self && !member_table_has_left(health->members, member);
+}
+
 static bool is_partner(const struct member_health *health, uint16_t member)
 {
-    return member != health->members->self && !member_table_has_left(health->members, member) &&
-           quorum_is_partner(health->env->quorum, member);
+    return is_other_member(health, member) && quorum_is_partner(health->env->quorum, member);
 }
 
 /* -- This node's disk. */
@@ -200,8 +206,9 @@ bool member_health_update(struct member_health *health)
         .disk_is_slow = disk_is_slow(health), .disk_hangs = hangs, .unreached = all};
     struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
 
+    own.has_corrupt_file = lasting.has_corrupt_file = quorum_has_corrupt_file(health->env->quorum);
     for (uint16_t i = 0; i < health->members->count; i++) {
-        if (link_is_up(health->links, i) || !is_partner(health, i) ||
+        if (link_is_up(health->links, i) || !is_other_member(health, i) ||
             MUTANT(cut_link_not_reported)) {
             continue;
         }
@@ -233,6 +240,7 @@ struct control_health member_health_report_to(const struct member_health *health
     }
     return (struct control_health){.disk_is_slow = report->disk_is_slow,
                                    .disk_hangs = report->disk_hangs,
+                                   .has_corrupt_file = report->has_corrupt_file,
                                    .unreached = unreached,
                                    .unreached_count = count,
                                    .heard = heard->members,
@@ -249,6 +257,7 @@ void member_health_on_report(struct member_health *health, uint16_t member,
     if (report != NULL) {
         checked.disk_is_slow = report->disk_is_slow || report->disk_hangs;
         checked.disk_hangs = report->disk_hangs;
+        checked.has_corrupt_file = report->has_corrupt_file;
         store_heard(health, member, report->heard, (uint16_t)report->heard_count);
         for (uint32_t i = 0; i < report->unreached_count; i++) {
             if (report->unreached[i] < members->count && report->unreached[i] != member) {
@@ -276,6 +285,7 @@ void member_health_describe(const struct member_health *health, uint16_t member,
     out->heard = health->heard[member].members;
     out->heard_count = health->heard[member].count;
     out->reports_all = is_partner(health, member);
+    out->has_corrupt_file = report->has_corrupt_file;
     out->unreached = report->unreached;
     out->unreached_count = report->unreached_count;
     if (member == health->members->self) { /* A single node has no tick, and so no report. */

@@ -1,5 +1,5 @@
-/* node/cluster/member_health.h - whether each member's disk responds, and which of its partners it
- * cannot reach.
+/* node/cluster/member_health.h - whether each member's disk responds and is intact, and which
+ * members it cannot reach.
  *
  * A member can answer every PING and still be of no use to a quorum. Each member therefore reports
  * on itself in its PINGs. A report never changes whether any member is live.
@@ -15,9 +15,9 @@
  * A node whose disk hangs *withdraws*: it passes its requests on, and no node sends clients to it.
  * It does so only while a partner has a better disk, so some node always keeps the clients.
  *
- * Partners get every change within a second. The other members get only what lasts: a hung disk,
- * and the loss of a partner that is alive according to gossip. The death of a member therefore does
- * not make each of its partners ping the whole cluster. */
+ * Partners get every change within a second. The other members get only what lasts: a hung disk, a
+ * corrupt file, and the loss of a member that is alive according to gossip. The death of a member
+ * therefore does not make each of the others ping the whole cluster. */
 #pragma once
 
 #include "node/cluster/liveness.h"
@@ -34,12 +34,12 @@ struct member_health {
     uint64_t late_ns;    /* The time of the last one. */
     bool is_withdrawn;
     struct health_report {
-        bool is_known, disk_is_slow, disk_hangs;
+        bool is_known, disk_is_slow, disk_hangs, has_corrupt_file;
         uint16_t unreached_count;
         uint16_t *unreached;              /* Owned. */
     } reports[CONFIGURATION_MEMBERS_MAX]; /* This node's own entry is what its partners get. */
     struct health_report lasting;         /* What the other members get. */
-    /* By member: the unreached partners whose datagrams it receives. This only serves diagnosis, so
+    /* By member: the unreached members whose datagrams it receives. This only serves diagnosis, so
      * a change waits for the next PING. */
     struct heard_list {
         uint16_t count;

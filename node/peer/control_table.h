@@ -56,10 +56,11 @@ STRUCT(control_capacity, true,
 STRUCT(control_health, true,
     FIELD_NUMBER(1, bool, disk_is_slow) /* An operation has just taken more than a second. */
     FIELD_NUMBER(2, bool, disk_hangs)   /* That has lasted for some seconds. */
-    /* The partners to which it has no live link. */
+    /* The members to which it has no live link. */
     FIELD_NUMBERS(3, uint16_t, unreached, .max = CONFIGURATION_MEMBERS_MAX)
     /* Those of them whose datagrams it still receives. This tells the direction of a cut. */
-    FIELD_NUMBERS(4, uint16_t, heard, .max = CONFIGURATION_MEMBERS_MAX))
+    FIELD_NUMBERS(4, uint16_t, heard, .max = CONFIGURATION_MEMBERS_MAX)
+    FIELD_NUMBER(5, bool, has_corrupt_file))
 
 /* A member has done its part in the move of one partition. */
 STRUCT(control_report, true,

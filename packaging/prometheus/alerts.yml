@@ -199,7 +199,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has found corrupt data."
+          summary: "{{ $labels.instance }} reports corrupt data on itself or another member."
           runbook: docs/operating/monitor.md#ringfortcorruption
 
       - alert: RingfortHintsNotDelivered

@@ -337,7 +337,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
-              summary: "n1 has found corrupt data."
+              summary: "n1 reports corrupt data on itself or another member."
               runbook: docs/operating/monitor.md#ringfortcorruption
 
   - name: RingfortHintsNotDelivered

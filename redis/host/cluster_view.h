@@ -103,8 +103,9 @@ struct view_member {
     bool disk_is_slow; /* A disk operation has just taken more than a second. */
     bool disk_hangs;   /* That has lasted for some seconds. */
     bool is_withdrawn; /* The member has given up its clients, because its disk hangs. */
+    bool has_corrupt_file;
     uint16_t unreached_count;
-    const uint16_t *unreached; /* The indexes of the partners to which it has no live link. */
+    const uint16_t *unreached; /* The indexes of the members to which it has no live link. */
     uint16_t heard_count;
     const uint16_t *heard; /* Those of them whose datagrams it still receives. */
     bool reports_all; /* It is this node's partner. Others omit the members that gossip suspects. */
@@ -390,7 +391,7 @@ static inline bool view_member_can_store(const struct view_member *member)
     return member->live && !member->disk_is_slow && member->disk_space == DISK_SPACE_OK;
 }
 
-/* Return whether `from` reports that it cannot reach its partner with the index `to`. */
+/* Return whether `from` reports that it cannot reach the member with the index `to`. */
 static inline bool view_member_misses(const struct view_member *from, unsigned to)
 {
     for (unsigned i = 0; i < from->unreached_count; i++) {

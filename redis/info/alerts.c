@@ -352,7 +352,7 @@ static void check_corrupt_files(struct collector *to, const struct quorum_stats 
             to->view->n == 1
                 ? "a data file is corrupt, and no other replica exists: restore a backup"
                 : "a data file is corrupt: check the disk. This node serves its other records, and "
-                  "rebuilds its store once all other members are up and can supply its data");
+                  "rebuilds its store once all other members are healthy and can supply its data");
     }
 }
 
@@ -598,6 +598,12 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
         add(to, ALERT_DISK_HUNG,
             arena_printf(to->arena, "the disk of %s hangs, so it stores nothing%s: check that disk",
                          member->name, member->is_withdrawn ? " and passes its requests on" : ""));
+    }
+    if (member->has_corrupt_file && !member->self) {
+        add(to, ALERT_CORRUPTION,
+            arena_printf(to->arena,
+                         "a data file of %s is corrupt: check its disk, and see its own status",
+                         member->name));
     }
     if (member->disk_hangs && awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,

@@ -193,27 +193,50 @@ static const char *disk_problem(const struct view_member *member)
     return member->disk_is_slow ? "is slow" : "is nearly full";
 }
 
-/* Return why the remaining replicas of a partition may fail to serve it, or NULL. */
-static const char *why_others_may_fail(struct clients *clients, const struct cluster_view *view,
-                                       uint32_t partition)
+/* Return why a remaining replica may fail its quorums, or NULL. `remains` marks all such replicas.
+ * Any member can coordinate a transaction, so the replica must also reach all others that stay up.
+ */
+static const char *why_replica_may_fail(struct clients *clients, const struct cluster_view *view,
+                                        const struct view_member *replica, const bool *remains)
 {
-    uint16_t remaining[QUORUM_REPLICAS_MAX];
-    unsigned count = list_remaining(view, partition, remaining);
-
-    for (unsigned i = 0; i < count; i++) {
-        const struct view_member *member = &view->members[remaining[i]];
-        if (member->has_health && !view_member_can_store(member)) {
-            return arena_printf(&clients->arena, "%s cannot store, because its disk %s",
-                                member->name, disk_problem(member));
-        }
-        for (unsigned j = 0; j < count; j++) {
-            if (view_member_misses(member, remaining[j])) {
-                return arena_printf(&clients->arena, "%s cannot reach %s", member->name,
-                                    view->members[remaining[j]].name);
-            }
+    if (replica->has_health && !view_member_can_store(replica)) {
+        return arena_printf(&clients->arena, "%s cannot store, because its disk %s", replica->name,
+                            disk_problem(replica));
+    }
+    if (replica->has_corrupt_file) {
+        return arena_printf(&clients->arena,
+                            "%s cannot read all its records, because a data file is corrupt",
+                            replica->name);
+    }
+    for (unsigned i = 0; i < replica->unreached_count; i++) {
+        const struct view_member *other = &view->members[replica->unreached[i]];
+        bool stays_up = other->live && !host_is_same(other->name, view->members[view->self].name);
+        if (stays_up || remains[replica->unreached[i]]) {
+            return arena_printf(&clients->arena, "%s cannot reach %s", replica->name, other->name);
         }
     }
     return NULL;
+}
+
+/* Return why the remaining replicas of this host's partitions may fail to serve them, or NULL. */
+static const char *why_others_may_fail(struct clients *clients, const struct cluster_view *view)
+{
+    bool remains[CONFIGURATION_MEMBERS_MAX] = {false};
+    const char *reason = NULL;
+
+    for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
+        uint16_t remaining[QUORUM_REPLICAS_MAX];
+        unsigned count = list_remaining(view, p, remaining);
+        for (unsigned i = 0; i < count; i++) {
+            remains[remaining[i]] = true;
+        }
+    }
+    for (unsigned i = 0; reason == NULL && i < view->members_count; i++) {
+        if (remains[i]) {
+            reason = why_replica_may_fail(clients, view, &view->members[i], remains);
+        }
+    }
+    return reason;
 }
 
 const char *figures_why_no_restart(struct clients *clients)
@@ -228,6 +251,9 @@ const char *figures_why_no_restart(struct clients *clients)
     if (reason != NULL) {
         return reason;
     }
+    if (figures->quorum.has_corrupt_file && !hangs) {
+        return "it has found a corrupt file, and a restart would make it forget to repair that";
+    }
     for (uint32_t p = 0; p < figures->cluster_partitions; p++) {
         const struct partition_state *state = &figures->partition_states[p];
         lacking += state->healthy + (hangs && state->lacks_own) < state->replicas;
@@ -237,8 +263,5 @@ const char *figures_why_no_restart(struct clients *clients)
                             (unsigned long long)figures->cluster_partitions);
     }
     reason = why_host_is_needed(clients, view);
-    for (uint32_t p = 0; reason == NULL && p < view->agreed->partitions_count; p++) {
-        reason = why_others_may_fail(clients, view, p);
-    }
-    return reason;
+    return reason != NULL ? reason : why_others_may_fail(clients, view);
 }

@@ -14,11 +14,11 @@ static bool stores_data(const struct view_member *member)
     return member->status < MEMBER_REMOVED && member->weight > 0;
 }
 
-/* Return whether `reporter` still receives the datagrams of a partner that it misses. */
-static bool hears(const struct view_member *reporter, uint16_t partner)
+/* Return whether `reporter` still receives the datagrams of a member that it misses. */
+static bool hears(const struct view_member *reporter, uint16_t missed)
 {
     for (unsigned i = 0; i < reporter->heard_count; i++) {
-        if (reporter->heard[i] == partner) {
+        if (reporter->heard[i] == missed) {
             return true;
         }
     }
@@ -98,30 +98,30 @@ static struct broken_link own_link(const struct cluster_view *view, uint16_t ind
     return (struct broken_link){index, self, LINK_FAULT_SILENT};
 }
 
-/* Return the link between a live member and a partner that it reports as unreachable. TCP needs
+/* Return the link between a live member and a member that it reports as unreachable. TCP needs
  * both directions, so only the datagrams that still arrive tell which one has failed. */
 static struct broken_link reported_link(const struct cluster_view *view, uint16_t reporter,
-                                        uint16_t partner)
+                                        uint16_t missed)
 {
-    const struct view_member *other = &view->members[partner];
-    bool receives = hears(&view->members[reporter], partner);
+    const struct view_member *other = &view->members[missed];
+    bool receives = hears(&view->members[reporter], missed);
     bool is_known = other->live && other->has_health;
     bool is_received = is_known && (!view_member_misses(other, reporter) || hears(other, reporter));
 
     if (receives && !is_known) {
-        return (struct broken_link){reporter, partner, LINK_FAULT_NO_TCP};
+        return (struct broken_link){reporter, missed, LINK_FAULT_NO_TCP};
     }
     if (receives) {
-        return (struct broken_link){reporter, partner,
+        return (struct broken_link){reporter, missed,
                                     is_received ? LINK_FAULT_NO_TCP : LINK_FAULT_ONE_WAY};
     }
     if (!is_known) {
-        return (struct broken_link){partner, reporter, LINK_FAULT_SILENT};
+        return (struct broken_link){missed, reporter, LINK_FAULT_SILENT};
     }
     if (is_received) {
-        return (struct broken_link){partner, reporter, LINK_FAULT_ONE_WAY};
+        return (struct broken_link){missed, reporter, LINK_FAULT_ONE_WAY};
     }
-    return (struct broken_link){reporter, partner, LINK_FAULT_BOTH};
+    return (struct broken_link){reporter, missed, LINK_FAULT_BOTH};
 }
 
 static void add_link(struct reachability *all, struct broken_link link)
@@ -137,7 +137,8 @@ static bool is_settled(const struct view_member *member)
            (member->self || !member->live || member->since_ms >= SETTLE_MS);
 }
 
-/* Add the links from `reporter` to those of its partners that are live here, or else to the rest.
+/* Add the links from `reporter` to the members that it misses and that are live here, or else to
+ * the rest.
  */
 static void add_reported_links(struct reachability *all, uint16_t reporter, bool to_live)
 {

@@ -1,7 +1,7 @@
 /* redis/info/reachability.h - concludes why members cannot reach each other.
  *
  * The evidence is in the view: how this node's dials have failed, which datagrams arrive, and the
- * partners that each live member reports as unreachable. Silence alone cannot tell a dead host from
+ * members that each live member reports as unreachable. Silence alone cannot tell a dead host from
  * a network partition, so a silent member may be running. Only a member whose process is known to
  * have ended gets advice that gives up its data. Pure. */
 #pragma once

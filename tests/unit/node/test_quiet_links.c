@@ -14,6 +14,8 @@ static struct cluster cluster;
 static unsigned frames[TYPES_COUNT], frames_count; /* Sent by all nodes. */
 static uint64_t sides[2];                          /* The links between these two sets are cut. */
 static bool drops_datagrams;
+static uint8_t last_datagram[2048];
+static size_t last_datagram_size;
 static uint16_t holder, other; /* A replica of the only partition, and a member without it. */
 
 static bool observe(struct cluster *unused, unsigned index, struct effect *effect)
@@ -25,6 +27,10 @@ static bool observe(struct cluster *unused, unsigned index, struct effect *effec
     for (size_t at = 0; at < sent.size; at += 4 + be32_at(sent.data + at)) {
         frames[sent.data[at + 4]]++;
         frames_count++;
+    }
+    if (effect->type == EFFECT_PEER_UDP) {
+        last_datagram_size = MIN(effect->peer_udp.bytes.size, sizeof(last_datagram));
+        memcpy(last_datagram, effect->peer_udp.bytes.data, last_datagram_size);
     }
     return effect->type != EFFECT_PEER_UDP || !drops_datagrams;
 }
@@ -159,6 +165,48 @@ START_TEST(all_members_learn_of_a_cut_between_partners_and_of_its_end)
 }
 END_TEST
 
+static bool status_has(unsigned index, const char *part)
+{
+    struct bytes reply = cluster_call(&cluster, index, 0, "RF.STATUS").text;
+
+    return memmem(reply.data, reply.size, part, strlen(part)) != NULL;
+}
+
+/* Without a second replica, the transactions that `other` coordinates would have no quorum. */
+START_TEST(a_cut_between_members_without_a_common_partition_holds_back_a_restart)
+{
+    start(6, 1);
+    uint16_t partner = core(0)->topology.latest.partitions[0].new.members[1];
+    ck_assert(status_has(partner, "safe_to_restart:yes"));
+    sides[0] = 1ULL << holder;
+    sides[1] = 1ULL << other;
+    run_ms(4000);
+    ck_assert(status_has(partner, " cannot reach "));
+    run_ms(6000);
+    for (unsigned i = 0; i < 6; i++) {
+        ck_assert(status_has(i, i == holder || i == other ? " is not reachable" : "\nlink: "));
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(a_corrupt_file_is_known_everywhere_and_holds_back_a_restart)
+{
+    start(6, 1);
+    const uint16_t *replicas = core(0)->topology.latest.partitions[0].new.members;
+    cluster.hosts[replicas[1]].scan_ns = cluster.hosts[replicas[2]].scan_ns = 60 * NS_PER_SECOND;
+    ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k v").type, RESP_SIMPLE);
+    struct shell_stats stats = core(holder)->env.shell;
+    stats.storage.has_corrupt_file = true;
+    cluster_deliver(&cluster, holder, &(struct event){.type = EVENT_STATS, .stats = &stats});
+    run_ms(1200);
+    ck_assert(status_has(other, "\ncorruption: a data file of "));
+    ck_assert(status_has(replicas[1], " cannot read all its records"));
+    ck_assert(status_has(other, "safe_to_restart:yes"));
+    cluster_release(&cluster);
+}
+END_TEST
+
 START_TEST(a_dead_partner_is_reported_only_to_partners)
 {
     start(NODES, 1);
@@ -206,6 +254,29 @@ START_TEST(a_new_member_is_not_suspected_before_it_has_started)
     ck_assert_uint_eq(core(0)->members.count, 5);
     ck_assert(!link_is_up(&core(0)->links, 4));
     ck_assert(liveness_all_alive(&core(0)->liveness));
+    cluster_release(&cluster);
+}
+END_TEST
+
+START_TEST(a_probe_does_not_make_a_new_member_wait_for_a_dead_one)
+{
+    start(4, 1);
+    cluster_kill(&cluster, 1, false /* power */);
+    struct resp_value reply = {0};
+    for (unsigned i = 0; i < 100 && reply.type != RESP_BULK; i++) {
+        run_ms(10);
+        reply =
+            cluster_call(&cluster, 0, 0, "RF.JOIN n5 %s r0 1 LEVEL 1", cluster.hosts[4].address);
+    }
+    ck_assert_int_eq(reply.type, RESP_BULK);
+    buf_put_bytes(&cluster.hosts[4].admission, reply.text);
+    cluster_start(&cluster, 4);
+    while (core(4)->env.state < NODE_BOOTSTRAPPING) {
+        ck_assert(cluster_step(&cluster, UINT64_MAX));
+    }
+    rejoin_on_datagram(&core(4)->rejoin, (struct bytes){last_datagram, last_datagram_size});
+    run_ms(3000);
+    ck_assert(cluster_serves(&cluster, 4));
     cluster_release(&cluster);
 }
 END_TEST
@@ -317,6 +388,9 @@ UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
           both_sides_of_a_split_find_all_that_they_have_lost, quiet_members_stay_alive_without_udp,
           a_new_member_is_not_suspected_before_it_has_started,
           all_members_learn_of_a_cut_between_partners_and_of_its_end,
+          a_cut_between_members_without_a_common_partition_holds_back_a_restart,
+          a_corrupt_file_is_known_everywhere_and_holds_back_a_restart,
+          a_probe_does_not_make_a_new_member_wait_for_a_dead_one,
           a_dead_partner_is_reported_only_to_partners, a_report_cannot_name_an_unknown_member,
           a_commit_is_known_beyond_the_partners_within_a_second,
           a_jump_of_all_clocks_leaves_none_skewed,
