@@ -1,7 +1,9 @@
 """Runs every campaign on one commit, and writes docs/internals/qualification.md.
 
-The same command resumes after an interruption, and a larger --minutes continues a finished run. After any change of the
-code, the qualification must begin again. The exit status is 0 if every step has run and none has failed.
+The same command resumes after an interruption, also in another clone if the report and its record were committed. A
+larger --minutes continues a finished run.
+After any change of the code, the qualification must begin again.
+The exit status is 0 if every step has run and none has failed.
 """
 
 import argparse
@@ -21,8 +23,11 @@ from tools.qualify import campaigns, excuses, report
 from tools.qualify.record import Record
 
 PAGE = "docs/internals/qualification.md"
+RECORD = "docs/internals/qualification.json"
 # What the project's own measurements write is not code: these files, and these blocks of any page.
-MEASURED_FILES = rf"{PAGE}|docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
+MEASURED_FILES = (
+    rf"{PAGE}|{RECORD}|docs/internals/bad-week-report.md|docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
+)
 MEASURED_BLOCK = r"(?s)<!-- bench:\w+ -->.*?<!-- /bench -->"
 MARK = "RINGFORT_QUALIFICATION"  # The processes of a step inherit this variable.
 RUN_MIN_S = 60
@@ -78,7 +83,7 @@ class Qualification:
     def __init__(self, root, steps):
         self.root, self.steps = root, steps
         self.directory = root / "build/qualify"
-        self.path = self.directory / "record.json"
+        self.path = root / RECORD
         self.record = None
         try:
             self.excuses = excuses.section(root)
@@ -113,7 +118,6 @@ class Qualification:
         head = git(self.root, "rev-parse", "HEAD")
         self.check_tree(head)
         shutil.rmtree(self.directory, ignore_errors=True)
-        self.directory.mkdir(parents=True)
         self.record = Record(head, machine(), datetime.date.today().isoformat())
 
     def load(self):
@@ -194,6 +198,7 @@ class Qualification:
 
     def run(self, total_s):
         self.check_tree(self.record.commit)
+        self.directory.mkdir(parents=True, exist_ok=True)
         self.kill_leftovers()
         while (planned := self.next_run(total_s)) is not None:
             step, seconds = planned
@@ -213,6 +218,8 @@ class Qualification:
             run = self.record.add(
                 step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", "")
             )
+            if machine() not in self.record.machine:
+                self.record.machine += f"; from the step {step.name} also {machine()}"
             self.save()
             numbers = ", ".join(str(failure.number) for failure in run.failures)
             print(

@@ -92,6 +92,16 @@ class QualifyTest(unittest.TestCase):
             self.assertIn(text, self.page())
         self.assertEqual(self.qualify(steps), 1)
 
+    def test_a_committed_record_is_continued_on_another_machine(self):
+        self.commit("fix")
+        self.assertEqual(self.qualify([GOOD]), 0)
+        self.commit(qualify.PAGE, self.page())
+        qualify.shutil.rmtree(self.root / "build")
+        with mock.patch.object(qualify, "machine", return_value="a laptop"):
+            self.assertEqual(self.qualify([GOOD, FIXABLE]), 0)
+        self.assertFalse((self.root / "build/good").exists())
+        self.assertIn("from the step fixable also a laptop", self.page())
+
     def test_a_change_of_the_code_needs_a_new_record(self):
         steps = [GOOD, FIXABLE]
         self.assertEqual(self.qualify(steps), 1)
