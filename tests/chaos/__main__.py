@@ -22,7 +22,7 @@ from tests.chaos.language import BadScript, Mistake, check_option_name, referenc
 from tests.chaos.nodes import can_freeze
 from tests.chaos.regional import OPTIONS as REGIONAL_OPTIONS
 from tests.chaos.runner import own_cluster, run_script
-from tests.chaos.scripts import EXAMPLES, LAB_NEEDS, SCRIPTS, FileScript
+from tests.chaos.scripts import CAMPAIGNS, EXAMPLES, LAB_NEEDS, SCRIPTS, FileScript
 from tests.chaos.users import Refused, UsersCluster
 from tests.support.checks import Failed, count
 
@@ -45,7 +45,7 @@ def arguments():
         "scripts",
         nargs="*",
         metavar="SCRIPT",
-        help="script files, or names of built-in scripts (default: all that fit --size)",
+        help="script files, or names of built-in scripts (default: all that fit --size, except bad-week)",
     )
     parser.add_argument("--list", action="store_true", help="describe the built-in scripts and exit")
     parser.add_argument("--steps", action="store_true", help="describe the lines of a script file and exit")
@@ -219,7 +219,9 @@ def print_steps(script):
 def selected(given):
     """Return the names or paths of the scripts to run."""
     size = given.size or NODES
-    names = given.scripts or [name for name, script in SCRIPTS.items() if script.nodes_min <= size]
+    names = given.scripts or [
+        name for name, script in SCRIPTS.items() if script.nodes_min <= size and name not in CAMPAIGNS
+    ]
     if not given.scripts and not can_freeze():
         names = [name for name in names if "freeze" not in SCRIPTS[name].needs]
         print("Skipping freeze-one: creating a cgroup requires root.", flush=True)

@@ -7,9 +7,9 @@ is as hard to find as a real bug. A function marked @lie returns True if the che
 import copy
 import math
 import os
+import types
 
 from tests.chaos.audit import (
-    check_bystanders,
     check_linearizable,
     check_phases,
     disagreement,
@@ -17,8 +17,9 @@ from tests.chaos.audit import (
     judge_counter,
     judge_member,
 )
-from tests.chaos.client import OK, REFUSED
+from tests.chaos.client import OK, REFUSED, Operation
 from tests.chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
+from tests.chaos.errors import check_errors
 from tests.chaos.finding import Finding
 from tests.chaos.records import Members
 from tests.chaos.regional import Request, check_elements, check_total
@@ -220,7 +221,11 @@ def a_healthy_node_refused_a_request(evidence):
     phase = next(phase for phase in evidence.chaos.phases if phase.refuses)
     middle = (phase.applied + phase.end) // 2
     finding = Finding("")
-    check_bystanders(evidence.chaos, [(middle, middle + 1, phase.serves[0], True, REFUSED)], finding)
+    session = types.SimpleNamespace(
+        rows=[(middle, middle + 1, phase.serves[0], True, REFUSED)],
+        operations=[Operation(middle, middle + 1, "a node", REFUSED, "SET k v", "TRYAGAIN")],
+    )
+    check_errors(evidence.chaos.phases, evidence.chaos.failure_domains(3), [session], finding)
     return bool(finding.objections)
 
 

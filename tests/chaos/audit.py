@@ -11,18 +11,20 @@ The configured consistency decides whether a stale read during the run is a viol
 
 import collections
 import contextlib
+import functools
 import math
 import os
 import re
 import subprocess
 import time
 
-from tests.chaos.client import ERRORS, OK, UNREACHED, operation_of, outcome_of
+from tests.chaos.client import OK, operation_of, outcome_of, text_of
 from tests.chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from tests.chaos.collection_load import names_of, unpadded
 from tests.chaos.consistency import TIMESTAMP_SLACK_NS, check_weak_registers, simplest_contradiction
 from tests.chaos.copy_checks import CopyAudit
 from tests.chaos.counters import read_info
+from tests.chaos.errors import check_errors
 from tests.chaos.finding import Finding
 from tests.chaos.records import Members, history_text
 from tests.chaos.transactions import check_holds, check_ids, check_totals, total_of
@@ -117,6 +119,8 @@ def terms_of(chaos):
     spread_s = max(chaos.clock_offsets_s) - min(chaos.clock_offsets_s)
     # A read that asks every replica also repairs what an uncertain write has left on some of them.
     prefix = ("RF.WITH", "SCOPE", "global", "R", copies)
+    # Excuse: At the level `quorum`, a chaos test lets two writes swap if they are within the clocks' error plus 10 ms,
+    # and lets writes be lost once W disks were damaged or given up.
     return Terms(TIMESTAMP_SLACK_NS + spread_s * 1e9, chaos.disks_lost >= chaos.consistency.w, prefix)
 
 
@@ -131,11 +135,15 @@ def read_all(node, commands):
             answered = time.monotonic_ns()
             for command, invoked, reply in zip(commands[i : i + BATCH], starts, replies):
                 if outcome_of(reply) != OK:
-                    raise Failed(f"after healing {' '.join(map(str, command))} through {node.name} failed: " f"{reply}")
+                    raise Failed(f"without any fault, {text_of(command)} through {node.name} failed: {reply}")
                 out.append((invoked, answered, reply))
         return out
     finally:
         link.close()
+
+
+def replies_of(node, commands):
+    return [reply for _, _, reply in read_all(node, commands)]
 
 
 def read_finally(load, node, commands, terms=STRICT):
@@ -368,33 +376,6 @@ def check_phases(chaos, rows, finding):
                 )
 
 
-def check_bystanders(chaos, rows, finding):
-    """Check guarantee 18 in the phases in which at most one node has failed. It does not cover RF.SET."""
-    for phase in chaos.phases:
-        judged = (
-            [
-                row
-                for row in rows
-                if phase.begin <= row[0]
-                and row[1] <= phase.end
-                and row[2] not in phase.victims
-                and row[2] in chaos.everyone
-                and row[0] not in chaos.load.causal_writes
-            ]
-            if len(phase.victims) <= 1
-            else []
-        )
-        finding.looked += len(judged)
-        for invoked, answered, node, is_write, outcome in judged:
-            if outcome not in (OK, UNREACHED):
-                finding.object(
-                    f"'{phase.description}': a {'write' if is_write else 'read'} at {chaos.name(node)} was {outcome} "
-                    f"after {(answered - invoked) / 1e9:.2f} s, at {(answered - chaos.began) / 1e9:.2f} s "
-                    f"({ERRORS.get(invoked, 'no reply')})",
-                    invoked,
-                )
-
-
 class Audit:
     """All findings of a run."""
 
@@ -422,8 +403,16 @@ class Audit:
             self.finding("nodes with a quorum served reads and writes; nodes without one acknowledged nothing"),
         )
         copies, need_most, _ = chaos.cluster_quorum()
+        # Excuse: A chaos test does not judge errors with `--slow-machine`, with backups and followers, at the level
+        # `quorum`, in regional databases, or if a quorum needs all replicas.
         if self.is_timed and need_most < copies and not self.allows_stale:
-            check_bystanders(chaos, load.rows(), self.finding("while only one node failed, the others gave no error"))
+            regional = [client.session for client in load.regional.clients] if load.regional else []
+            check_errors(
+                chaos.phases,
+                chaos.failure_domains(copies),
+                [session for session in load.sessions if session not in regional],
+                self.finding("while only one node or zone failed, the other nodes gave no error"),
+            )
         self.check_data(nodes, chaos.cluster.directory)
         self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))
         if chaos.copies:
@@ -433,6 +422,7 @@ class Audit:
         load = self.load
         during = self.finding("no reply contradicted an earlier one (sessions, sets, causal sets, counters)")
         during.looked = len(load.rows())
+        # Excuse: At the level `quorum`, a chaos test allows stale reads.
         for problem in load.problems:
             during.judge(problem, self.allows_stale)
         for client in load.clients:
@@ -470,6 +460,9 @@ class Audit:
         )
         if load.transactions:
             self.check_transactions(load.transactions, nodes)
+        for service in load.services:
+            self.findings.append(service.finding)
+            service.audit(functools.partial(replies_of, nodes[-1]))
         if load.collections:
             self.check_collections(load.collections, nodes)
         if load.regional:
@@ -505,7 +498,9 @@ class Audit:
         audit_queue(records, nodes[-1], self.finding("the queue delivered each element at most once and lost none"))
         self.findings.append(records.set_finding)
         audit_sets(self.load, records, nodes, records.set_finding)
-        if not self.chaos.copies and not self.chaos.has_application:  # Their collections are still needed.
+        # Excuse: A chaos test with followers or an application does not look for leftover pages, because their
+        # collections still exist.
+        if not self.chaos.copies and not self.chaos.has_application:
             self.pages = audit_pages(
                 records,
                 nodes,

@@ -4,6 +4,7 @@ Every fault goes through a method of Chaos, which records it with a timestamp fo
 """
 
 import contextlib
+import json
 import os
 import random
 import re
@@ -14,6 +15,7 @@ import time
 from tests.chaos.client import OK, PROVOKED_REFUSALS
 from tests.chaos.consistency import read_consistency
 from tests.chaos.disk import flip_bit
+from tests.chaos.errors import Faults
 from tests.chaos.lab import CLIENTS
 from tests.support.checks import check
 from tests.support.processes import END_WITH_PARENT, tail
@@ -24,6 +26,7 @@ WHOLE_S = 60  # Time limit for the cluster to become healthy and finish handoff 
 # Time for failure detection (peer-alive-ms plus one request) before progress is required.
 GRACE_S = 1.8
 PROGRESS_S = 10  # A phase is extended up to this long to wait for progress on a busy machine.
+DISK_ALERTS = ("disk_hung", "disk_full", "corruption")
 
 
 class Phase:
@@ -37,12 +40,13 @@ class Phase:
         self.serves = ()  # Indexes of nodes that must complete reads and writes.
         self.refuses = ()  # Indexes of nodes that must not acknowledge any request.
         self.regional = ()  # Indexes of nodes that must complete regional reads and writes.
-        self.victims = set()  # Indexes of the nodes that faults have hit since the cluster was last healthy.
+        self.faults = Faults()
         self.is_calm = False
         self.waited_until = None  # When the wait for progress ended. The phase itself lasts until the next one begins.
 
     def judged_from(self, end):
         """Return the time from which progress is measured if the phase ends at `end`."""
+        # Excuse: The chaos test requires progress only from 1.8 seconds after a fault.
         return self.applied + min(int(GRACE_S * 1e9), ((self.waited_until or end) - self.applied) // 2)
 
     def unserved(self, rows, end, nodes=None):
@@ -135,6 +139,14 @@ class Chaos:
             return len(whole), len(group)
         return len(whole), len({self.nodes[index].zone for index in group})
 
+    def failure_domains(self, copies):
+        """Return sets of nodes, each of which has at most one of the `copies` replicas of any key."""
+        zones = {node.zone for node in self.nodes}
+        domains = [{node.index} for node in self.nodes]
+        if None not in zones and len(zones) == copies and not self.nodes[0].region:
+            domains += [{node.index for node in self.nodes if node.zone == zone} for zone in zones]
+        return domains
+
     def cluster_quorum(self):
         """Return (N, max(R, W), min(R, W)) as they apply to the clients now."""
         now = read_consistency(self.nodes)
@@ -148,7 +160,9 @@ class Chaos:
         phase = Phase(description, time.monotonic_ns())
         if self.phases:
             self.phases[-1].end = phase.begin
-            phase.victims = set() if self.phases[-1].is_calm else set(self.phases[-1].victims)
+            if not self.phases[-1].is_calm:
+                phase.faults |= self.phases[-1].faults
+        phase.faults.absent |= set(range(len(self.nodes))) - set(self.everyone)
         self.phases.append(phase)
         yield phase
         phase.applied = time.monotonic_ns()
@@ -160,7 +174,7 @@ class Chaos:
         phase.end = phase.waited_until = end
 
     def is_waiting(self, phase, now):
-        return phase.unserved(self.load.rows(), now) or (
+        return phase.unserved(self.load.rows(phase.applied), now) or (
             phase.regional and phase.unserved(self.load.regional.rows(), now, phase.regional)
         )
 
@@ -192,13 +206,13 @@ class Chaos:
             seconds=self.calm_s if seconds is None else seconds,
             regional=self.everyone,
         ) as phase:
-            phase.is_calm = True  # Its victims stay, because their clients may still hold broken connections.
+            phase.is_calm = True  # It keeps the faults, because a node may not yet have noticed their end.
 
     # --- faults
 
     def hit(self, *indexes):
         """Record that a fault concerns these nodes, or by default all."""
-        self.phases[-1].victims.update(indexes or range(len(self.nodes)))
+        self.phases[-1].faults.failed.update(indexes or range(len(self.nodes)))
 
     def say(self, description):
         self.events.append((time.monotonic_ns(), description))
@@ -206,7 +220,11 @@ class Chaos:
     def cut(self, pairs, how="drop"):
         """Block the packets of each (from, to) pair of nodes. `how` is "drop" or "reset"."""
         self.cuts.update({pair: how for pair in pairs})
-        self.hit(*sorted(set(self.everyone).intersection(*self.cuts))[:1])
+        for pair in pairs:
+            if CLIENTS in pair:
+                self.hit(*set(pair) - {CLIENTS})
+            else:
+                self.phases[-1].faults.cuts.add(pair)
         self.cluster.apply_cuts(self.cuts)
         sort = "dropped" if how == "drop" else "rejected with a reset"
         self.say(f"packets {sort}: " + ", ".join(f"{self.name(a)} -> {self.name(b)}" for a, b in sorted(pairs)))
@@ -254,8 +272,20 @@ class Chaos:
         self.dead.add(index)
         self.say(f"kill -9 of {self.name(index)}")
 
+    def may_restart(self, index, seconds):
+        """Wait up to `seconds` until the restart check of a node succeeds. Return whether it has, and why not."""
+        process = self._start_command(self.nodes[index], "status", "--check", "restart", "--wait", str(seconds))
+        output, _ = process.communicate(timeout=seconds + WHOLE_S)
+        reason = re.search(r"^safe_to_restart: *no, (.*)", output, re.MULTILINE)
+        return process.returncode == 0, reason[1] if reason else output.strip()
+
+    def trust_restart(self, index):
+        """Record that the restart check allows a node to stop. That must then cause no error at any other node."""
+        self.phases[-1].faults.restarting = {index}
+
     def terminate(self, index):
-        self.hit(index)
+        if index not in self.phases[-1].faults.restarting:
+            self.hit(index)
         self.nodes[index].terminate()
         self.dead.add(index)
         self.say(f"graceful shutdown of {self.name(index)}")
@@ -297,14 +327,32 @@ class Chaos:
         self.hit(index)
         node = self.nodes[index]
         self._run_until_done(node, "compact")
-        name, offset = flip_bit(node.directory, self.random)
+        path, offset = flip_bit(node.directory, self.random)
         self.flipped.add(index)
         self.disks_lost += 1
-        self.say(f"a bit is changed at byte {offset} of {name} on {node.name}")
+        self.say(f"a bit is changed at byte {offset} of {os.path.basename(path)} on {node.name}")
+
+    def compact(self, index):
+        """Make the node rewrite its files. It thus finds a changed bit, and must then repair that without help."""
+        node = self.nodes[index]
+        if index in self.flipped:
+            self.flipped.discard(index)
+            output, _ = self._start_command(node, "compact").communicate(timeout=2 * WHOLE_S)
+        else:
+            output = self._run_until_done(node, "compact")
+        self.say(f"ringfort compact on {node.name}: {' '.join(output.split())[-300:]}")
+
+    def alerts(self, index):
+        """Return the alerts that `ringfort status` shows for a node, or None if it does not answer."""
+        output, _ = self._start_command(self.nodes[index], "status", "--json").communicate(timeout=WHOLE_S)
+        try:
+            return json.JSONDecoder().raw_decode(output, output.index("{"))[0]["alerts"]
+        except ValueError:
+            return None
 
     def burst(self, indexes, connections):
         """Start `ringfort bench` without a limit on its rate. heal() ends it."""
-        self.hit()
+        self.phases[-1].faults.overloaded.update(indexes)
         nodes = [self.nodes[index] for index in indexes]
         for node in nodes:
             wait_until(node.status, f"{node.name} answers before the burst", WHOLE_S)
@@ -327,12 +375,12 @@ class Chaos:
         unfit.update(index for pair in self.cuts if CLIENTS in pair for index in pair)
         others = self.others(*excluded)
         fit = [index for index in others if index not in unfit]
-        settled = [index for index in fit if index not in self.joining]
+        faults = self.phases[-1].faults
+        settled = [index for index in fit if index not in self.joining | faults.failed | faults.restarting]
         return self.nodes[self.random.choice(settled or fit or others)]
 
     def join(self, index):
         """Start a spare node, which joins through a random member."""
-        self.hit()
         node, by = self.nodes[index], self._helper()
         self.joining.add(index)
         node.joins, node.is_member = by, True
@@ -351,6 +399,7 @@ class Chaos:
                 self.unconfirmed.add(old)
         else:
             self.replaced.add(old)
+            self.phases[-1].faults.absent.add(old)
         self.join(new)
         self.say(f"{self.name(new)} starts to replace {self.name(old)}")
 
@@ -399,7 +448,11 @@ class Chaos:
             self._wait_exit(index)
         self.replaced = set()
         self.cluster.wait_whole(WHOLE_S)
-        wait_until(self._have_disks_recovered, "no node reports a hung or full disk", WHOLE_S)
+        wait_until(
+            lambda: self._have_disks_recovered() and self.cluster.is_whole(),
+            "no node reports a hung, full or corrupt disk",
+            WHOLE_S,
+        )
         self.joining = set()
         for index in sorted(self.flipped):
             output = self._run_until_done(self.nodes[index], "repair")
@@ -410,10 +463,9 @@ class Chaos:
 
     def _have_disks_recovered(self):
         """A node notices only after some seconds that its disk works again."""
-        statuses = [node.status() for node in self.cluster.members() if node.disk]
+        statuses = [node.status() for node in self.cluster.members() if node.disk or self.disks_lost]
         return all(
-            status and not any(alert["kind"] in ("disk_hung", "disk_full") for alert in status["alerts"])
-            for status in statuses
+            status and not any(alert["kind"] in DISK_ALERTS for alert in status["alerts"]) for status in statuses
         )
 
     def _run_until_done(self, node, name):
@@ -431,7 +483,7 @@ class Chaos:
     def leave(self, index):
         """Start to decommission a node. The handoff may not finish until the faults are removed."""
         by = self._helper(index)
-        self.hit()
+        self.phases[-1].faults.absent.add(index)
         self.leaving[index] = self._start_leave(index, by)
         self.say(f"{self.name(index)} starts to leave (requested through {by.name})")
 

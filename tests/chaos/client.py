@@ -8,6 +8,7 @@
 Requests are never retried, because a retry would hide the outcome of the first attempt.
 """
 
+import bisect
 import collections
 import json
 import re
@@ -113,6 +114,12 @@ def outcome_of(reply):
     raise Failed(f"unexpected error reply: {reply}")
 
 
+def answered_between(rows, begin, end):
+    """Return the rows (see Session.rows) with a reply time in (begin, end]. `rows` must be ordered by that time."""
+    first, last = (bisect.bisect(rows, time_ns, key=lambda row: row[1]) for time_ns in (begin, end))
+    return rows[first:last]
+
+
 class Session:
     """One client's connections, at most one per node. request() does not raise on network faults."""
 
@@ -147,7 +154,7 @@ class Session:
         self.rows.append((invoked, self.answered, node, is_write, outcome))
         self.operations.append(operation_of(invoked, self.answered, self.nodes[node], outcome, commands, reply))
         if isinstance(reply, Error):
-            ERRORS[invoked] = f"{' '.join(map(str, commands[0][:4]))[:80]}: {reply}"
+            ERRORS[invoked] = f"{text_of(commands[0][:4])[:80]}: {reply}"
         return outcome, reply, invoked
 
     def reword(self, **texts):

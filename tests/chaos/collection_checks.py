@@ -118,6 +118,7 @@ def check_queue(queue, finding):
     for destination, element in set(queue.moved) - set(queue.stored):
         finding.object(f"BLMOVE returned {element}, which is not in {destination}", *queue.times[element])
     lost = [element for element, outcome in queue.pushed.items() if outcome == OK and element not in found]
+    # Excuse: In a chaos test, each `BRPOP` with an unknown outcome may have taken one element.
     if len(lost) > len(queue.uncertain):
         finding.object(
             f"{len(lost)} elements are lost, but only {len(queue.uncertain)} pops were uncertain: {lost[:10]}",

@@ -22,7 +22,7 @@ BATCH = 24  # The elements of one push to the queue.
 BLOCK_S = 0.5
 MEMBERS_PER_CLIENT = 20
 PACE_S = 0.01
-UNREACHED_S = 0.05
+BACK_OFF_S = 0.05
 
 
 def padded(element):
@@ -45,6 +45,8 @@ def names_of(name):
 class CollectionClient(threading.Thread):
     """A thread that calls step() until the load stops."""
 
+    pace_s = PACE_S
+
     def __init__(self, load, records, number):
         super().__init__(daemon=True)
         self.load, self.records, self.number = load, records, number
@@ -55,7 +57,7 @@ class CollectionClient(threading.Thread):
 
     def run(self):
         try:
-            while not self.load.stopping.wait(PACE_S * self.load.slowdown):
+            while not self.load.stopping.wait(self.pace_s * self.load.slowdown):
                 self.step()
         except Exception as failure:
             self.failure = Failed(f"{type(self).__name__} {self.number}: {failure!r}")
@@ -69,7 +71,7 @@ class CollectionClient(threading.Thread):
         """Send one command alone, or several in MULTI. Return (outcome, replies, invoked ns)."""
         is_multi = len(commands) > 1
         outcome, reply, invoked = self.session.request_all(
-            self.random.randrange(len(self.load.nodes)),
+            self.load.random_member(self.random),
             True,
             [("MULTI",), *commands, ("EXEC",)] if is_multi else commands,
         )
@@ -77,8 +79,8 @@ class CollectionClient(threading.Thread):
         for one in replies:
             if isinstance(one, Error) and ("corrupt" in one or (outcome == OK and "no such key" not in one)):
                 raise Failed(f"unexpected error reply to {shown(commands)}: {one}")
-        if outcome == UNREACHED:
-            self.load.stopping.wait(UNREACHED_S)
+        if outcome in (REFUSED, UNREACHED):
+            self.load.stopping.wait(BACK_OFF_S)
         return outcome, replies, invoked
 
 

@@ -187,6 +187,7 @@ class Copies:
 
     def note_exit(self, tool):
         """A follower may fail until it has reached its first node. Nothing else ends a tool by itself."""
+        # Excuse: In a chaos test, a follower may fail until it has reached its first node.
         if (
             tool.process is not None
             and not tool.is_killed

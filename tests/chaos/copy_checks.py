@@ -102,6 +102,7 @@ def read_server(link, has_field_ttls):
 
 def unexpired(contents, when):
     """Remove what had expired at the time of a snapshot. A node whose clock is behind can make a copy keep that."""
+    # Excuse: A snapshot and its export may differ in the keys that had expired at its time.
     now_ms = round(datetime.datetime.fromisoformat(when.replace("Z", "+00:00")).timestamp() * 1000)
     kept = {}
     for key, (kind, expiry_ms, value) in contents.items():
@@ -210,6 +211,7 @@ class CopyAudit:
 
     def is_expected(self, tool, status):
         """The load can end with siblings, which an export and a follower leave out. They must then name those keys."""
+        # Excuse: An export and a follower may omit the keys with siblings, if they name them.
         return (
             status == 0
             or status == 3
@@ -311,6 +313,7 @@ class CopyAudit:
         began_ns, seen, uneven = 0, set(), copies.read_unevenly()
         for when in times:
             what, contents = f"the snapshot of {when}", read_rdb(self.export(when))
+            # Excuse: A snapshot of version 2.0 that has lost a member is not compared with its export.
             if os.path.exists(copies.export_of(when)) and when not in uneven:
                 check_equal_contents(
                     what, unexpired(contents, when), unexpired(read_rdb(copies.export_of(when)), when), equal

@@ -46,7 +46,7 @@ class Disk:
 
 
 def flip_bit(directory, rng):
-    """Change one bit of the largest table file. Return the file's name and the offset."""
+    """Change one bit of the largest table file. Return the file's path and the offset."""
     tables = glob.glob(os.path.join(glob.escape(directory), "store", "*.sst"))
     check(tables, f"{directory} has no table file in which a bit could be changed")
     path = max(tables, key=os.path.getsize)
@@ -54,4 +54,4 @@ def flip_bit(directory, rng):
     with open(path, "r+b") as file:
         (byte,) = os.pread(file.fileno(), 1, offset)
         os.pwrite(file.fileno(), bytes([byte ^ 1 << rng.randrange(8)]), offset)
-    return os.path.basename(path), offset
+    return path, offset

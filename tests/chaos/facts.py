@@ -6,7 +6,7 @@ docs/operating/chaos-testing.md describes the fields. Times are seconds since th
 import datetime
 import math
 
-from tests.chaos.client import OK, OUTCOMES
+from tests.chaos.client import OK, OUTCOMES, answered_between
 from tests.chaos.counters import FIELDS, counts_between
 
 FORMAT = 1
@@ -110,7 +110,7 @@ class Facts:
         }
 
     def node_in_phase(self, index, begin, end, counted_until):
-        rows = [row for row in self.rows if row[2] == index and begin < row[1] <= end]
+        rows = [row for row in answered_between(self.rows, begin, end) if row[2] == index]
         siblings = [count for when, node, count in self.run.load.siblings if node == index and begin < when <= end]
         return {
             **requests_of(rows),
@@ -131,7 +131,7 @@ class Facts:
                 name: self.node_in_phase(index, phase.begin, end, counted_until)
                 for index, name in enumerate(self.names)
             }
-            total = requests_of([row for row in self.rows if phase.begin < row[1] <= end])
+            total = requests_of(answered_between(self.rows, phase.begin, end))
             for name in (*FIELDS, "stale_reads", "reads_with_siblings"):
                 total[name] = sum(node[name] for node in nodes.values())
             total["siblings_max"] = max(node["siblings_max"] for node in nodes.values())

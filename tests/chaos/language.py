@@ -11,6 +11,7 @@ import itertools
 import re
 
 from tests.chaos.lab import CLIENTS
+from tests.chaos.services import WORKLOADS
 
 NODES_MAX = 9
 STEPS_MAX = 100_000
@@ -23,6 +24,7 @@ SETTINGS = {
     "region": ("region NAME NODES", "Put nodes into a region. Regions are 30 ms apart, and have up to 3 replicas."),
     "zone": ("zone NAME NODES", "Put nodes into a zone. The replicas of a key are spread over the zones."),
     "option": ("option KEY VALUE", "Set a server option on all nodes."),
+    "workload": ("workload jobs|cache|hot-keys ...", "Add clients that run and check these workloads."),
     "always": ("always delay|limit|slow-disk ...", "Keep this condition for the whole run, even after `heal`."),
 }
 STEPS = {
@@ -38,8 +40,12 @@ STEPS = {
     "kill": ("kill NODES", "Kill nodes with SIGKILL."),
     "stop": ("stop NODES", "Shut nodes down gracefully."),
     "start": ("start NODES", "Start nodes that were killed or stopped."),
-    "restart": ("restart NODES", "Stop nodes gracefully, and start them again."),
-    "move": ("move NODES", "Restart nodes with a new IP address for their peers."),
+    "restart": (
+        "restart NODES [when safe | if safe]",
+        "Stop nodes gracefully, and start them again. `when safe` waits for the restart check of one node, "
+        "and `if safe` skips the node if that check fails.",
+    ),
+    "move": ("move NODES [when safe | if safe]", "Restart nodes with a new IP address for their peers."),
     "pause": ("pause NODES", "Suspend nodes with SIGSTOP."),
     "resume": ("resume NODES", "Continue paused nodes."),
     "freeze": ("freeze NODES", "Suspend nodes with the cgroup freezer, which needs root."),
@@ -49,6 +55,7 @@ STEPS = {
     "hang-disk": ("hang-disk NODES", "Block all syncs."),
     "fill-disk": ("fill-disk NODES", "Take away all free disk space."),
     "flip-bit": ("flip-bit NODES", "Change one bit in a data file. `heal` runs `ringfort repair`."),
+    "compact": ("compact NODES", "Rewrite the data files. A node must repair a changed bit that it finds in this way."),
     "burst": ("burst NODES [connections COUNT]", "Send as many requests as the nodes take, until `heal`."),
     "join": ("join NODES", "Start new nodes, which begin to join."),
     "leave": ("leave NODES", "Make nodes begin to leave."),
@@ -61,7 +68,8 @@ STEPS = {
         "Let the clients work for TIME (default: --phase), or until the command of --run prints WORD.",
     ),
     "expect": (
-        "expect NODES available|readable|writable|unavailable|unwritable, or expect quorums",
+        "expect NODES available|readable|writable|unavailable|unwritable, expect quorums, "
+        "expect alert KIND NODES, or expect no alerts",
         "State what must hold from the last fault to the next one.",
     ),
     "pick": ("pick NAME [COUNT]", "Give a name to running nodes that are chosen at random."),
@@ -77,7 +85,10 @@ TERMS = {
     "TIME": "Seconds, or a number with the unit ms, s, m or h.",
 }
 EXPECTATIONS = ("available", "readable", "writable", "unavailable", "unwritable")
+# The alerts that name members, and that a script can cause.
+ALERTS = ("member_down", "link_down", "disk_hung", "disk_full", "clock_skew", "handoff_blocked")
 RESERVED = {"all", "rest", "clients", "quorums", "with", "shuffled", "jitter", "chunk", "reorder", "connections"}
+RESERVED |= {"alert", "no", "when", "if", "safe"}
 # The lab sets these options itself.
 LAB_OPTIONS = re.compile(
     r"node-name|data-dir|.*-listen|advertise-.*|initial-members|join|replace|rejoin-id|rack|instances"
@@ -126,6 +137,7 @@ class Step:
     text: str  # The line, with the names of picks replaced by their nodes.
     verb: str
     arguments: tuple
+    guard: str = None  # "when" or "if" for a step that ends in `when safe` or `if safe`.
 
 
 @dataclasses.dataclass
@@ -138,6 +150,7 @@ class Plan:
     option_lines: dict = dataclasses.field(default_factory=dict)
     regions: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
     zones: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
+    workloads: list = dataclasses.field(default_factory=list)  # See services.py.
     conditions: list = dataclasses.field(default_factory=list)  # The steps of `always`.
     steps: list = dataclasses.field(default_factory=list)
 
@@ -332,12 +345,13 @@ class Reader:
         if verb in STEPS and verb not in ("wait", "expect", "pick", "repeat", "for"):
             self.end_phase()
         text = " ".join([verb, *(names_of(self.picks[word]) if word in self.picks else word for word in words)])
+        guard = self.read_guard(words) if verb in ("restart", "move") else None
         if verb in TRANSITIONS:
             arguments = self.read_transition(verb, words)
         else:
             arguments = getattr(self, "read_" + verb.replace("-", "_"))(words)
         if arguments is not None:
-            self.plan.steps.append(Step(line.number, text, verb, arguments))
+            self.plan.steps.append(Step(line.number, text, verb, arguments, guard))
 
     def end_phase(self):
         for number in [] if self.has_waited else self.refusals:
@@ -469,6 +483,12 @@ class Reader:
         self.plan.option_lines[words[0]] = self.line.number
         self.plan.needs.add("options")
 
+    def read_workload(self, words):
+        if not words or not set(words) <= WORKLOADS.keys():
+            raise self.wrong_form()
+        self.plan.workloads = list(dict.fromkeys(self.plan.workloads + words))
+        self.plan.needs.add("workloads")
+
     def read_always(self, words):
         if not words or words[0] not in ("delay", "limit", "slow-disk"):
             raise self.wrong_form()
@@ -545,6 +565,17 @@ class Reader:
 
     # --- processes, clocks and disks
 
+    def read_guard(self, words):
+        """Remove `when safe` or `if safe` from the end of `words`. Return its first word, or None."""
+        if words[-2:] not in (["when", "safe"], ["if", "safe"]):
+            return None
+        guard = words[-2]
+        del words[-2:]
+        if len(self.nodes(words, (RUNNING,))) > 1:
+            raise Mistake("the restart check allows one node at a time; put this line into `for node in NODES`")
+        self.plan.needs.add("status")
+        return guard
+
     def read_transition(self, verb, words):
         before, after, need = TRANSITIONS[verb]
         nodes = self.nodes(words, before)
@@ -591,9 +622,11 @@ class Reader:
         nodes = self.nodes(words, (RUNNING,))
         self.refuse(nodes, self.hung | self.full, "cannot write a data file to its disk; `heal` first")
         self.refuse(nodes, self.leaving, "is leaving; choose a node that stays")
-        self.refuse(nodes, self.cut_from_clients(), "is cut off from the clients; use `flip-bit` before that cut")
+        self.refuse(nodes, self.cut_from_clients(), "is cut off from the clients; put this line before that cut")
         self.plan.needs.add("bits")
         return (nodes,)
+
+    read_compact = read_flip_bit
 
     def cut_from_clients(self):
         return {index for pair in self.cuts if CLIENTS in pair for index in pair}
@@ -706,6 +739,14 @@ class Reader:
         if words == ["quorums"]:
             self.refusals.append(self.line.number)
             return "quorums", self.sides()
+        if words == ["no", "alerts"]:
+            self.plan.needs.add("status")
+            return "no alerts", self.in_state(RUNNING)
+        if words[:1] == ["alert"]:
+            if len(words) < 3 or words[1] not in ALERTS:
+                raise Mistake(f"the form of this line is `expect alert KIND NODES`, with one of: {', '.join(ALERTS)}")
+            self.plan.needs.add("status")
+            return words[1], self.nodes(words[2:])
         kind = self.last_word(words)
         if kind not in EXPECTATIONS:
             raise self.wrong_form()

@@ -46,6 +46,10 @@ MISTAKES = [
     ("nodes 3; split n1 / n2; expect quorums; wait", 3, "do not overlap"),
     ("zone a n1; zone b n2; wait", 2, "add n3"),
     ("region eu n1 n2 n3; region us n4; join n4", 2, "us needs one of"),
+    ("workload queue; wait", 1, "jobs|cache|hot-keys"),
+    ("restart all when safe", 1, "one node at a time"),
+    ("kill n1; move n1 if safe", 2, "n1 is down"),
+    ("expect alert down n1", 1, "member_down"),
     ("repeat 2; wait", 1, "needs a line `end`"),
     ("wait; end", 2, "closes an earlier"),
 ]

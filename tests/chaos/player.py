@@ -4,15 +4,21 @@ Each fault begins a phase, which is named by its line. The `wait` and `expect` l
 """
 
 import dataclasses
+import re
+import sys
 import time
 
 from tests.chaos.chaos import PROGRESS_S, WHOLE_S
 from tests.chaos.client import OK
 from tests.chaos.finding import Problem
-from tests.chaos.language import Step
+from tests.chaos.language import ALERTS, Step
+from tests.support.checks import check
 
 REQUESTS_MIN = 600  # The clients choose their requests at random, and this many include every kind.
 SHORT_CALM_S = 1  # Without a `wait`, the clients get this long to write before the first fault, and after `heal`.
+ALERT_S = 30  # Time limit for an alert to appear or to end.
+SAFE_S = 3  # `if safe` waits this long for the restart check.
+PROGRESS_INTERVAL_S = 30
 # Whether an expectation concerns writes (True), reads (False) or both.
 MUST_SUCCEED = {"available": (True, False), "writable": (True,), "readable": (False,)}
 MUST_FAIL = {"unavailable": (True, False), "unwritable": (True,)}
@@ -32,6 +38,7 @@ NODE_METHODS = {
     "hang-disk": ["hang_disk"],
     "fill-disk": ["fill_disk"],
     "flip-bit": ["flip_bit"],
+    "compact": ["compact"],
     "join": ["join"],
     "leave": ["leave"],
 }
@@ -43,6 +50,7 @@ class Expectation:
 
     step: Step
     phase: object
+    wrong_alerts: list = ()
 
     def lacking(self, rows, end):
         """Return (node, is_write) for each kind of request that must succeed, and has not by `end`."""
@@ -53,6 +61,7 @@ class Expectation:
         """Yield a Problem for each node that has not met the expectation."""
         kind, nodes = self.step.arguments
         phase = self.phase
+        yield from map(Problem, self.wrong_alerts)
         for node, is_write in self.lacking(rows, phase.end):
             yield Problem(f"{chaos.name(node)} completed no {'write' if is_write else 'read'}")
         for node in nodes if kind in MUST_FAIL else ():
@@ -67,6 +76,37 @@ class Expectation:
                 yield Problem(f"{chaos.name(node)} acknowledged {len(wrong)} {what}", wrong[0][0])
 
 
+def wrong_alerts(chaos, kind, nodes):
+    """Yield a message for each node at which `ringfort status` contradicts `expect alert` or `expect no alerts`.
+
+    An operator may ask any node, so an alert must appear at all nodes that have no fault themselves."""
+    faults = chaos.phases[-1].faults
+    names = set(map(chaos.name, nodes))
+    sound = chaos.others(*faults.failed, *faults.absent, *nodes)
+    for index in (sound or nodes) if kind in ALERTS else nodes:
+        alerts = chaos.alerts(index)
+        if alerts is None:
+            yield f"{chaos.name(index)} does not answer"
+            continue
+        if kind in ALERTS:
+            text = " ".join(alert["text"] for alert in alerts if alert["kind"] == kind)
+            is_met = names <= set(re.findall(r"\w+", text))
+        else:
+            # Excuse: `expect no alerts` ignores the alert `overload`, which describes the last minute.
+            is_met = all(alert["kind"] == "overload" for alert in alerts)
+        if not is_met:
+            yield f"{chaos.name(index)} reports {'; '.join(alert['text'] for alert in alerts) or 'no alert'}"
+
+
+def await_alerts(chaos, expectation):
+    """Extend the phase until the alerts are as expected, or else record how they differ."""
+    deadline = time.monotonic() + ALERT_S
+    while (wrong := list(wrong_alerts(chaos, *expectation.step.arguments))) and time.monotonic() < deadline:
+        chaos.stay(0.5)
+    expectation.wrong_alerts = wrong
+    expectation.phase.end = time.monotonic_ns()
+
+
 def check_expectations(chaos, finding):
     rows = chaos.load.rows()
     for expectation in chaos.expectations:
@@ -77,7 +117,19 @@ def check_expectations(chaos, finding):
             finding.object(objection.about(subject))
 
 
+def passes_guard(chaos, step):
+    """Return whether the restart check allows a step. Raise Failed if `when safe` waits in vain."""
+    ((index,),) = step.arguments
+    is_safe, reason = chaos.may_restart(index, WHOLE_S if step.guard == "when" else SAFE_S)
+    check(is_safe or step.guard == "if", f"line {step.number}, '{step.text}': after {WHOLE_S} s: {reason}")
+    if not is_safe:
+        chaos.say(f"{chaos.name(index)} is not restarted: {reason}")
+    return is_safe
+
+
 def inject(chaos, step):
+    if step.guard:
+        chaos.trust_restart(*step.arguments[0])
     if step.verb in NODE_METHODS:
         nodes, *more = step.arguments
         for method in NODE_METHODS[step.verb]:
@@ -146,10 +198,11 @@ def play_phase(chaos, fault, steps, is_last):
     elif is_calm(fault):
         chaos.calm(fault.text, seconds)
     else:
-        with chaos.phase(fault.text, serves, refuses, seconds):
+        is_skipped = fault.guard is not None and not passes_guard(chaos, fault)
+        with chaos.phase(fault.text + " (skipped)" * is_skipped, serves, refuses, seconds):
             if fault.verb == "settle":
                 chaos.settle()
-            else:
+            elif not is_skipped:
                 inject(chaos, fault)
     phase = chaos.phases[-1]
     for word in [word for step in steps if step.verb == "wait" for word in step.arguments[1:]]:
@@ -157,8 +210,13 @@ def play_phase(chaos, fault, steps, is_last):
         phase.end = time.monotonic_ns()
     expectations = [Expectation(step, phase) for step in expected if step.arguments[0] != "quorums"]
     chaos.expectations += expectations
+    for expectation in expectations:
+        if expectation.step.arguments[0] in (*ALERTS, "no alerts"):
+            await_alerts(chaos, expectation)
     deadline = time.monotonic() + PROGRESS_S
-    while any(one.lacking(chaos.load.rows(), phase.end) for one in expectations) and time.monotonic() < deadline:
+    while any(one.lacking(chaos.load.rows(phase.applied), phase.end) for one in expectations):
+        if time.monotonic() > deadline:
+            break
         chaos.stay(0.1)
         phase.end = phase.waited_until = time.monotonic_ns()
 
@@ -168,8 +226,14 @@ def play(chaos, plan):
     for step in plan.conditions:
         set_condition(chaos, step)
     phases = phases_of(plan.steps)
+    began = reported = time.monotonic()
     for number, (fault, steps) in enumerate(phases, 1):
         play_phase(chaos, fault, steps, number == len(phases))
+        if time.monotonic() - reported > PROGRESS_INTERVAL_S and number < len(phases):
+            reported = time.monotonic()
+            left_s = (reported - began) * (len(phases) - number) / number
+            following = phases[number][0].text
+            print(f"step {number + 1} of {len(phases)}, about {left_s:.0f} s left: {following}", file=sys.stderr)
     if not is_calm(phases[-1][0]):
         chaos.calm()
     complete_history(chaos)

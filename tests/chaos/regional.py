@@ -30,6 +30,7 @@ Request = collections.namedtuple("Request", "region invoked answered reply")
 
 
 def must_see(read, write, lost):
+    # Excuse: In a chaos test, the regional writes of a region that was lost for good may be missing.
     return write.answered < read.invoked and (
         read.region == write.region or read.region is None and write.region not in lost
     )

@@ -11,7 +11,7 @@ A denser character means more successful requests, `!` only failed requests, and
 
 import textwrap
 
-from tests.chaos.client import OK, OUTCOMES, REFUSED, UNCERTAIN, UNREACHED
+from tests.chaos.client import OK, OUTCOMES, REFUSED, UNCERTAIN, UNREACHED, answered_between
 from tests.chaos.facts import Facts, longest_stall_ms, verdict_of
 from tests.chaos.finding import printable
 
@@ -38,7 +38,7 @@ def phase_table(chaos, rows):
             f"{number:3}. {phase.description} ({(phase.begin - chaos.began) / 1e9:.2f} s to "
             f"{(phase.end - chaos.began) / 1e9:.2f} s)"
         )
-        inside = [row for row in rows if phase.begin <= row[1] <= phase.end]
+        inside = answered_between(rows, phase.begin, phase.end)
         for index in range(len(chaos.nodes)):
             mine = [row for row in inside if row[2] == index]
             counts = {outcome: sum(row[4] == outcome for row in mine) for outcome in OUTCOMES}

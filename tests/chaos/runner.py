@@ -2,13 +2,14 @@
 """
 
 import contextlib
+import functools
 import os
 import secrets
 import subprocess
 import time
 
 from tests.chaos.application import Application
-from tests.chaos.audit import Audit
+from tests.chaos.audit import Audit, replies_of
 from tests.chaos.chaos import WHOLE_S, Chaos
 from tests.chaos.consistency import read_consistency
 from tests.chaos.copies import Copies
@@ -103,7 +104,10 @@ def run_script(
     consistency = read_consistency(cluster.members())
     has_transactions = not consistency.allows_stale()  # A `quorum` database rejects them.
     timeout = 3.0 * slowdown
-    pace_s *= 5 if "copies" in script.needs else 1  # Leave CPU for the tools and their clients.
+    workloads = script.plan.workloads if script.plan else ()
+    if workloads and not has_transactions:
+        raise CannotBuild("`workload` needs transactions, so it cannot run at the consistency level `quorum`")
+    pace_s *= 5 if "copies" in script.needs or workloads else 1  # Leave CPU for the further clients.
     run.load = Load(
         cluster.nodes,
         seed,
@@ -115,7 +119,10 @@ def run_script(
         pace_s=pace_s,
         regional=bool(script.regions),
         slowdown=slowdown,
+        workloads=workloads,
     )
+    for service in run.load.services:
+        service.prepare(functools.partial(replies_of, cluster.members()[0]))
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.consistency = consistency
     chaos.calm_s = calm_s or phase_s

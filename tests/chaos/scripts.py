@@ -16,6 +16,7 @@ import pathlib
 import random
 import signal
 
+from tests.chaos import bad_week
 from tests.chaos.copy_load import FLUSHED, QUORUM_FLUSHED
 from tests.chaos.language import BadScript, read_plan
 from tests.chaos.player import play
@@ -27,6 +28,9 @@ FILE_BYTES_MAX = 1 << 20
 NODES_MIN = 3
 # What only a cluster in the lab provides, besides the needs that users.py knows.
 LAB_NEEDS = {"addresses", "bits", "burst", "clients", "conditions", "disks", "loss", "options", "places"}
+LAB_NEEDS |= {"status", "workloads"}
+# These scripts are written for each seed. They take several minutes, so they run only if they are named.
+CAMPAIGNS = {"bad-week": bad_week.text_of}
 
 
 class Script:
@@ -49,7 +53,7 @@ class FileScript(Script):
 
     def __init__(self, name, path, size=None, default_size=NODES_MIN, seed=0, check_options=None):
         self.path = path
-        text = read_file(path)
+        text = CAMPAIGNS[path](seed) if path in CAMPAIGNS else read_file(path)
         plan = read_plan(path, text, size, default_size, random.Random(seed), check_options)
 
         def function(chaos):
@@ -78,6 +82,7 @@ def read_file(path):
 
 
 SCRIPTS.update({path.stem: FileScript(path.stem, path) for path in sorted(EXAMPLES.glob("*.chaos"))})
+SCRIPTS.update({name: FileScript(name, name) for name in CAMPAIGNS})
 
 
 def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0, regions=None):

@@ -5,14 +5,17 @@ random node for each operation, so its session crosses nodes. Each reply is chec
 where possible, and the audit judges the problems by the configured consistency.
 """
 
+import itertools
+import math
 import random
 import threading
 import time
 
-from tests.chaos.client import OK, UNCERTAIN, UNREACHED, Session
+from tests.chaos.client import OK, UNCERTAIN, UNREACHED, Session, answered_between
 from tests.chaos.collection_load import Collections
 from tests.chaos.records import Causal, Counter, Members, Registers, Sequence
 from tests.chaos.regional import Regional
+from tests.chaos.services import WORKLOADS
 from tests.chaos.transactions import Transactions, total_of
 from tests.support.checks import Failed
 from tests.support.resp import fields
@@ -238,6 +241,7 @@ class Load:
         regional=False,
         homes=None,
         slowdown=1,
+        workloads=(),
     ):
         self.nodes = nodes
         self.pace_s = pace_s
@@ -264,7 +268,14 @@ class Load:
         self.threads = self.clients + (self.collections.clients if collections else [])
         self.regional = Regional(self) if regional else None
         self.threads += self.regional.clients if regional else []
+        numbers = itertools.count(len(self.threads))
+        self.services = [WORKLOADS[name](self, numbers) for name in workloads]
+        self.threads += [client for service in self.services for client in service.clients]
         self.sessions = [client.session for client in self.threads]  # Other modules add threads that have none.
+
+    def random_member(self, rng):
+        """Return the index of a node that belongs to the cluster now."""
+        return rng.choice([node.index for node in self.nodes if node.is_member])
 
     def start(self):
         for client in self.threads:
@@ -291,6 +302,7 @@ class Load:
         operations = self.operations()
         return {one.answered: one for one in operations} | {one.invoked: one for one in operations}
 
-    def rows(self):
-        """Return the requests of all clients (see Session.rows), ordered by reply time."""
-        return sorted((row for client in self.clients for row in client.session.rows), key=lambda row: row[1])
+    def rows(self, since=0):
+        """Return the requests (see Session.rows) that were answered at `since` or later, ordered by reply time."""
+        rows = [row for client in self.clients for row in answered_between(client.session.rows, since - 1, math.inf)]
+        return sorted(rows, key=lambda row: row[1])

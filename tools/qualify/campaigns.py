@@ -104,6 +104,7 @@ STEPS = [
         counts={"commands": counted("commands_compared_with_redis")},
         failure=r"^.*\n  redis: .*\n  ours: .*",
     ),
+    chaos("bad-week", "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs", "bad-week", 10),
     sim("sim", "The simulator", "", 7),
     sim("sim/changes", "The simulator with a consumer of the change stream", "--aim changes", 2),
     sim("sim/scans", "The simulator with a client that scans keys", "--aim scans", 1),
