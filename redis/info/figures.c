@@ -203,7 +203,8 @@ static const char *why_replica_may_fail(struct clients *clients, const struct cl
         return arena_printf(&clients->arena, "%s cannot store, because its disk %s", replica->name,
                             disk_problem(replica));
     }
-    if (replica->has_corrupt_file) {
+    /* The rebuild of that store waits for a hung disk, so the two would wait for each other. */
+    if (replica->has_corrupt_file && !view->members[view->self].disk_hangs) {
         return arena_printf(&clients->arena,
                             "%s cannot read all its records, because a data file is corrupt",
                             replica->name);
@@ -251,8 +252,8 @@ const char *figures_why_no_restart(struct clients *clients)
     if (reason != NULL) {
         return reason;
     }
-    if (figures->quorum.has_corrupt_file && !hangs) {
-        return "it has found a corrupt file, and a restart would make it forget to repair that";
+    if (figures->quorum.has_corrupt_file && view->n > 1 && !hangs) {
+        return "it has found a corrupt file, and a restart would delay the rebuild of its store";
     }
     for (uint32_t p = 0; p < figures->cluster_partitions; p++) {
         const struct partition_state *state = &figures->partition_states[p];
