@@ -162,6 +162,8 @@ def check_options(given, plan=None, regions=None):
             mistakes[plan.option_lines[key]] = objection
         for key in named or [key]:
             options.pop(key, None)
+    if plan and plan.workloads and {**level, **options}.get("consistency") == "quorum":
+        mistakes[plan.workload_line] = "`workload` needs transactions, so it cannot run at the level `quorum`"
     return level, mistakes
 
 

@@ -7,17 +7,19 @@ import itertools
 import pathlib
 import random
 import tempfile
-import types
+from unittest import mock
 
 from tests.chaos.bad_week import ROUNDS, TROUBLES, pairs_of, text_of
+from tests.chaos.chaos import Chaos
 from tests.chaos.client import OK, REFUSED, UNCERTAIN
+from tests.chaos.disk import DamagedFile
 from tests.chaos.errors import Faults, is_allowed
 from tests.chaos.finding import Finding
 from tests.chaos.language import read_plan
-from tests.chaos.player import wrong_alerts
+from tests.chaos.player import inject, wrong_alerts
 from tests.chaos.services import Entry, check_jobs
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
+from tests.support.checks import Failed, check, check_equal
 from tests.support.processes import exit_of
 
 SHORT_WEEK = """
@@ -97,13 +99,72 @@ def an_old_or_damaged_cache_entry_is_a_violation(_):
         check(entry.problem_with(value), f"{value} is rejected")
 
 
+def chaos_without_processes(zones=(None, None, None), begins=3):
+    """Return a Chaos in its first phase, whose nodes accept every call."""
+    nodes = [mock.Mock(index=index, zone=zone, region=None) for index, zone in enumerate(zones)]
+    for node in nodes:
+        node.name = f"n{node.index + 1}"
+    cluster = mock.Mock(nodes=nodes, members=lambda: nodes[:begins])
+    chaos = Chaos(cluster, mock.Mock(regional=None, rows=lambda _: []), 0, 0)
+    with chaos.phase("no faults"):
+        return chaos
+
+
+def the_restart_check_answers_only_for_earlier_faults(_):
+    for text, expected in (
+        ("kill n2; restart n1 if safe", {1}),
+        ("restart n1 when safe; restart n2 when safe", set()),
+        ("restart n1 when safe; kill n2", {0, 1}),
+        ("restart n1 when safe; stop n1", {0}),
+    ):
+        chaos = chaos_without_processes()
+        for step in read_plan("test", text.replace(";", "\n"), 3, 3, None).steps:
+            with chaos.phase(step.text):
+                inject(chaos, step)
+        check_equal(chaos.phases[-1].faults.failed, expected, f"the failed nodes after '{text}'")
+
+
+def a_zone_is_a_failure_domain_only_if_all_zones_have_members(_):
+    for begins in (3, 4):
+        domains = chaos_without_processes("aabc", begins).failure_domains(3)
+        check_equal({0, 1} in domains, begins == 4, f"the zone among {domains}")
+
+
+def check_does_not_settle(chaos, reason):
+    try:
+        chaos.settle()
+    except Failed as failure:
+        check(reason in str(failure), str(failure))
+    else:
+        raise Failed(f"the cluster settles instead of failing with '{reason}'")
+
+
+def a_burst_without_requests_is_a_failure(_):
+    chaos = chaos_without_processes()
+    chaos.bursts.append(mock.Mock(communicate=lambda timeout: ("no node answers", None)))
+    chaos.heal()
+    check_does_not_settle(chaos, "a burst has sent no request")
+
+
+def a_changed_bit_that_stays_is_a_failure(_):
+    chaos = chaos_without_processes()
+    with tempfile.NamedTemporaryFile() as file, mock.patch("tests.chaos.chaos.WHOLE_S", 0.1):
+        damaged = chaos.damaged[0] = DamagedFile(file.name)
+        check_does_not_settle(chaos, "n1 has replaced its damaged file")
+    check(damaged.is_gone(), "a deleted file is gone")
+
+
+def a_dead_node_is_not_asked_for_its_alerts(_):
+    chaos = chaos_without_processes()
+    chaos.alerts = lambda index: None if index == 0 else [{"kind": "member_down", "text": "n1 is down"}]
+    chaos.lose([(1, 2)], 0.01)
+    chaos.kill(0)
+    check_equal(list(wrong_alerts(chaos, "member_down", [0])), [], "the objections")
+
+
 def an_alert_must_have_its_kind_and_name_its_node(_):
-    chaos = types.SimpleNamespace(
-        phases=[types.SimpleNamespace(faults=Faults())],
-        name=lambda index: f"n{index + 1}",
-        others=lambda *_: [2],
-        alerts=lambda _: [{"kind": "disk_hung", "text": "the disk of n1 hangs"}],
-    )
+    chaos = chaos_without_processes()
+    chaos.alerts = lambda _: [{"kind": "disk_hung", "text": "the disk of n1 hangs"}]
     cases = (("disk_hung", [0]), ("disk_hung", [1]), ("disk_full", [0]), ("no alerts", [2]))
     check_equal([any(wrong_alerts(chaos, *case)) for case in cases], [False, True, True, True], "the objections")
 
@@ -125,6 +186,11 @@ def body():
         an_error_needs_a_fault_that_explains_it,
         a_lost_or_repeated_job_is_a_violation,
         an_old_or_damaged_cache_entry_is_a_violation,
+        the_restart_check_answers_only_for_earlier_faults,
+        a_zone_is_a_failure_domain_only_if_all_zones_have_members,
+        a_burst_without_requests_is_a_failure,
+        a_changed_bit_that_stays_is_a_failure,
+        a_dead_node_is_not_asked_for_its_alerts,
         an_alert_must_have_its_kind_and_name_its_node,
         the_steps_run_on_real_nodes,
     ]

@@ -14,7 +14,7 @@ import time
 
 from tests.chaos.client import OK, PROVOKED_REFUSALS
 from tests.chaos.consistency import read_consistency
-from tests.chaos.disk import flip_bit
+from tests.chaos.disk import DamagedFile, flip_bit
 from tests.chaos.errors import Faults
 from tests.chaos.lab import CLIENTS
 from tests.support.checks import check
@@ -41,6 +41,7 @@ class Phase:
         self.refuses = ()  # Indexes of nodes that must not acknowledge any request.
         self.regional = ()  # Indexes of nodes that must complete regional reads and writes.
         self.faults = Faults()
+        self.trusted = None  # The index of the node that the restart check has allowed to stop in this phase.
         self.is_calm = False
         self.waited_until = None  # When the wait for progress ended. The phase itself lasts until the next one begins.
 
@@ -83,6 +84,8 @@ class Chaos:
         self.paused_tools = set()
         self.slowed = False
         self.bad_disks, self.flipped = set(), set()
+        self.has_failed_burst = False
+        self.damaged = {}  # Node index -> its latest DamagedFile, until the next settle().
         self.joining = set()  # Since the cluster last settled.
         self.replaced = set()  # The running nodes that exit once their successors have their partitions.
         self.unconfirmed = set()  # The dead nodes whose replacement waits for an operator.
@@ -143,7 +146,10 @@ class Chaos:
         """Return sets of nodes, each of which has at most one of the `copies` replicas of any key."""
         zones = {node.zone for node in self.nodes}
         domains = [{node.index} for node in self.nodes]
-        if None not in zones and len(zones) == copies and not self.nodes[0].region:
+        # Before a zone has its first member, and after its last one has left, another zone has two replicas.
+        first = {node.zone for node in self.nodes if node.index not in self.phases[0].faults.absent}
+        last = {self.nodes[index].zone for index in self.everyone}
+        if None not in zones and len(zones) == copies and first == last == zones and not self.nodes[0].region:
             domains += [{node.index for node in self.nodes if node.zone == zone} for zone in zones]
         return domains
 
@@ -212,7 +218,7 @@ class Chaos:
 
     def hit(self, *indexes):
         """Record that a fault concerns these nodes, or by default all."""
-        self.phases[-1].faults.failed.update(indexes or range(len(self.nodes)))
+        self.phases[-1].faults.add(failed=indexes or range(len(self.nodes)))
 
     def say(self, description):
         self.events.append((time.monotonic_ns(), description))
@@ -224,7 +230,7 @@ class Chaos:
             if CLIENTS in pair:
                 self.hit(*set(pair) - {CLIENTS})
             else:
-                self.phases[-1].faults.cuts.add(pair)
+                self.phases[-1].faults.add(cuts=[pair])
         self.cluster.apply_cuts(self.cuts)
         sort = "dropped" if how == "drop" else "rejected with a reset"
         self.say(f"packets {sort}: " + ", ".join(f"{self.name(a)} -> {self.name(b)}" for a, b in sorted(pairs)))
@@ -281,10 +287,11 @@ class Chaos:
 
     def trust_restart(self, index):
         """Record that the restart check allows a node to stop. That must then cause no error at any other node."""
+        self.phases[-1].trusted = index
         self.phases[-1].faults.restarting = {index}
 
     def terminate(self, index):
-        if index not in self.phases[-1].faults.restarting:
+        if index != self.phases[-1].trusted:
             self.hit(index)
         self.nodes[index].terminate()
         self.dead.add(index)
@@ -329,6 +336,7 @@ class Chaos:
         self._run_until_done(node, "compact")
         path, offset = flip_bit(node.directory, self.random)
         self.flipped.add(index)
+        self.damaged[index] = DamagedFile(path)
         self.disks_lost += 1
         self.say(f"a bit is changed at byte {offset} of {os.path.basename(path)} on {node.name}")
 
@@ -337,6 +345,11 @@ class Chaos:
         node = self.nodes[index]
         if index in self.flipped:
             self.flipped.discard(index)
+            wait_until(
+                lambda: self.damaged[index].is_gone() or (node.status() or {}).get("serving"),
+                f"{node.name} serves before the compaction",
+                WHOLE_S,
+            )
             output, _ = self._start_command(node, "compact").communicate(timeout=2 * WHOLE_S)
         else:
             output = self._run_until_done(node, "compact")
@@ -368,6 +381,7 @@ class Chaos:
             output, _ = process.communicate(timeout=WHOLE_S)
             found = re.search(r'"requests": ?(\d+)', output)
             self.say(f"the burst ends after {found[1]} requests" if found else f"the burst has failed: {output}")
+            self.has_failed_burst |= not found or found[1] == "0"
 
     def _helper(self, *excluded):
         """Return a random member through which a membership change can be requested, if possible a working one."""
@@ -437,16 +451,21 @@ class Chaos:
     def _forget(self, index):
         self.everyone = self.others(index)
         self.flipped.discard(index)
+        self.damaged.pop(index, None)
         self.nodes[index].is_member, self.nodes[index].has_left = False, True
 
     def settle(self):
         """Wait until membership changes have finished and the cluster is healthy, and repair the changed bits."""
+        check(not self.has_failed_burst, "a burst has sent no request; it needs a `wait` in which its nodes are up")
         if self.unconfirmed:
             self._confirm_replacements()
         self.finish_leaving()
         for index in sorted(self.replaced):
             self._wait_exit(index)
         self.replaced = set()
+        for index in sorted(self.damaged.keys() - self.flipped):
+            wait_until(self.damaged[index].is_gone, f"{self.name(index)} has replaced its damaged file", WHOLE_S)
+        self.damaged = {}
         self.cluster.wait_whole(WHOLE_S)
         wait_until(
             lambda: self._have_disks_recovered() and self.cluster.is_whole(),

@@ -45,6 +45,23 @@ class Disk:
         self.control.is_limited = 0
 
 
+class DamagedFile:
+    """A table file with a changed bit. A rebuilt store can use its name again."""
+
+    def __init__(self, path):
+        self.path = path
+        self.changed_ns = self.modified_ns()
+
+    def modified_ns(self):
+        try:
+            return os.stat(self.path).st_mtime_ns
+        except FileNotFoundError:
+            return None
+
+    def is_gone(self):
+        return self.changed_ns is None or self.modified_ns() != self.changed_ns
+
+
 def flip_bit(directory, rng):
     """Change one bit of the largest table file. Return the file's path and the offset."""
     tables = glob.glob(os.path.join(glob.escape(directory), "store", "*.sst"))

@@ -24,6 +24,12 @@ class Faults:
     def __or__(self, other):
         return Faults(**{name: nodes | vars(other)[name] for name, nodes in vars(self).items()})
 
+    def add(self, failed=(), cuts=()):
+        """Record a new fault. The restart check could not foresee it, and the restarted node may not be back yet."""
+        # Excuse: In a chaos test, the last restart that the check has allowed counts as a fault once another follows.
+        self.failed.update(failed, self.restarting)
+        self.cuts.update(cuts)
+
     def leave_quorums(self, node, domains):
         """Return whether the loss of one failure domain explains all faults that `node` can notice."""
         is_cut = any(node in pair for pair in self.cuts)
@@ -59,7 +65,8 @@ def check_errors(phases, domains, sessions, finding):
         finding.looked += len(session.rows)
         last_used = {}
         for (invoked, answered, node, _, outcome), operation in zip(session.rows, session.operations):
-            # A client notices a closed connection only with its next request.
+            # Excuse: In a chaos test, a request without a reply is judged by all faults since that client last used the
+            # node, because a client notices a closed connection only with its next request.
             since = invoked if invoked in ERRORS else last_used.get(node, invoked)
             last_used[node] = invoked
             if outcome == OK:

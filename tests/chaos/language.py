@@ -151,6 +151,7 @@ class Plan:
     regions: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
     zones: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
     workloads: list = dataclasses.field(default_factory=list)  # See services.py.
+    workload_line: int = 0
     conditions: list = dataclasses.field(default_factory=list)  # The steps of `always`.
     steps: list = dataclasses.field(default_factory=list)
 
@@ -487,6 +488,7 @@ class Reader:
         if not words or not set(words) <= WORKLOADS.keys():
             raise self.wrong_form()
         self.plan.workloads = list(dict.fromkeys(self.plan.workloads + words))
+        self.plan.workload_line = self.line.number
         self.plan.needs.add("workloads")
 
     def read_always(self, words):
@@ -571,8 +573,13 @@ class Reader:
             return None
         guard = words[-2]
         del words[-2:]
-        if len(self.nodes(words, (RUNNING,))) > 1:
+        nodes = self.nodes(words, (RUNNING,))
+        if len(nodes) > 1:
             raise Mistake("the restart check allows one node at a time; put this line into `for node in NODES`")
+        self.refuse(nodes, self.cut_from_clients(), "is cut off from the clients, so nobody can ask it; `heal` first")
+        if guard == "when":
+            stopped = self.in_state(DOWN, PAUSED, FROZEN)
+            self.refuse(stopped, set(stopped) - self.leaving, "is not running, so no restart is safe; `heal` first")
         self.plan.needs.add("status")
         return guard
 
@@ -740,6 +747,8 @@ class Reader:
             self.refusals.append(self.line.number)
             return "quorums", self.sides()
         if words == ["no", "alerts"]:
+            if self.cuts or self.hung or self.full or self.in_state(DOWN, PAUSED, FROZEN):
+                raise Mistake("the alerts cannot end during a cut or the failure of a node or disk; `heal` first")
             self.plan.needs.add("status")
             return "no alerts", self.in_state(RUNNING)
         if words[:1] == ["alert"]:

@@ -49,6 +49,10 @@ MISTAKES = [
     ("workload queue; wait", 1, "jobs|cache|hot-keys"),
     ("restart all when safe", 1, "one node at a time"),
     ("kill n1; move n1 if safe", 2, "n1 is down"),
+    ("kill n2; restart n1 when safe", 2, "n2 is not running"),
+    ("cut n1 -> clients; restart n1 if safe", 2, "n1 is cut off"),
+    ("hang-disk n1; expect no alerts", 2, "`heal` first"),
+    ("kill all; expect no alerts", 2, "`heal` first"),
     ("expect alert down n1", 1, "member_down"),
     ("repeat 2; wait", 1, "needs a line `end`"),
     ("wait; end", 2, "closes an earlier"),
@@ -142,6 +146,7 @@ def weak_quorums_imply_their_level(ringfort):
         ("option r 1; option w 1; wait", (), (0, True)),
         ("wait", ("--option", "r=1", "--option", "w=1"), (0, True)),
         ("option sloppy-quorum yes; wait", (), (0, True)),
+        ("workload jobs; option r 1; option w 1; wait", (), (2, False)),
         ("option r 1; option w 3; wait", (), (0, False)),
         ("option consistency linearizable; option r 1; wait", (), (2, False)),
     ):

@@ -79,11 +79,13 @@ class Expectation:
 def wrong_alerts(chaos, kind, nodes):
     """Yield a message for each node at which `ringfort status` contradicts `expect alert` or `expect no alerts`.
 
-    An operator may ask any node, so an alert must appear at all nodes that have no fault themselves."""
+    An operator may ask any node, so an alert must appear at all nodes that have no fault themselves. After a
+    fault that concerns all nodes, it must appear at all others that can answer."""
     faults = chaos.phases[-1].faults
     names = set(map(chaos.name, nodes))
     sound = chaos.others(*faults.failed, *faults.absent, *nodes)
-    for index in (sound or nodes) if kind in ALERTS else nodes:
+    answering = chaos.others(*chaos.dead, *chaos.paused, *chaos.frozen, *faults.absent, *nodes)
+    for index in (sound or answering or nodes) if kind in ALERTS else nodes:
         alerts = chaos.alerts(index)
         if alerts is None:
             yield f"{chaos.name(index)} does not answer"
@@ -121,7 +123,7 @@ def passes_guard(chaos, step):
     """Return whether the restart check allows a step. Raise Failed if `when safe` waits in vain."""
     ((index,),) = step.arguments
     is_safe, reason = chaos.may_restart(index, WHOLE_S if step.guard == "when" else SAFE_S)
-    check(is_safe or step.guard == "if", f"line {step.number}, '{step.text}': after {WHOLE_S} s: {reason}")
+    check(is_safe or step.guard == "if", f"line {step.number}, '{step.text}': the restart check fails: {reason}")
     if not is_safe:
         chaos.say(f"{chaos.name(index)} is not restarted: {reason}")
     return is_safe

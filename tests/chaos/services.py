@@ -95,7 +95,7 @@ class Jobs:
 COLD_KEYS = 10_000  # They are written once, so only replication keeps them alive.
 COLD_BYTES = 500
 ENTRY_SIZES = [2 << 20, 256 << 10, 64 << 10] + [2000] * 47  # The entries of one client.
-ENTRY_TTL_S = 30 * 86400
+ENTRY_TTL_S = 30 * 365 * 86400  # No `clock` step can make an entry expire.
 SHORT_TTL_MS = 2000
 
 
