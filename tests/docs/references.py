@@ -11,6 +11,7 @@ import re
 import subprocess
 import sys
 
+from tests.chaos.scripts import SCRIPTS
 from tools.qualify import excuses
 from tools.select_tests import read_tests
 
@@ -90,9 +91,8 @@ class Checker:
         self.dev = (ROOT / "dev").read_text()
         profiles = next(text for name, text in self.sources.items() if re.fullmatch(r"tests/sim/.*profile\.c", name))
         self.profiles = set(re.findall(r'= {"(\w+)"', profiles))
-        self.scripts = set(re.findall(r'^@script\(\s*"([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
-        self.scripts |= {path.stem for path in (ROOT / "tests/chaos/examples").glob("*.chaos")}
-        self.words |= self.scripts
+        self.scripts = set(SCRIPTS)
+        self.words |= self.scripts | {path.stem for path in (ROOT / "tests/transcripts").glob("*/*.txt")}
 
     def missing_paths(self, text):
         return [

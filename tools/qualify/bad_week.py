@@ -18,7 +18,7 @@ from tools.qualify.qualify import git, machine
 from tools.qualify.report import duration
 
 PAGE = ROOT / "docs/internals/bad-week-report.md"
-PICTURE = ROOT / "docs/images/bad-week.png"
+PICTURE = ROOT / "docs/images" / "bad-week.png"
 
 
 def run_lines(runs):

@@ -23,7 +23,7 @@ from tools.qualify import campaigns, excuses, report
 from tools.qualify.record import Record
 
 PAGE = "docs/internals/qualification.md"
-RECORD = "docs/internals/qualification.json"
+RECORD = PAGE.removesuffix(".md") + ".json"
 # What the project's own measurements write is not code: these files, and these blocks of any page.
 MEASURED_FILES = (
     rf"{PAGE}|{RECORD}|docs/internals/bad-week-report.md|docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
