@@ -103,7 +103,8 @@ static bool is_unrepeatable_write(const struct sim *sim, const struct anomaly *a
 
     if (has_plain_keys(command)) {
         enum key_class class = sim->workload.keys[command->keys[0]].class;
-        is_unrepeatable = class == KEY_CAUSAL || class == KEY_QUORUM || class == KEY_COUNTER;
+        is_unrepeatable = class == KEY_CAUSAL || class == KEY_QUORUM || class == KEY_SLOPPY ||
+                          class == KEY_COUNTER;
     }
     return is_unrepeatable && is_uncertain(sim, anomaly);
 }
