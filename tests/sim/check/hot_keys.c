@@ -19,6 +19,7 @@ enum {
     INTERVAL_MIN_US = 1500,
     WRITE_LINK_BYTES = 4000, /* The bandwidth that is set aside for one write and its reads. */
     FIELDS_COUNT = 200,
+    LARGE_CHUNK_KEYS = 100,
     /* A read is forwarded, and waits for an earlier one. Each takes two queries and a write-back.
      */
     READ_ROUNDS_MAX = 8,
@@ -364,6 +365,11 @@ void hot_keys_begin(struct sim *sim)
     do {
         hot->kind = &KINDS[prng_below(&hot->prng, ARRAY_COUNT(KINDS))];
     } while (hot->kind->write == SET_LARGE && sim->swarm.link_bytes_per_s > 0);
+    if (hot->kind->write == SET_LARGE) {
+        /* Each write adds pages, whose tombstones stay until a rebuild ends. In tiny chunks, the
+         * partition would be copied more slowly than it grows. */
+        sim->swarm.transfer_chunk_keys = LARGE_CHUNK_KEYS;
+    }
     /* One read can help another, as when a transaction delays the writers. */
     bool has_all_reads = prng_chance(&hot->prng, 2);
     hot->reads_count = 1;
