@@ -294,12 +294,14 @@ uint64_t sim_copying_ms(const struct sim *sim)
 {
     const struct swarm *swarm = &sim->swarm;
     uint64_t chunk_ns = 2 * (swarm->net.high + swarm->disk_read.high + swarm->disk_sync.high);
+    /* A handoff copies from the old replicas, and then again from those that leave. */
+    unsigned copies = members_replicas_change(sim) ? 2 * swarm->shape.n : swarm->shape.n - 1;
     uint64_t records_count = 0;
 
     for (unsigned i = 0; i < swarm->shape.nodes; i++) {
         records_count = MAX(records_count, memory_keys(sim->nodes[i].storage, STORAGE_DATA));
     }
-    return records_count * (swarm->shape.n - 1) / swarm->transfer_chunk_keys * chunk_ns / NS_PER_MS;
+    return records_count * copies / swarm->transfer_chunk_keys * chunk_ns / NS_PER_MS;
 }
 
 /* Run until the replicas have converged. Damaged replicas are rebuilt one at a time, so the time
