@@ -1,5 +1,6 @@
 #include "quorum/transfer/rebuild.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -8,6 +9,7 @@
 #include "quorum/transfer/push.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -46,10 +48,40 @@ static void common_dots(const struct transfers *transfers, uint16_t index, struc
     }
 }
 
+/* Return the keys that are lost once the unreadable records are discarded. A rebuild that restarts
+ * passes on its own set. The caller owns the result. */
+static struct lost_keys take_lost_keys(struct transfers *transfers, uint16_t partition)
+{
+    struct lost_keys lost = {.is_complete = true};
+    size_t count;
+    const struct bytes *keys = quarantine_keys(transfers->quarantine, partition, &count);
+
+    if (vnode_is_untrusted(transfers->vnodes, partition)) {
+        lost = transfers->by_partition[partition]->lost;
+        transfers->by_partition[partition]->lost = (struct lost_keys){0};
+    }
+    if (health_may_lack_siblings(transfers->health, partition) || count == 0) {
+        lost.is_complete = false; /* Unreadable records do not explain the damage. */
+    }
+    for (size_t i = 0; i < count; i++) {
+        uint64_t hash = hash_seeded(keys[i], transfers->env->options.hash_seed);
+        (void)map_set(&lost.hashes, hash, transfers);
+    }
+    return lost;
+}
+
+bool rebuild_may_have_lost(const struct transfer *transfer, struct bytes key)
+{
+    uint64_t hash = hash_seeded(key, transfer->all->env->options.hash_seed);
+
+    return !transfer->lost.is_complete || map_get(&transfer->lost.hashes, hash) != NULL;
+}
+
 /* Discard the dot set, the log and the unreadable records, and start or restart the transfer. */
 static void rebuild_discard(struct transfers *transfers, uint16_t partition)
 {
     const struct transfer *transfer = transfers->by_partition[partition];
+    struct lost_keys lost = take_lost_keys(transfers, partition);
     struct dotset common;
 
     dotset_init(&common);
@@ -62,6 +94,7 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     /* One batch holds all of this, so no crash leaves a dot set without its records. */
     transfer_discard_vnode(transfers, partition);
     transfer_begin(transfers, partition, TRANSFER_CORRUPT);
+    transfers->by_partition[partition]->lost = lost;
     dotset_join(&transfers->by_partition[partition]->goal, &common);
     transfer_save(transfers, transfers->by_partition[partition]);
     dotset_release(&common);

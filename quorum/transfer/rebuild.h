@@ -20,7 +20,7 @@
  * it. */
 #pragma once
 
-#include "base/base.h"
+#include "base/bytes.h"
 
 struct transfer;
 struct transfers;
@@ -32,3 +32,6 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition);
 void rebuild_push_step(struct transfers *transfers, struct transfer *transfer);
 /* Discard the unreadable records of a vnode that is being rebuilt, and restart its transfer. */
 void rebuild_restart(struct transfers *transfers, uint16_t partition);
+/* Return false if the corrupt vnode that `transfer` rebuilds is known to have lost no record of
+ * `key`. */
+bool rebuild_may_have_lost(const struct transfer *transfer, struct bytes key);

@@ -274,12 +274,13 @@ static bool lists_as_unreadable(const struct message_chunk *chunk, struct bytes 
  * supplied. If the record may be the last copy of a write, it counts as a gap, so that the owner
  * compares the dots. If all sources are corrupt, there are no dots, and any readable copy has to
  * suffice. It also suffices for a corrupt vnode, which has kept its own readable records. */
-static void on_unreadable_at_source(struct receiver *receiver, struct sender_role role,
-                                    struct bytes key, const struct object *object)
+static void on_unreadable_at_source(struct receiver *receiver, struct bytes key,
+                                    const struct object *object)
 {
     bool may_be_outdated = receiver->has_gained_dots && !receiver->rules.rewrites_all;
 
-    if (role.may_have_last_copy && (may_be_outdated || object_is_empty(object))) {
+    if (receiver->hooks->waits_for_unreadable(receiver->context, key) &&
+        (may_be_outdated || object_is_empty(object))) {
         receiver->has_gap = true;
     } else if (object_is_empty(object)) {
         env_log(receiver->env, LOG_ERROR, "a record in slot %u is lost: no replica can read it",
@@ -478,7 +479,7 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
                                           &receiver->merge.chunk->vector->vector, key, &object);
     orphan_set_note(receiver->orphans, key, &object, &receiver->merge.chunk->vector->vector);
     if (role.is_last && lists_as_unreadable(receiver->merge.chunk, key)) {
-        on_unreadable_at_source(receiver, role, key, &object);
+        on_unreadable_at_source(receiver, key, &object);
     }
     if (resolved || !object_same(&object, before) || receiver->rules.rewrites_all) {
         receiver->merge.applying = true; /* This write must not queue the key again. */

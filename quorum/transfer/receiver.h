@@ -40,13 +40,14 @@ struct sender_role {
     bool is_last;            /* No further copy can supply a record that this one lacks. */
     bool resolves_orphans;   /* Its dot set decides about the orphans of the merged keys. */
     bool deletes_orphans;    /* If `is_last`, a record with an orphan is deleted instead. */
-    bool may_have_last_copy; /* All other copies of one of its writes may be lost. */
     bool may_have_lost_data; /* It is asked for what it has left, even while it is being rebuilt. */
 };
 
 /* The calls to the owner. Only on_unreadable may free the receiver. */
 struct receiver_hooks {
     struct sender_role (*sender_role)(void *context);
+    /* Return true if the transfer must wait for a record of `key` that no source can supply. */
+    bool (*waits_for_unreadable)(void *context, struct bytes key);
     /* Return true if the next chunk may be requested while the current one is merged. */
     bool (*may_request)(void *context);
     /* A comparison has found slots of this cost (vnode/summary.h) to differ. The receiver still has

@@ -99,6 +99,7 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     receiver_free(transfer->receiver);
     deleter_free(transfer->deleter);
     sources_forget_gaps(transfers, transfer);
+    map_release(&transfer->lost.hashes);
     dotset_release(&transfer->goal);
     dotset_release(&transfer->push.interrupted_goal);
     (*count_of(transfers, transfer->progress.reason))--;

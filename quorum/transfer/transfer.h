@@ -45,6 +45,12 @@ struct txn_voter;
 struct vnode_layer;
 struct vnodes;
 
+/* The keys whose records a corrupt vnode has lost. */
+struct lost_keys {
+    struct map hashes; /* Of the records that it has discarded. The values have no meaning. */
+    bool is_complete;  /* False after a silent loss or a restart: any other key may be lost too. */
+};
+
 /* The transfer into one vnode. transfer_save writes the durable fields. */
 struct transfer {
     struct transfers *all;
@@ -67,6 +73,7 @@ struct transfer {
     uint64_t lock_serial;   /* When it had enough sources: 1 + the serial of the newest lock. */
     bool is_second_pass;    /* Of the rebuild of a stale store. A restart repeats both passes. */
     uint64_t first_cost;    /* What the first comparison has found to differ. estimate.c sets it. */
+    struct lost_keys lost;  /* TRANSFER_CORRUPT. Only rebuild.c changes it. */
 };
 
 /* All partition transfers of this node, in both directions. */

@@ -27,14 +27,16 @@
 
 /* Return true if a record that no source can supply must block the transfer. A corrupt vnode waits
  * only if the other replicas form a quorum, because one record would otherwise cost the partition.
- */
-static bool waits_for_unreadable(const struct transfer *transfer)
+ * It does not wait for a record that it never had: the rebuild of the source decides about that. */
+static bool waits_for_unreadable(void *context, struct bytes key)
 {
+    const struct transfer *transfer = context;
     const struct env *env = transfer->all->env;
     const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
 
     if (transfer->progress.reason == TRANSFER_CORRUPT) {
-        return placement_other_copies(env, transfer->partition) >= MAX(set->r, set->w);
+        return rebuild_may_have_lost(transfer, key) &&
+               placement_other_copies(env, transfer->partition) >= MAX(set->r, set->w);
     }
     return transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->merges_all &&
            !transfer->is_unsynced && set->w <= 2;
@@ -51,7 +53,6 @@ static struct sender_role sender_role(void *context)
         .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
                             is_last && !transfer_restores_dots(transfer),
         .deletes_orphans = data_loss_is_stale(transfer->all, transfer),
-        .may_have_last_copy = waits_for_unreadable(transfer),
         .may_have_lost_data = transfer->merges_all,
     };
 }
@@ -142,6 +143,7 @@ static void on_unreadable(void *context)
 
 static const struct receiver_hooks RECEIVER_HOOKS = {
     .sender_role = sender_role,
+    .waits_for_unreadable = waits_for_unreadable,
     .may_request = may_request,
     .on_compared = on_compared,
     .on_merged = on_merged,
