@@ -29,6 +29,7 @@ struct count_request {
     uint16_t partitions[CONFIGURATION_MEMBERS_MAX]; /* By awaited member: one that it counts. */
     bool awaited[CONFIGURATION_MEMBERS_MAX];        /* By member: a response is outstanding. */
     unsigned awaited_count;                         /* The number of those members. */
+    uint8_t refusals[CONFIGURATION_MEMBERS_MAX];    /* By member. The counts may wrap around. */
     struct count_result result;
 };
 
@@ -80,8 +81,39 @@ static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partitio
             current |= (uint32_t)replica_is_current(dbsize->vnodes, partition, i) << i;
         }
     }
-    return prefer(prefer(is_regional ? prefer(ready, replicas->local) : ready, current),
-                  replicas->local);
+    return prefer(is_regional ? prefer(ready, replicas->local) : ready, current);
+}
+
+/* Return those of the replicas `among` that have refused the request least often. Only the other
+ * replicas of a partition know that one is being rebuilt, so this node may have no other sign. */
+static uint32_t least_refusing(const struct count_request *request,
+                               const struct replica_list *replicas, uint32_t among)
+{
+    uint32_t best = 0;
+    unsigned refusals_min = UINT8_MAX;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        unsigned refusals = request->refusals[replicas->members[i]];
+        if ((among >> i & 1) == 0 || refusals > refusals_min) {
+            continue;
+        }
+        if (refusals < refusals_min) {
+            refusals_min = refusals;
+            best = 0;
+        }
+        best |= 1U << i;
+    }
+    return best;
+}
+
+/* Return the replicas of which the request should ask one, whatever their latency. */
+static uint32_t candidates_of(const struct dbsize *dbsize, const struct count_request *request,
+                              uint16_t partition)
+{
+    const struct replica_list *replicas = &dbsize->env->replicas[partition];
+    uint32_t able = counting_replicas(dbsize, partition, request->query.regional);
+
+    return prefer(least_refusing(request, replicas, able), replicas->local);
 }
 
 /* Start an attempt. The request ends at once if a partition has no quorum, or if all are local. */
@@ -104,7 +136,7 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
         uint16_t target;
         bool has_quorum = (takes_global && vnode_has_quorum(dbsize->vnodes, (uint16_t)p)) ||
                           (is_regional && vnode_has_regional_quorum(dbsize->vnodes, (uint16_t)p));
-        uint32_t able = counting_replicas(dbsize, (uint16_t)p, is_regional);
+        uint32_t able = candidates_of(dbsize, request, (uint16_t)p);
         able = prefer(able, ~snitch_avoided_replicas(env, (uint16_t)p, able));
         if (!has_quorum || snitch_choose(env, (uint16_t)p, able, 1, &target) != 1) {
             reachable = false;
@@ -208,6 +240,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
     ASSERT(request->awaited_count > 0);
     request->awaited[from] = false;
     if (message->count_response.reason != 0) {
+        request->refusals[from]++;
         request->awaits_retry = true;
         pending_wake_at(dbsize->env, pending, dbsize->env->now.ns + RETRY_DELAY_NS);
         return;
@@ -229,7 +262,7 @@ static bool should_replace(struct dbsize *dbsize, const struct count_request *re
                            uint16_t member)
 {
     uint16_t partition = request->partitions[member];
-    uint32_t able = counting_replicas(dbsize, partition, request->query.regional);
+    uint32_t able = candidates_of(dbsize, request, partition);
 
     return snitch_avoids(dbsize->env, member, partition) &&
            snitch_avoided_replicas(dbsize->env, partition, able) != able;

@@ -2,8 +2,8 @@
  *
  * Each partition is counted by one ready replica, preferably the local one. A member refuses if it
  * no longer replicates one of the requested partitions, or may lack keys. After a refusal, or if a
- * member is lost or very slow, the count starts again. It therefore survives partition moves and
- * node failures, and omits no partition. */
+ * member is lost or very slow, the count starts again and prefers other members. It therefore
+ * survives partition moves and node failures, and omits no partition. */
 #pragma once
 
 #include "base/base.h"
