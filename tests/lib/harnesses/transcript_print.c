@@ -66,7 +66,7 @@ void note_actor(struct world *world, const char *text)
 /* Return the length of the program's version at `at` in a status, or 0 if it is not there. */
 static size_t version_at(const char *text, const char *at)
 {
-    static const char *const LABELS[] = {"version:", "\"version\":\""};
+    static const char *const LABELS[] = {"version:", "\"version\":\"", "  " /* In the table. */};
 
     for (size_t i = 0; i < sizeof(LABELS) / sizeof(LABELS[0]); i++) {
         size_t size = strlen(LABELS[i]);
