@@ -575,6 +575,10 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
                 MAX(out->oldest_scan_ms, disk_scan_age_ms(scrub->disk_scan, (uint16_t)p));
         }
     }
+    if (out->reading == 0 && last - first + 1 == SLOTS_COUNT) {
+        /* The metadata counts as a part of the last partition. */
+        out->reading = disk_scan_is_metadata_due(scrub->disk_scan);
+    }
     for (uint32_t slot = first; slot <= last; slot++) {
         uint16_t p = slot_partition((uint16_t)slot, partitions);
         const struct comparison *comparison = &scrub->comparisons[p];

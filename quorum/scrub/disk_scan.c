@@ -10,6 +10,9 @@
  * A partition in which a read has failed is scanned next. It counts as corrupt only if the scan
  * fails too, because the first error may have been transient.
  *
+ * A pass ends with the other column families, whose blocks the storage engine verifies. Damage to
+ * the metadata would otherwise show only at the next start, and would then cost the whole store.
+ *
  * The scan also collects the largest keys (largest.h), because it reads every key anyway. */
 #include "quorum/scrub/disk_scan.h"
 
@@ -102,6 +105,7 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
     recount_init(&disk_scan->recount, disk_scan->summary);
     recount_init(&disk_scan->saved, disk_scan->summary);
     buf_init(&disk_scan->stored_key, SIZE_MAX);
+    buf_init(&disk_scan->other_key, SIZE_MAX);
     largest_init(&disk_scan->largest, partitions);
     vnodes_observe(disk_scan->vnodes,
                    (struct vnode_observer){.context = disk_scan,
@@ -117,6 +121,7 @@ void disk_scan_release(struct disk_scan *disk_scan)
     recount_release(&disk_scan->recount);
     recount_release(&disk_scan->saved);
     buf_release(&disk_scan->stored_key);
+    buf_release(&disk_scan->other_key);
     largest_release(&disk_scan->largest);
 }
 
@@ -446,6 +451,16 @@ static uint64_t scan_rate(const struct disk_scan *disk_scan)
     return MAX(config->scrub_bytes_per_second, config->transfer_bytes_per_second / URGENT_DIVISOR);
 }
 
+/* Set the timer for the next scan, after one that has read `bytes`. */
+static void pause_after(struct disk_scan *disk_scan, uint64_t bytes)
+{
+    struct env *env = disk_scan->env;
+    uint64_t wait_ns = bytes * NS_PER_SECOND / scan_rate(disk_scan);
+
+    wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
+    timer_set(env->background, &disk_scan->timer, env->now.ns + wait_ns);
+}
+
 static void disk_scan_on_result(void *context, uint64_t id, enum err err,
                                 const struct quorum_scanned *entries, size_t count, bool more)
 {
@@ -487,9 +502,67 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
         check_slots(disk_scan, (struct bytes){NULL, 0});
         partition_end(disk_scan);
     }
-    uint64_t wait_ns = bytes * NS_PER_SECOND / scan_rate(disk_scan);
-    wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
-    timer_set(env->background, &disk_scan->timer, env->now.ns + wait_ns);
+    pause_after(disk_scan, bytes);
+}
+
+/* -- The other column families. */
+
+/* Under heavy writes, the last two can grow faster than they are read. Nothing therefore waits for
+ * their end, and each pass begins again with the metadata. */
+static const int OTHER_FAMILIES[] = {QUORUM_FAMILY_META, QUORUM_FAMILY_HINT, QUORUM_FAMILY_DUE,
+                                     QUORUM_FAMILY_LOG};
+
+bool disk_scan_is_metadata_due(const struct disk_scan *disk_scan)
+{
+    return !disk_scan->health->file_corrupt &&
+           (disk_scan->are_others_due || disk_scan->others_left == ARRAY_COUNT(OTHER_FAMILIES));
+}
+
+static void on_other_family(void *context, uint64_t id, enum err err,
+                            const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct disk_scan *disk_scan = context;
+    uint64_t bytes = ENTRY_COST;
+
+    ASSERT(id == disk_scan->scan_id);
+    disk_scan->scan_id = 0;
+    if (err != OK) {
+        disk_scan_on_failure(disk_scan, err);
+        return;
+    }
+    disk_scan->failures = 0;
+    for (size_t i = 0; i < count; i++) {
+        bytes += ENTRY_COST + entries[i].key.size + entries[i].value.size;
+    }
+    buf_clear(&disk_scan->other_key);
+    if (more && count > 0) {
+        buf_put_bytes(&disk_scan->other_key, entries[count - 1].key);
+        buf_put_u8(&disk_scan->other_key, 0);
+    } else {
+        disk_scan->others_left--;
+    }
+    pause_after(disk_scan, bytes);
+}
+
+/* Start the next scan of the other families, if there is one. One corrupt file is enough to know.
+ */
+static void scan_other_families(struct disk_scan *disk_scan)
+{
+    if (disk_scan->are_others_due) {
+        disk_scan->are_others_due = false;
+        disk_scan->others_left = ARRAY_COUNT(OTHER_FAMILIES);
+        buf_clear(&disk_scan->other_key);
+    }
+    if (disk_scan->others_left == 0 || disk_scan->health->file_corrupt) {
+        return;
+    }
+    int family = OTHER_FAMILIES[ARRAY_COUNT(OTHER_FAMILIES) - disk_scan->others_left];
+    disk_scan->scan_id = ++disk_scan->scan_next;
+    range_scan_family(disk_scan->env, family,
+                      (struct scan_waiter){on_other_family, disk_scan, disk_scan->scan_id},
+                      (struct scan_range){.from = buf_bytes(&disk_scan->other_key),
+                                          .entries_max = SCAN_ENTRIES_MAX,
+                                          .bytes_max = SCAN_BYTES_MAX});
 }
 
 /* -- Scanning. */
@@ -552,12 +625,16 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
             return true;
         }
     }
-    if (disk_scan->next == partitions && (int64_t)env->now.ns - disk_scan->pass_ns >= period_ns) {
+    if (disk_scan->next == partitions && !disk_scan_is_metadata_due(disk_scan) &&
+        (int64_t)env->now.ns - disk_scan->pass_ns >= period_ns) {
         disk_scan->next = 0;
         disk_scan->pass_ns = (int64_t)env->now.ns;
     }
     while (disk_scan->next < partitions) {
         uint32_t p = disk_scan->next++;
+        if (disk_scan->next == partitions) {
+            disk_scan->are_others_due = true;
+        }
         if (may_read(disk_scan, p)) {
             read_begin(disk_scan, (uint16_t)p, true /* is_regular */);
             return true;
@@ -582,6 +659,7 @@ static void on_timer(void *context, struct timer *timer)
     } else if (!begin_next_partition(disk_scan)) {
         disk_scan->is_urgent = false; /* The partitions that are still due have moved away. */
         save_largest(disk_scan);
+        scan_other_families(disk_scan);
     }
 }
 
@@ -594,6 +672,9 @@ uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, ui
             disk_scan_request(disk_scan, (uint16_t)p);
             count++;
         }
+    }
+    if (first == 0 && last + 1U == disk_scan->env->options.partitions_count) {
+        disk_scan->are_others_due = true;
     }
     return count;
 }

@@ -41,6 +41,12 @@ struct disk_scan {
     struct timer timer;
     struct largest largest;
 
+    /* The column families other than that of the records. They are read while no partition is due.
+     */
+    bool are_others_due;  /* Their scan is to begin again. */
+    size_t others_left;   /* How many of them the current scan has not finished. */
+    struct buf other_key; /* Where it continues. */
+
     /* The partition that is being read. */
     bool reading;
     uint16_t partition;
@@ -72,8 +78,8 @@ unsigned disk_scan_largest(const struct disk_scan *disk_scan, uint8_t database,
 void disk_scan_on_batch_end(struct disk_scan *disk_scan);
 /* End the recovery. A new store gets its first position, in the open batch. */
 void disk_scan_serve(struct disk_scan *disk_scan);
-/* Schedule partitions `first` to `last` inclusive to be read next. Return how many of them this
- * node replicates. */
+/* Schedule partitions `first` to `last` inclusive to be read next. If these are all, the other
+ * column families follow. Return how many of the partitions this node replicates. */
 uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, uint16_t last);
 /* Return true if a whole scan of the partition has ended that began at most `age_max_ms` ago.
  * Otherwise schedule one at a higher rate, unless it is running. This node must be a replica. */
@@ -82,6 +88,8 @@ bool disk_scan_require(struct disk_scan *disk_scan, uint16_t partition, uint64_t
 void disk_scan_on_corrupt_file(struct disk_scan *disk_scan);
 /* Return true if a partition is being read, or is scheduled ahead of the regular pass. */
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition);
+/* Return true if the column family of the metadata is being read, or is scheduled. */
+bool disk_scan_is_metadata_due(const struct disk_scan *disk_scan);
 /* Return the time since a partition was last read completely. After a start, that is at first the
  * time since the last pass began. */
 uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition);

@@ -2,6 +2,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
@@ -237,7 +238,26 @@ START_TEST(a_handoff_that_waits_for_a_hung_disk_is_named)
 }
 END_TEST
 
-UNIT_MAIN(neither_side_of_a_partition_gives_up_the_other, a_member_that_has_exited_can_be_replaced,
+START_TEST(a_scrub_finds_a_corrupt_block_of_the_metadata)
+{
+    struct bytes key;
+
+    start(3);
+    cluster_kill(&cluster, N3, false /* power */); /* N1 thus keeps its store. */
+    struct storage *storage = cluster.hosts[N1].directory.storage;
+    ck_assert(memory_pick(storage, STORAGE_META, 0, &key));
+    ck_assert(memory_corrupt(storage, STORAGE_META, key, MEMORY_CORRUPT_UNREADABLE, 0));
+    run_s(5);
+    ck_assert_ptr_null(strstr(ask(N1, "RF.STATUS"), "corrupt"));
+    (void)cluster_call(&cluster, N1, 0, "RF.SCRUB");
+    run_s(5);
+    expect_in(ask(N1, "RF.STATUS"), "\ncorruption: a data file is corrupt");
+    cluster_release(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(a_scrub_finds_a_corrupt_block_of_the_metadata,
+          neither_side_of_a_partition_gives_up_the_other, a_member_that_has_exited_can_be_replaced,
           every_member_names_the_direction_of_a_cut, blocked_udp_is_named_until_it_passes_again,
           every_member_plans_with_the_real_size_of_a_hash_tag,
           a_node_that_starts_beside_a_hung_disk_becomes_ready,
