@@ -463,7 +463,10 @@ class Chaos:
         for index in sorted(self.replaced):
             self._wait_exit(index)
         self.replaced = set()
-        for index in sorted(self.damaged.keys() - self.flipped):
+        for index in sorted(self.flipped):
+            self._scrub(index)
+        self.flipped = set()
+        for index in sorted(self.damaged):
             wait_until(self.damaged[index].is_gone, f"{self.name(index)} has replaced its damaged file", WHOLE_S)
         self.damaged = {}
         self.cluster.wait_whole(WHOLE_S)
@@ -473,12 +476,16 @@ class Chaos:
             WHOLE_S,
         )
         self.joining = set()
-        for index in sorted(self.flipped):
-            output = self._run_until_done(self.nodes[index], "repair")
-            self.say(f"ringfort repair on {self.name(index)}: {' '.join(output.split())[-300:]}")
-        if self.flipped:
-            self.flipped = set()
-            self.cluster.wait_whole(WHOLE_S)
+
+    def _scrub(self, index):
+        """Make a node find its changed bit, as its daily scrub would."""
+        self.cluster.wait_whole(WHOLE_S)
+        if index in self.damaged and self.damaged[index].is_gone():
+            return
+        # Excuse: A chaos test ignores the exit status of `ringfort repair`, which cannot compare a partition that keeps
+        # changing. The node must replace the damaged file, and the replicas are compared after the load has ended.
+        output, _ = self._start_command(self.nodes[index], "repair").communicate(timeout=2 * WHOLE_S)
+        self.say(f"ringfort repair on {self.name(index)}: {' '.join(output.split())[-300:]}")
 
     def _have_disks_recovered(self):
         """A node notices only after some seconds that its disk works again."""

@@ -62,9 +62,19 @@ class DamagedFile:
         return self.changed_ns is None or self.modified_ns() != self.changed_ns
 
 
+def has_records(path):
+    """Return whether a table file belongs to the column family `default`, which its properties name."""
+    try:
+        with open(path, "rb") as file:
+            return b"namedefault" in file.read()
+    except FileNotFoundError:
+        return False  # A compaction has just replaced it.
+
+
 def flip_bit(directory, rng):
-    """Change one bit of the largest table file. Return the file's path and the offset."""
+    """Change one bit of the largest table file with records. Return the file's path and the offset."""
     tables = glob.glob(os.path.join(glob.escape(directory), "store", "*.sst"))
+    tables = list(filter(has_records, tables))
     check(tables, f"{directory} has no table file in which a bit could be changed")
     path = max(tables, key=os.path.getsize)
     offset = rng.randrange(os.path.getsize(path) // 4)  # The records come before the index and the filter.
