@@ -162,6 +162,16 @@ static bool may_overtake_message(const struct invocation *in)
             clients->io.orders_messages(clients->io.context));
 }
 
+/* A monitor sees each command when it starts, so it would see the later commands first. */
+static bool may_defer_message(const struct invocation *in)
+{
+    const struct session *session = in->session;
+
+    return sessions_monitors_count(in->clients) == 0 &&
+           session->keys.deferred_bytes + session->input.request_size <=
+               sessions_output_limit(in->clients);
+}
+
 bool path_must_wait(const struct invocation *in)
 {
     struct session *session = in->session;
@@ -169,9 +179,7 @@ bool path_must_wait(const struct invocation *in)
 
     switch (in->order) {
     case ORDER_NONE:
-        return path_is_behind_calls(in) &&
-               session->keys.deferred_bytes + session->input.request_size >
-                   sessions_output_limit(in->clients);
+        return path_is_behind_calls(in) && !may_defer_message(in);
     case ORDER_PLAIN_READ:
         return counts[ORDER_ANY_KEYS] > 0;
     case ORDER_PLAIN_WRITE:

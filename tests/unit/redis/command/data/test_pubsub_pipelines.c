@@ -87,6 +87,20 @@ TEST(a_message_after_each_write_adds_no_round)
     }
 }
 
+TEST(a_monitor_sees_a_message_before_the_later_commands)
+{
+    struct fake *fake = new_fake();
+
+    fake_open(fake, 3, LISTENER_STANDALONE);
+    (void)fake_ask(fake, 3, "MONITOR");
+    fake_send(fake, 1, "SET k v\r\nPUBLISH c m\r\nPING\r\n");
+    (void)count_rounds(fake);
+    const char *message = strstr(fake_read(fake, 3), "PUBLISH");
+    ck_assert_ptr_nonnull(message);
+    ck_assert_ptr_nonnull(strstr(message, "PING"));
+    fake_free(fake);
+}
+
 TEST(a_message_waits_for_all_earlier_writes_and_no_later_one)
 {
     struct fake *fake = new_fake();
@@ -346,6 +360,7 @@ UNIT_MAIN(the_copies_behind_confirmations_count_as_client_memory,
           exec_waits_for_the_barrier_of_a_subscription,
           messages_behind_a_confirmation_keep_their_payloads_up_to_a_limit,
           a_message_after_each_write_adds_no_round,
+          a_monitor_sees_a_message_before_the_later_commands,
           a_message_waits_for_all_earlier_writes_and_no_later_one,
           events_that_a_write_does_not_cause_add_no_round, a_multi_block_without_data_adds_no_round,
           a_message_is_published_although_its_neighbours_fail,
