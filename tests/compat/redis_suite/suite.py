@@ -48,8 +48,11 @@ OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits", "unit/maxmemory")
 # Ringfort does not have Redis's encodings of collections, and CONFIG SET of their thresholds has no
 # effect. Only these units, which are about strings, check OBJECT ENCODING.
 CHECK_ENCODING = ("unit/type/string", "unit/type/incr", "unit/bitops")
-# Errors that Redis 7.2 has reworded. The script changes the tests to expect the new texts.
+# The script makes these replacements in the tests.
 REWORDED = {
+    # The limit is for one interpreter. A node starts a second one if it renews its copy of the functions during a call.
+    "[s used_memory_lua] < 1024*100": "[s used_memory_lua] < 2*1024*100",
+    # Redis 7.2 has reworded these errors.
     "*NOPERM*keys*": "*NOPERM*key*",
     "*NOPERM*channels*": "*NOPERM*channel*",
     'assert_equal "This user has no': 'assert_match "User * has no',
@@ -110,7 +113,7 @@ def fetch(directory):
 
 
 def reword(source):
-    for unit in ("acl", "acl-v2", "type/stream-cgroups"):
+    for unit in ("acl", "acl-v2", "scripting", "type/stream-cgroups"):
         path = pathlib.Path(source, "tests", "unit", unit + ".tcl")
         text = path.read_text(encoding="latin-1")
         for old, new in REWORDED.items():
