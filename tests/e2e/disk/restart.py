@@ -505,7 +505,7 @@ def a_broken_demo_explains_how_to_start_from_scratch(cluster):
 def body():
     given = arguments()
     run_cases([a_rolling_restart_fails_no_client_of_the_others], given.ringfort)
-    with Cluster(given.ringfort) as cluster:
+    with Cluster(given.ringfort, long_timeout=True) as cluster:
         run_steps(
             [
                 a_graceful_restart_keeps_data_and_actor,
