@@ -274,12 +274,13 @@ static bool lists_as_unreadable(const struct message_chunk *chunk, struct bytes 
  * supplied. If the record may be the last copy of a write, it counts as a gap, so that the owner
  * compares the dots. If all sources are corrupt, there are no dots, and any readable copy has to
  * suffice. It also suffices for a corrupt vnode, which has kept its own readable records. */
-static void on_unreadable_at_source(struct receiver *receiver, struct sender_role role,
-                                    struct bytes key, const struct object *object)
+static void on_unreadable_at_source(struct receiver *receiver, struct bytes key,
+                                    const struct object *object)
 {
     bool may_be_outdated = receiver->has_gained_dots && !receiver->rules.rewrites_all;
 
-    if (role.may_have_last_copy && (may_be_outdated || object_is_empty(object))) {
+    if (receiver->hooks->waits_for_unreadable(receiver->context, key) &&
+        (may_be_outdated || object_is_empty(object))) {
         receiver->has_gap = true;
     } else if (object_is_empty(object)) {
         env_log(receiver->env, LOG_ERROR, "a record in slot %u is lost: no replica can read it",
@@ -478,7 +479,7 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
                                           &receiver->merge.chunk->vector->vector, key, &object);
     orphan_set_note(receiver->orphans, key, &object, &receiver->merge.chunk->vector->vector);
     if (role.is_last && lists_as_unreadable(receiver->merge.chunk, key)) {
-        on_unreadable_at_source(receiver, role, key, &object);
+        on_unreadable_at_source(receiver, key, &object);
     }
     if (resolved || !object_same(&object, before) || receiver->rules.rewrites_all) {
         receiver->merge.applying = true; /* This write must not queue the key again. */
@@ -560,6 +561,19 @@ static void sender_done_with_gap(struct receiver *receiver)
                             receiver->sends_past_gaps);
 }
 
+/* Log the writes that the last chunk names, among those whose dots sender_done is about to add. */
+static void take_log(struct receiver *receiver, const struct message_chunk *chunk)
+{
+    for (uint32_t i = 0; i < chunk->logged_count; i++) {
+        const struct message_logged *write = &chunk->logged[i];
+        if (dotset_has(&receiver->position.vector, write->dot) &&
+            partition_of_key(receiver->env, write->key) == receiver->partition) {
+            (void)vnode_add_dot(receiver->vnodes, receiver->partition, write->dot, write->key,
+                                write->replaced, write->replaced_count);
+        }
+    }
+}
+
 /* Advance the cursor to `until`, or past the last key if that is empty. The keys in between are
  * merged with the state that `chunk` describes. Both arguments may be freed by the call. */
 static void advance(struct receiver *receiver, const struct message_chunk *chunk,
@@ -577,13 +591,17 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
     buf_clear(&receiver->position.cursor);
     buf_put_bytes(&receiver->position.cursor, until);
     receiver->has_gap |= chunk->has_gap;
+    bool is_done = until.size == 0 && !receiver->needs_other_source && !receiver->has_gap;
+    if (is_done && receiver->rules.is_drain) {
+        take_log(receiver, chunk);
+    }
     release_chunk(receiver);
     transfer_schedule_by(receiver->schedule, 0);
     if (until.size == 0 && receiver->needs_other_source) {
         receiver->hooks->on_postponed(receiver->context);
     } else if (until.size == 0 && receiver->has_gap) {
         sender_done_with_gap(receiver);
-    } else if (until.size == 0) {
+    } else if (is_done) {
         sender_done(receiver, is_corrupt);
     } else if (!receiver->needs_other_source) { /* Otherwise a restart reads this range again. */
         receiver->hooks->on_advanced(receiver->context);
@@ -858,6 +876,8 @@ static void send_request(struct receiver *receiver, struct bytes after)
         message.chunk_request.accepts_gaps = receiver->rules.accepts_gaps;
         /* The only replica wants all values, in case it cannot read its own. */
         message.chunk_request.vector = placement_has_other_copy(env, partition) ? &vector : NULL;
+    } else if (receiver->rules.is_drain) {
+        message.chunk_request.vector = &vector; /* It selects the log entries of the response. */
     }
     send_message(env, receiver->sender, &message);
 }

@@ -45,13 +45,40 @@ class Disk:
         self.control.is_limited = 0
 
 
+class DamagedFile:
+    """A table file with a changed bit. A rebuilt store can use its name again."""
+
+    def __init__(self, path):
+        self.path = path
+        self.changed_ns = self.modified_ns()
+
+    def modified_ns(self):
+        try:
+            return os.stat(self.path).st_mtime_ns
+        except FileNotFoundError:
+            return None
+
+    def is_gone(self):
+        return self.changed_ns is None or self.modified_ns() != self.changed_ns
+
+
+def has_records(path):
+    """Return whether a table file belongs to the column family `default`, which its properties name."""
+    try:
+        with open(path, "rb") as file:
+            return b"namedefault" in file.read()
+    except FileNotFoundError:
+        return False  # A compaction has just replaced it.
+
+
 def flip_bit(directory, rng):
-    """Change one bit of the largest table file. Return the file's name and the offset."""
+    """Change one bit of the largest table file with records. Return the file's path and the offset."""
     tables = glob.glob(os.path.join(glob.escape(directory), "store", "*.sst"))
+    tables = list(filter(has_records, tables))
     check(tables, f"{directory} has no table file in which a bit could be changed")
     path = max(tables, key=os.path.getsize)
     offset = rng.randrange(os.path.getsize(path) // 4)  # The records come before the index and the filter.
     with open(path, "r+b") as file:
         (byte,) = os.pread(file.fileno(), 1, offset)
         os.pwrite(file.fileno(), bytes([byte ^ 1 << rng.randrange(8)]), offset)
-    return os.path.basename(path), offset
+    return path, offset

@@ -11,6 +11,8 @@ import re
 import subprocess
 import sys
 
+from tests.chaos.scripts import SCRIPTS
+from tools.qualify import excuses
 from tools.select_tests import read_tests
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -33,12 +35,13 @@ FOLDERS = [
 PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
-README_LINES_MAX = 170
+QUALIFICATION = "docs/internals/qualification.md"
+README_WORDS_MAX = 1000  # Five minutes of reading.
 
 # Pages whose names belong to other programs, are examples, or are generated from the source.
 NAMES_UNCHECKED = {"docs/clients/libraries.md", "docs/internals/style.md", "docs/reference/configuration.md"}
 # Scripts that contain invented paths or path prefixes.
-SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py"}
+SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py", "qualify_test.py"}
 
 
 def read_pages():
@@ -53,6 +56,12 @@ def read_sources():
 
 def prose(text):
     return re.sub(r"^ *```.*?^ *```", "", text, flags=re.MULTILINE | re.DOTALL)
+
+
+def words_count(text):
+    """Count the words and numbers that a reader sees, including those of commands and tables."""
+    visible = re.sub(r"<!--.*?-->|!\[.*?\]\(.*?\)|\]\(.*?\)|```\w*", "", text)
+    return sum(1 for word in visible.split() if re.search(r"\w", word))
 
 
 def anchors(text):
@@ -82,9 +91,8 @@ class Checker:
         self.dev = (ROOT / "dev").read_text()
         profiles = next(text for name, text in self.sources.items() if re.fullmatch(r"tests/sim/.*profile\.c", name))
         self.profiles = set(re.findall(r'= {"(\w+)"', profiles))
-        self.scripts = set(re.findall(r'^@script\(\s*"([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
-        self.scripts |= {path.stem for path in (ROOT / "tests/chaos/examples").glob("*.chaos")}
-        self.words |= self.scripts
+        self.scripts = set(SCRIPTS)
+        self.words |= self.scripts | {path.stem for path in (ROOT / "tests/transcripts").glob("*/*.txt")}
 
     def missing_paths(self, text):
         return [
@@ -114,7 +122,7 @@ class Checker:
         for target, anchor in links(page, text):
             if not (ROOT / target).exists() or (anchor and anchor not in anchors(pages.get(target, ""))):
                 yield f"broken link to {target}#{anchor}"
-        own = prose(text) if page == "docs/internals/qualification.md" else text  # That page quotes other programs.
+        own = prose(text) if page == QUALIFICATION else text  # That page quotes other programs.
         yield from self.missing_paths(re.sub(r"\]\([^)]*\)", "", own))
         yield from self.missing_subcommands(text)
         yield from (f"{name}: no such test" for name in sorted(set(re.findall(TEST, text)) - self.tests))
@@ -127,8 +135,8 @@ class Checker:
         found += [
             f"{page}: not in docs/README.md" for page in pages if page.startswith("docs/") and page not in indexed
         ]
-        if len(pages["README.md"].splitlines()) > README_LINES_MAX:
-            found.append(f"README.md: more than {README_LINES_MAX} lines")
+        if (count := words_count(pages["README.md"])) > README_WORDS_MAX:
+            found.append(f"README.md: {count} words, but at most {README_WORDS_MAX} are allowed")
         return found
 
     def source_problems(self):
@@ -141,6 +149,7 @@ class Checker:
 
 def main():
     checker, pages = Checker(pathlib.Path(sys.argv[1])), read_pages()
+    pages[QUALIFICATION] += "\n".join(excuses.section(ROOT))  # The next report must pass too.
     found = checker.document_problems(pages)
     if "--negative" in sys.argv:
         errors = [
@@ -159,6 +168,8 @@ def main():
             for error in errors
             if checker.document_problems({**pages, "CHANGELOG.md": pages["CHANGELOG.md"] + error}) == found
         ]
+        if checker.document_problems({**pages, "README.md": pages["README.md"] + "word " * README_WORDS_MAX}) == found:
+            missed.append("a README that is too long")
         print("\n".join(f"not reported: {error}" for error in missed) or f"COUNT docs_errors_detected {len(errors)}")
         return 1 if missed else 0
     found += checker.source_problems()
