@@ -404,6 +404,12 @@ void txn_cluster_free(struct txn_cluster *cluster)
 static void read_disk(struct txn_cluster_node *node, const struct txn_cluster_event *event)
 {
     struct now now = now_of(node);
+
+    if (event->family != QUORUM_FAMILY_DATA && event->family != QUORUM_FAMILY_DUE) {
+        /* Only scrubbing reads the other families here, and it ignores their contents. */
+        quorum_on_scan(node->quorum, now, event->id, OK, NULL, 0, false /* more */);
+        return;
+    }
     struct table table = table_of(node, event->family);
     size_t first = lower_bound(table, event->from);
     size_t end = event->to.size > 0 ? lower_bound(table, event->to) : *table.count;
