@@ -162,13 +162,19 @@ bool member_health_stops_writes(const struct member_health *health)
 
 /* -- Reports. */
 
-/* Return true if a member that this node cannot reach has long been alive for the others. */
-static bool is_loss_lasting(const struct member_health *health, uint16_t member)
+/* Return true if gossip has considered a member alive for at least `ms`. */
+static bool is_alive_for(const struct member_health *health, uint16_t member, uint64_t ms)
 {
     struct verdict verdict = {.is_known = false};
 
     liveness_describe(health->liveness, member, &verdict);
-    return verdict.is_known && verdict.state == RUMOR_ALIVE && verdict.since_ms >= LASTING_MS &&
+    return verdict.is_known && verdict.state == RUMOR_ALIVE && verdict.since_ms >= ms;
+}
+
+/* Return true if a member that this node cannot reach has long been alive for the others. */
+static bool is_loss_lasting(const struct member_health *health, uint16_t member)
+{
+    return is_alive_for(health, member, LASTING_MS) &&
            node_env_since_ms(health->env, health->links->peers[member].changed_ns) >= LASTING_MS;
 }
 
@@ -201,7 +207,7 @@ static void update_heard(struct member_health *health, const struct health_repor
 bool member_health_update(struct member_health *health)
 {
     uint16_t all[CONFIGURATION_MEMBERS_MAX], lost[CONFIGURATION_MEMBERS_MAX];
-    bool hangs = disk_hangs(health);
+    bool hangs = disk_hangs(health), lists_other_member = false;
     struct health_report own = {
         .disk_is_slow = disk_is_slow(health), .disk_hangs = hangs, .unreached = all};
     struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
@@ -212,9 +218,14 @@ bool member_health_update(struct member_health *health)
             MUTANT(cut_link_not_reported)) {
             continue;
         }
-        all[own.unreached_count++] = i;
-        if (is_loss_lasting(health, i)) {
-            lost[lasting.unreached_count++] = i;
+        if (is_partner(health, i)) {
+            all[own.unreached_count++] = i;
+            if (is_loss_lasting(health, i)) {
+                lost[lasting.unreached_count++] = i;
+            }
+        } else if (!lists_other_member && is_alive_for(health, i, 0)) {
+            all[own.unreached_count++] = i;
+            lists_other_member = true;
         }
     }
     update_heard(health, &own);

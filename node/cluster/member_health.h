@@ -15,8 +15,12 @@
  * A node whose disk hangs *withdraws*: it passes its requests on, and no node sends clients to it.
  * It does so only while a partner has a better disk, so some node always keeps the clients.
  *
+ * A report lists all partners that its sender cannot reach. Of the other such members, it lists one
+ * that is alive according to gossip. That suffices to hold back a restart, and keeps the size of a
+ * report independent of the size of the cluster.
+ *
  * Partners get every change within a second. The other members get only what lasts: a hung disk, a
- * corrupt file, and the loss of a member that is alive according to gossip. The death of a member
+ * corrupt file, and the loss of a partner that is alive according to gossip. The death of a member
  * therefore does not make each of the others ping the whole cluster. */
 #pragma once
 

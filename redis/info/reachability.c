@@ -105,7 +105,9 @@ static struct broken_link reported_link(const struct cluster_view *view, uint16_
 {
     const struct view_member *other = &view->members[missed];
     bool receives = hears(&view->members[reporter], missed);
-    bool is_known = other->live && other->has_health;
+    /* Only its partners learn that a member misses one with which it shares no partition. */
+    bool is_known = other->live && other->has_health &&
+                    (other->self || other->reports_all || view_member_misses(other, reporter));
     bool is_received = is_known && (!view_member_misses(other, reporter) || hears(other, reporter));
 
     if (receives && !is_known) {

@@ -183,9 +183,7 @@ START_TEST(a_cut_between_members_without_a_common_partition_holds_back_a_restart
     run_ms(4000);
     ck_assert(status_has(partner, " cannot reach "));
     run_ms(6000);
-    for (unsigned i = 0; i < 6; i++) {
-        ck_assert(status_has(i, i == holder || i == other ? " is not reachable" : "\nlink: "));
-    }
+    ck_assert(status_has(partner, " is down, and perhaps the other direction"));
     cluster_release(&cluster);
 }
 END_TEST
