@@ -65,7 +65,8 @@ def main():
     runs = [json.loads(path.read_text()) for path in paths]
     if {run["script"] for run in runs} != {"bad-week"}:
         parser.error(f"{directory} must have reports of the script bad-week, and no others")
-    with tempfile.TemporaryDirectory() as profile, Browser(f"{profile}/chromium") as browser:
+    # Chromium's child processes can still write to the profile while it is removed.
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile, Browser(f"{profile}/chromium") as browser:
         browser.call("Page.navigate", url=paths[0].with_suffix(".html").as_uri())
         browser.wait_for("h1", runs[0]["verdict"].capitalize())
         browser.screenshot(PICTURE, width=1400, selector="#plots")
