@@ -1,6 +1,7 @@
 /* quorum/changes/consumers.c - creates, moves and deletes the cursors of consumers and backups. */
 #include "quorum/changes/consumers.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/changes/poll.h"
 #include "quorum/changes/source.h"
@@ -821,7 +822,7 @@ static void on_summaries(void *context, uint64_t token, const void *answer)
         }
         request->tasks = ARENA_ARRAY(&request->arena, struct task, poll->summaries_count);
         request->result.summaries_count = poll->summaries_count;
-        if (poll->silent_count > 0) {
+        if (poll->silent_count > 0 && !MUTANT(changes_list_incomplete)) {
             request->result.refusal = CHANGES_MEMBER_SILENT;
         }
     } else if (alike_count >= CURSORS_MAX && !is_known) {

@@ -1,6 +1,7 @@
 /* quorum/scan/dbsize.c - DBSIZE: counts the keys of the whole cluster. */
 #include "quorum/scan/dbsize.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -240,7 +241,9 @@ static void on_response(struct pending_request *pending, uint16_t from,
     ASSERT(request->awaited_count > 0);
     request->awaited[from] = false;
     if (message->count_response.reason != 0) {
-        request->refusals[from]++;
+        if (!MUTANT(dbsize_ignores_refusal)) {
+            request->refusals[from]++;
+        }
         request->awaits_retry = true;
         pending_wake_at(dbsize->env, pending, dbsize->env->now.ns + RETRY_DELAY_NS);
         return;

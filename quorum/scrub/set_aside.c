@@ -347,7 +347,7 @@ bool set_aside_on_request(struct set_aside *aside, uint16_t from, const struct m
         start_over(aside);
     }
     if (request->scrub.scan_age_max_ms != 0 && aside->env->replicas[partition].self >= 0) {
-        if (!can_serve_with_the_others(aside->env, partition)) {
+        if (!can_serve_with_the_others(aside->env, partition) && !MUTANT(set_aside_breaks_quorum)) {
             return false;
         }
         response->is_scanning =

@@ -592,7 +592,7 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
     buf_put_bytes(&receiver->position.cursor, until);
     receiver->has_gap |= chunk->has_gap;
     bool is_done = until.size == 0 && !receiver->needs_other_source && !receiver->has_gap;
-    if (is_done && receiver->rules.is_drain) {
+    if (is_done && receiver->rules.is_drain && !MUTANT(drain_omits_log)) {
         take_log(receiver, chunk);
     }
     release_chunk(receiver);

@@ -35,7 +35,7 @@ static bool waits_for_unreadable(void *context, struct bytes key)
     const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
 
     if (transfer->progress.reason == TRANSFER_CORRUPT) {
-        return rebuild_may_have_lost(transfer, key) &&
+        return (rebuild_may_have_lost(transfer, key) || MUTANT(rebuild_waits_for_any_record)) &&
                placement_other_copies(env, transfer->partition) >= MAX(set->r, set->w);
     }
     return transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->merges_all &&

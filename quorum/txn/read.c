@@ -1,6 +1,7 @@
 /* quorum/txn/read.c - reads a record for a transaction, at a replica that may be remote. */
 #include "quorum/txn/read.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
@@ -360,7 +361,7 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
     uint64_t sequence;
 
     if (!rounds_can_run(protocol->rounds, partition_of_key(protocol->env, key)) ||
-        self->is_withdrawn || self->disk_space != DISK_SPACE_OK ||
+        self->is_withdrawn || (self->disk_space != DISK_SPACE_OK && !MUTANT(full_replica_read)) ||
         locks_find(&layer->locks, &filter) != NULL ||
         !store_peek_for(&layer->store, key, LOAD_METADATA, &object, &sequence)) {
         start(protocol, key, false /* wants_latest */, NO_RANGE, deadline_ns, waiter);

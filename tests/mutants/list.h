@@ -375,6 +375,12 @@
     X(tracking_renews_blindly, 0, "a renewal counts only if all requests have arrived")            \
     X(tracking_announces_early, 0, "BCAST announces a write only when quorum reads see it")        \
     X(tracking_overtakes_reply, 0, "an invalidation follows the reply that it invalidates")        \
+    X(dbsize_ignores_refusal, 0, "DBSIZE asks another replica after a refusal")                    \
+    X(drain_omits_log, 0, "a leaving replica hands over its log entries")                          \
+    X(set_aside_breaks_quorum, 0, "a corrupt store stays while quorums need it")                   \
+    X(full_replica_read, 0, "a transaction reads at a replica that has disk space")                \
+    X(changes_list_incomplete, 0, "a list of consumers needs every member that was asked")         \
+    X(rebuild_waits_for_any_record, 0, "a rebuild waits only for records that it has lost")        \
     X(seed_ignored, 0, "a node's random numbers depend only on the seed of the run")
 
 /* Mutants of the storage and I/O layers, which the crash tests must kill (tests/crash). */

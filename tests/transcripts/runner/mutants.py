@@ -246,6 +246,12 @@ KILLED_BY = {
     "read_repair_adds_dots": "a_lost_write_comes_back_by_read_repair",
     "rebuild_concurrent": "two_corrupt_replicas_rebuild_each_other",
     "return_reuses_dots": "a_former_replica_returns",
+    "dbsize_ignores_refusal": "dbsize_passes_over_a_replica_that_is_rebuilt",
+    "drain_omits_log": "a_leaving_replica_hands_over_its_log",
+    "set_aside_breaks_quorum": "a_corrupt_store_stays_while_quorums_need_it",
+    "full_replica_read": "transactions_do_not_read_the_stale_copies_of_a_full_node",
+    "changes_list_incomplete": "a_list_omits_no_partition",
+    "rebuild_waits_for_any_record": "a_rebuild_waits_only_for_its_own_records",
     "transfer_trusts_disk": "a_transfer_beside_a_silently_lost_record",
 }
 
