@@ -110,6 +110,12 @@ bool convergent_has_flushes(const struct sim *sim)
 
 /* -- Commands. */
 
+bool convergent_is_flush(const struct command *command)
+{
+    return command->kind == COMMAND_CONVERGENT && command->keys[0] == ALL_KEYS &&
+           command->marker != 0;
+}
+
 static size_t begin_op(struct sim *sim, const struct sim_client *client, struct key *key,
                        const struct convergent_op *op)
 {
@@ -432,7 +438,7 @@ bool convergent_on_reply(struct sim *sim, const struct command *command,
                          const struct resp_value *reply)
 {
     if (command->keys[0] == ALL_KEYS) {
-        return command->marker == 0 ? on_listed(sim, reply) : on_flushed(sim, command);
+        return convergent_is_flush(command) ? on_flushed(sim, command) : on_listed(sim, reply);
     }
     struct key *key = &sim->convergent->keys[command->keys[0]];
     struct convergent_op *op = &key->history.ops[command->ops[0]];

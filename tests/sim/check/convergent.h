@@ -20,6 +20,8 @@ void convergent_release(struct sim *sim);
 const char *convergent_key_name(const struct sim *sim, unsigned index);
 /* Return true if the clients may send FLUSHDB. */
 bool convergent_has_flushes(const struct sim *sim);
+/* Return whether `command` is such a flush. */
+bool convergent_is_flush(const struct command *command);
 /* Send the next command of a connected client, or move it to another node. */
 void convergent_on_wake(struct sim *sim, struct sim_client *client);
 /* Record a reply that is no failure of the cluster. Return false if it is invalid. */

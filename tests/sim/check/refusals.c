@@ -123,7 +123,17 @@ static bool is_recent(const struct sim *sim, unsigned a, unsigned b, uint64_t se
 struct request {
     unsigned node;
     uint64_t sent_ns;
+    bool needs_all_replicas;
 };
+
+/* The flush of a regional database needs so many replicas that any of these quorums includes a
+ * majority of the client's region (rule 4 of model/region_model.py). */
+static bool needs_all_replicas(const struct sim *sim, unsigned node, const struct command *command)
+{
+    /* Excuse: In a region with one replica, one fault anywhere allows the flush of a regional
+     * database to be refused. */
+    return convergent_is_flush(command) && !regions_can_lose(sim, node);
+}
 
 /* Add up to `spare_count` nodes, but not that of the request, to the bit mask `*failed`, so that
  * each recent fault concerns one of its nodes. Return false if that is impossible. */
@@ -161,7 +171,8 @@ static bool has_quorums(const struct sim *sim, struct request request, uint32_t 
         *failed = 1U << sim->swarm.victim;
         return true;
     }
-    return find_failed(sim, request, spare_nodes_count(sim), failed);
+    return find_failed(sim, request, request.needs_all_replicas ? 0 : spare_nodes_count(sim),
+                       failed);
 }
 
 bool refusals_are_failures(struct sim *sim, unsigned node, uint64_t sent_ns)
@@ -169,7 +180,7 @@ bool refusals_are_failures(struct sim *sim, unsigned node, uint64_t sent_ns)
     uint32_t failed;
 
     refusals_observe(sim);
-    return has_quorums(sim, (struct request){node, sent_ns}, &failed);
+    return has_quorums(sim, (struct request){.node = node, .sent_ns = sent_ns}, &failed);
 }
 
 /* -- Replies. */
@@ -192,7 +203,7 @@ static bool is_refusal(const struct resp_value *reply)
 void refusals_check(struct sim *sim, unsigned node, const struct sim_client *client,
                     const struct command *command, const struct resp_value *reply)
 {
-    const struct request request = {node, command->sent_ns};
+    const struct request request = {node, command->sent_ns, needs_all_replicas(sim, node, command)};
     uint32_t failed;
 
     if (!is_refusal(reply)) {
