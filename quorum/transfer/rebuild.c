@@ -64,17 +64,14 @@ static struct lost_keys take_lost_keys(struct transfers *transfers, uint16_t par
         lost.is_complete = false; /* Unreadable records do not explain the damage. */
     }
     for (size_t i = 0; i < count; i++) {
-        uint64_t hash = hash_seeded(keys[i], transfers->env->options.hash_seed);
-        (void)map_set(&lost.hashes, hash, transfers);
+        (void)map_set(&lost.hashes, hash_xxh3(keys[i]), transfers);
     }
     return lost;
 }
 
 bool rebuild_may_have_lost(const struct transfer *transfer, struct bytes key)
 {
-    uint64_t hash = hash_seeded(key, transfer->all->env->options.hash_seed);
-
-    return !transfer->lost.is_complete || map_get(&transfer->lost.hashes, hash) != NULL;
+    return !transfer->lost.is_complete || map_get(&transfer->lost.hashes, hash_xxh3(key)) != NULL;
 }
 
 /* Discard the dot set, the log and the unreadable records, and start or restart the transfer. */

@@ -1,5 +1,6 @@
 #include "quorum/transfer/transfer.h"
 
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/deleter.h"
@@ -10,6 +11,7 @@
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/membership/feature_level.h"
 
 enum {
     RECORD_FORMAT = 1,
@@ -106,8 +108,30 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     mem_free(transfer);
 }
 
+/* Append the hashes of a complete set, which is never empty. Release 2.1 would refuse them. */
+static void put_lost_keys(const struct env *env, const struct lost_keys *lost, struct buf *out)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    if (!lost->is_complete || io->feature_level == NULL ||
+        io->feature_level(io->context) < FEATURE_LEVEL_2_2 || MUTANT(lost_keys_not_stored)) {
+        return;
+    }
+    MAP_FOR (i, &lost->hashes) {
+        buf_put_be64(out, lost->hashes.slots[i].key);
+    }
+}
+
+static void read_lost_keys(struct reader *in, struct lost_keys *lost)
+{
+    while (!in->failed && reader_left(in) > 0) {
+        (void)map_set(&lost->hashes, reader_be64(in), lost);
+    }
+    lost->is_complete = lost->hashes.count > 0;
+}
+
 /* The record: format u8, reason u8, sender u16, merged_count u8, one u16 per merged member, cursor
- * size varint, cursor, the dot set of the chunks, the goal. */
+ * size varint, cursor, the dot set of the chunks, the goal, one u64 per lost key. */
 void transfer_save(struct transfers *transfers, const struct transfer *transfer)
 {
     static const struct transfer_position START;
@@ -131,6 +155,7 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     buf_put_bytes(&value, buf_bytes(&position->cursor));
     dotset_encode(&position->vector, &value);
     dotset_encode(&transfer->goal, &value);
+    put_lost_keys(transfers->env, &transfer->lost, &value);
     group_commit_set_meta(transfers->commit,
                           record_name(&transfers->env->step, transfer->partition),
                           arena_copy_bytes(&transfers->env->step, buf_bytes(&value)));
@@ -173,6 +198,9 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     if (err == OK) {
         receiver_recover(transfer->receiver, sender, cursor, &vector);
         err = dotset_decode(&transfer->goal, &in, RECORD_INTERVALS_MAX);
+    }
+    if (err == OK && reason == TRANSFER_CORRUPT) {
+        read_lost_keys(&in, &transfer->lost);
     }
     dotset_release(&vector);
     if (err != OK || !reader_done(&in)) {

@@ -48,7 +48,7 @@ struct vnodes;
 /* The keys whose records a corrupt vnode has lost. */
 struct lost_keys {
     struct map hashes; /* Of the records that it has discarded. The values have no meaning. */
-    bool is_complete;  /* False after a silent loss or a restart: any other key may be lost too. */
+    bool is_complete;  /* False if any other key may be lost too, as after a silent loss. */
 };
 
 /* The transfer into one vnode. transfer_save writes the durable fields. */
@@ -67,13 +67,14 @@ struct transfer {
     bool is_accepted; /* TRANSFER_DATA_LOSS: an operator has accepted the loss. */
     bool is_unsynced; /* TRANSFER_DATA_LOSS: only unsynced commits can be missing. */
     bool merges_all;  /* Every other replica is a source, even one that has lost data. */
+    /* TRANSFER_CORRUPT. Only rebuild.c changes it. It is durable from feature level 2. */
+    struct lost_keys lost;
 
     /* The remaining fields are not durable. */
     struct push_phase push; /* Only push.c changes it. */
     uint64_t lock_serial;   /* When it had enough sources: 1 + the serial of the newest lock. */
     bool is_second_pass;    /* Of the rebuild of a stale store. A restart repeats both passes. */
     uint64_t first_cost;    /* What the first comparison has found to differ. estimate.c sets it. */
-    struct lost_keys lost;  /* TRANSFER_CORRUPT. Only rebuild.c changes it. */
 };
 
 /* All partition transfers of this node, in both directions. */

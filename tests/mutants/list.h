@@ -381,6 +381,7 @@
     X(full_replica_read, 0, "a transaction reads at a replica that has disk space")                \
     X(changes_list_incomplete, 0, "a list of consumers needs every member that was asked")         \
     X(rebuild_waits_for_any_record, 0, "a rebuild waits only for records that it has lost")        \
+    X(lost_keys_not_stored, 0, "a rebuild knows its lost records after a restart")                 \
     X(seed_ignored, 0, "a node's random numbers depend only on the seed of the run")
 
 /* Mutants of the storage and I/O layers, which the crash tests must kill (tests/crash). */

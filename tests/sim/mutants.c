@@ -338,6 +338,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_full_replica_read] = true,
     [MUTANT_changes_list_incomplete] = true,
     [MUTANT_rebuild_waits_for_any_record] = true,
+    [MUTANT_lost_keys_not_stored] = true,
     [MUTANT_rebuild_drops_vector] = true,
     [MUTANT_transfer_waits_for_lost] = true,
     [MUTANT_rebuild_deadlock] = true,

@@ -252,6 +252,7 @@ KILLED_BY = {
     "full_replica_read": "transactions_do_not_read_the_stale_copies_of_a_full_node",
     "changes_list_incomplete": "a_list_omits_no_partition",
     "rebuild_waits_for_any_record": "a_rebuild_waits_only_for_its_own_records",
+    "lost_keys_not_stored": "a_restarted_rebuild_waits_only_for_its_own_records",
     "transfer_trusts_disk": "a_transfer_beside_a_silently_lost_record",
 }
 
