@@ -11,7 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { POLL_MS = 200, UNKNOWN_MAX_MS = 60000 };
+enum { POLL_MS = 200 };
+/* The wait for a result for every slot ends after this time and this many passes over the slots. */
+enum { WAIT_MS = 60000, WAIT_PASSES = 3 };
 enum { NO_REPLICA = -1 }; /* In place of an exit status: a member stores none of the slots. */
 
 struct repair {
@@ -23,7 +25,7 @@ struct repair {
 
 /* The reply to RF.VERIFY. */
 struct progress {
-    long long identical, differing, unknown, elsewhere, oldest_ms, reading, damaged;
+    long long identical, differing, unknown, busy, oldest_ms, reading, damaged, comparing;
     bool has_corrupt_file;
 };
 
@@ -106,10 +108,11 @@ static bool fetch_progress(const struct repair *repair, struct redis_client *red
         .identical = field(reply, "identical"),
         .differing = field(reply, "differing"),
         .unknown = field(reply, "unknown"),
-        .elsewhere = field(reply, "elsewhere"),
+        .busy = field(reply, "busy"),
         .oldest_ms = field(reply, "oldest-ms"),
         .reading = field(reply, "scrubbing"),
         .damaged = field(reply, "damaged"),
+        .comparing = field(reply, "comparing"),
         .has_corrupt_file = state != NULL && state->type == REDIS_REPLY_STRING &&
                             strcmp(state->str, "corrupt-file") == 0,
     };
@@ -122,7 +125,7 @@ static bool fetch_progress(const struct repair *repair, struct redis_client *red
 static bool watch(const struct repair *repair, struct redis_client *redis,
                   struct progress *progress, long long partitions)
 {
-    long long idle_since = 0;
+    long long idle_since = 0, passes = 0, comparing = 0;
     struct progress printed = {.reading = -1};
 
     for (;;) {
@@ -154,15 +157,25 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
                    partitions - progress->reading, partitions, progress->damaged);
             fflush(stdout);
         }
-        if (working) {
-            idle_since = 0;
-        } else if (idle_since == 0) {
+        if (working || idle_since == 0) {
             idle_since = now;
+            passes = 0;
+        } else if (progress->comparing == 0 || (comparing > 0 && progress->comparing > comparing)) {
+            passes++; /* This request has begun another pass, or that of another client has. */
         }
-        long long idle_ms = working ? 0 : now - idle_since;
-        bool compared = progress->unknown == 0 && progress->oldest_ms < idle_ms;
-        if (!working && (compared || idle_ms > UNKNOWN_MAX_MS)) {
+        comparing = progress->comparing;
+        bool is_fresh = progress->oldest_ms < now - idle_since;
+        bool is_late = now - idle_since > WAIT_MS && passes > WAIT_PASSES;
+        if (is_fresh && (progress->unknown == progress->busy || is_late)) {
             return true;
+        }
+        if (is_late) {
+            fprintf(stderr,
+                    "ringfort repair: %s:%d has read its data, but could not compare all of it, "
+                    "because another replica is down or catching up. Run this again when ringfort "
+                    "status shows no such member\n",
+                    repair->target.host, repair->target.port);
+            return false;
         }
         process_sleep_ms(POLL_MS);
     }
@@ -189,11 +202,22 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
         return 1;
     }
     printf("done in %.1f s: of %lld slots, %lld are identical on all replicas, %lld differ, and "
-           "%lld could not be compared (they changed, or a replica is down)\n",
+           "%lld could not be compared\n",
            (double)((long long)process_now_ms() - begun) / 1000,
            progress.identical + progress.differing + progress.unknown, progress.identical,
            progress.differing, progress.unknown);
-    return progress.differing + progress.unknown == 0 ? 0 : 1;
+    if (progress.busy > 0) {
+        printf("  busy slots: %lld. They keep changing, and were checked only against the local "
+               "checksums, which is normal under load\n",
+               progress.busy);
+    }
+    if (progress.unknown > progress.busy) {
+        printf("  slots without a result: %lld. A replica may be down or behind, which ringfort "
+               "status "
+               "shows\n",
+               progress.unknown - progress.busy);
+    }
+    return progress.differing == 0 && progress.unknown == progress.busy ? 0 : 1;
 }
 
 /* Repair the members one after another, even if some fail. Return the exit status or NO_REPLICA. */

@@ -305,6 +305,7 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     scrub->requested_ns = env->now.ns;
     scrub->latest_ms = latest_wall_ms(scrub, 0);
     scrub->digest = dotset_digest(&scrub->vnodes->partitions[partition].vector);
+    scrub->has_equal_dots = true;
     for (unsigned i = 0; i < count; i++) {
         if (!replica_is_current(scrub->vnodes, partition, i) || env->replicas[partition].old != 0) {
             return; /* The comparison must wait for the other replicas, or for the handoff. */
@@ -390,7 +391,8 @@ static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *
     for (uint32_t slot = 0; slot < slots; slot++) {
         enum verdict verdict =
             verdicts_judge_slot(verdicts, slot, &scrub->differences[first + slot]);
-        scrub->verdicts[first + slot] = (uint8_t)verdict;
+        verdicts_update_result(verdicts, slot, verdict == VERDICT_DIFFERS, scrub->env->now.ns,
+                               &scrub->results[first + slot]);
         identical = identical && verdict == VERDICT_SAME;
         persistent = persistent && (verdict == VERDICT_SAME || verdict == VERDICT_PERSISTENT_SAME);
         differs = differs || verdict == VERDICT_DIFFERS;
@@ -398,6 +400,20 @@ static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *
     scrub->comparisons[scrub->partition].identical = identical;
     scrub->comparisons[scrub->partition].persistent_identical = persistent;
     return differs;
+}
+
+/* Record the results of a comparison during which writes were in flight. No replica is judged. */
+static void compare_slots_during_writes(struct scrub *scrub, unsigned count)
+{
+    uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
+    uint32_t first = slot_partition_first(scrub->partition, scrub->env->options.partitions_count);
+    struct verdicts verdicts;
+
+    verdicts_init(&verdicts, scrub->checksums, count, scrub->latest_ms);
+    for (uint32_t slot = 0; slot < slots; slot++) {
+        verdicts_update_result(&verdicts, slot, false /* is_proven */, scrub->env->now.ns,
+                               &scrub->results[first + slot]);
+    }
 }
 
 static void store_checksums(struct scrub *scrub, unsigned replica, struct message_checksums sums)
@@ -421,7 +437,6 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     struct verdicts verdicts;
 
     ASSERT(self < count);
-    store_checksums(scrub, self, checksums_of(scrub, scrub->partition));
     bool differs = compare_slots(scrub, count, &verdicts);
 
     comparison->compared_ns = env->now.ns;
@@ -450,8 +465,8 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     }
 }
 
-/* The last response completes the comparison, which may mark the local vnode corrupt. A refusal or
- * a different dot set cancels the comparison. */
+/* The last response completes the comparison, which may mark the local vnode corrupt. A refusal
+ * cancels the comparison. */
 static void on_response(struct pending_request *request, uint16_t from,
                         const struct message *response)
 {
@@ -466,7 +481,6 @@ static void on_response(struct pending_request *request, uint16_t from,
     int replica = replica_index(env, response->partition, from);
     int self = replica_index(env, response->partition, env->options.self);
     if (replica < 0 || replica == self || self < 0 || response->scrub_response.reason != 0 ||
-        response->scrub_response.digest != scrub->digest ||
         response->scrub_response.checksums.slots_count !=
             SLOTS_COUNT / env->options.partitions_count ||
         scrub->vnodes->partitions[response->partition].transfer != NULL) {
@@ -475,14 +489,18 @@ static void on_response(struct pending_request *request, uint16_t from,
     }
     store_checksums(scrub, (unsigned)replica, response->scrub_response.checksums);
     scrub->responded_mask |= 1U << self;
+    scrub->has_equal_dots &= response->scrub_response.digest == scrub->digest;
     scrub->latest_ms =
         MAX(scrub->latest_ms, latest_wall_ms(scrub, response->scrub_response.wall_ms));
     if ((unsigned)__builtin_popcount(scrub->responded_mask) == count) {
         pending_remove(scrub->env, &scrub->request);
-        /* A write during the comparison invalidates it. */
-        if (dotset_digest(&scrub->vnodes->partitions[response->partition].vector) ==
-            scrub->digest) {
+        store_checksums(scrub, (unsigned)self, checksums_of(scrub, scrub->partition));
+        if (scrub->has_equal_dots &&
+            dotset_digest(&scrub->vnodes->partitions[response->partition].vector) ==
+                scrub->digest) {
             compare_end(scrub, count, (unsigned)self);
+        } else {
+            compare_slots_during_writes(scrub, count);
         }
     }
 }
@@ -564,7 +582,8 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
     uint32_t partitions = env->options.partitions_count;
 
     ASSERT(first <= last && last < SLOTS_COUNT);
-    *out = (struct verify_result){.has_corrupt_file = scrub->health->file_corrupt};
+    *out = (struct verify_result){.has_corrupt_file = scrub->health->file_corrupt,
+                                  .comparing = scrub->expedited_count};
     for (uint32_t p = slot_partition((uint16_t)first, partitions);
          p <= slot_partition((uint16_t)last, partitions); p++) {
         if (replica_index(env, (uint16_t)p, env->options.self) >= 0) {
@@ -581,8 +600,7 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
     }
     for (uint32_t slot = first; slot <= last; slot++) {
         uint16_t p = slot_partition((uint16_t)slot, partitions);
-        const struct comparison *comparison = &scrub->comparisons[p];
-        uint64_t age_ns = env->now.ns - comparison->compared_ns;
+        const struct slot_result *result = &scrub->results[slot];
         if (replica_index(env, p, env->options.self) < 0) {
             out->elsewhere++;
             continue;
@@ -591,14 +609,16 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
             out->identical++; /* There is no other copy. */
             continue;
         }
-        if (comparison->compared_ns == 0 || scrub->verdicts[slot] == VERDICT_UNKNOWN ||
-            scrub->verdicts[slot] == VERDICT_PERSISTENT_SAME) {
+        if (result->state == SLOT_UNKNOWN) {
             out->unknown++;
             continue;
         }
-        out->oldest_ms = MAX(out->oldest_ms, age_ns / NS_PER_MS);
-        if (scrub->verdicts[slot] == VERDICT_SAME) {
+        out->oldest_ms = MAX(out->oldest_ms, (env->now.ns - result->found_ns) / NS_PER_MS);
+        if (result->state == SLOT_IDENTICAL) {
             out->identical++;
+        } else if (result->state == SLOT_BUSY) {
+            out->unknown++;
+            out->busy++;
         } else if (out->differing++ < VERIFY_SLOTS_MAX) {
             out->slots[out->differing - 1] = (uint16_t)slot;
         }
@@ -613,8 +633,11 @@ static void on_replicas(void *context, uint16_t partition)
 {
     struct scrub *scrub = context;
     struct comparison *comparison = &scrub->comparisons[partition];
+    uint32_t partitions = scrub->env->options.partitions_count;
 
     *comparison = (struct comparison){.confirmed_ns = comparison->confirmed_ns};
+    memset(&scrub->results[slot_partition_first(partition, partitions)], 0,
+           SLOTS_COUNT / partitions * sizeof(scrub->results[0]));
     if (scrub->partition == partition) {
         pending_remove(scrub->env,
                        &scrub->request); /* The responses would come from the previous replicas. */
@@ -653,7 +676,7 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
     set_aside_init(&scrub->set_aside, layer, disk_scan);
     scrub->comparisons =
         mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
-    scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
+    scrub->results = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->results[0]));
     scrub->differences = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->differences[0]));
     vnodes_observe(scrub->vnodes, (struct vnode_observer){.context = scrub,
                                                           .on_replicas = on_replicas,
@@ -667,7 +690,7 @@ void scrub_release(struct scrub *scrub)
     }
     set_aside_release(&scrub->set_aside);
     mem_free(scrub->comparisons);
-    mem_free(scrub->verdicts);
+    mem_free(scrub->results);
     mem_free(scrub->differences);
 }
 

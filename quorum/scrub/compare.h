@@ -15,6 +15,7 @@ struct health;
 struct message;
 struct quarantine;
 struct slot_difference;
+struct slot_result;
 struct store;
 struct summary;
 struct sweep;
@@ -57,7 +58,7 @@ struct scrub {
     struct disk_scan *disk_scan;
 
     struct comparison *comparisons;      /* By partition. */
-    uint8_t *verdicts;                   /* By slot: enum verdict. */
+    struct slot_result *results;         /* By slot. */
     struct slot_difference *differences; /* By slot. */
     uint32_t next;                       /* The partition that is compared next. */
     uint32_t expedited_count; /* How many partitions are compared without the usual pause. */
@@ -67,8 +68,9 @@ struct scrub {
     struct pending_request request;
     uint64_t requested_ns;
     uint16_t partition;
-    uint64_t digest;   /* Of our dot set when it began. */
-    int64_t latest_ms; /* The latest wall clock of the replicas. */
+    uint64_t digest;     /* Of our dot set when it began. */
+    bool has_equal_dots; /* All responses so far have that digest. */
+    int64_t latest_ms;   /* The latest wall clock of the replicas. */
     uint32_t responded_mask;
     struct message_checksums checksums[QUORUM_REPLICAS_MAX]; /* By replica. The slots are owned. */
 

@@ -27,19 +27,43 @@ static uint32_t differing_from(const struct verdicts *verdicts, unsigned replica
     return others;
 }
 
+/* Return a hash of the differences between the replicas' checksums of a slot, or 0 if there are
+ * none. A write that all replicas have applied does not change it. */
+static uint64_t difference_of(const struct verdicts *verdicts, uint32_t slot)
+{
+    uint64_t hash = 0;
+
+    if (differing_from(verdicts, 0, slot, false) == 0) {
+        return 0;
+    }
+    for (unsigned i = 0; i < verdicts->count; i++) {
+        uint64_t difference = sum_of(verdicts, i, slot, false) - sum_of(verdicts, 0, slot, false);
+        hash = hash_seeded((struct bytes){(const uint8_t *)&difference, sizeof(difference)}, hash);
+    }
+    return hash | 1;
+}
+
+static enum comparable least_comparable(const struct verdicts *verdicts, uint32_t slot)
+{
+    enum comparable least = COMPARABLE_ALL;
+
+    for (unsigned i = 0; i < verdicts->count; i++) {
+        least = MAX(least, verdicts->checksums[i].slots[slot].comparable);
+    }
+    return least;
+}
+
 /* Return true if the checksums of all values differ, and expiry may be the cause. Update `last`. */
 static bool may_be_expiring(const struct verdicts *verdicts, uint32_t slot,
                             struct slot_difference *last)
 {
     int64_t next_expiry_ms = INT64_MAX;
-    uint64_t hash = 0;
+    uint64_t hash = difference_of(verdicts, slot);
 
-    if (differing_from(verdicts, 0, slot, false) == 0) {
+    if (hash == 0) {
         return false;
     }
     for (unsigned i = 0; i < verdicts->count; i++) {
-        uint64_t difference = sum_of(verdicts, i, slot, false) - sum_of(verdicts, 0, slot, false);
-        hash = hash_seeded((struct bytes){(const uint8_t *)&difference, sizeof(difference)}, hash);
         next_expiry_ms = MIN(next_expiry_ms, verdicts->checksums[i].next_expiry_ms);
     }
     if (hash != last->hash) {
@@ -61,14 +85,33 @@ void verdicts_init(struct verdicts *verdicts, const struct message_checksums *ch
     }
 }
 
+void verdicts_update_result(const struct verdicts *verdicts, uint32_t slot, bool is_proven,
+                            uint64_t now_ns, struct slot_result *result)
+{
+    uint64_t previous = result->difference;
+
+    if (least_comparable(verdicts, slot) >= COMPARABLE_NONE) {
+        *result = (struct slot_result){0};
+        return;
+    }
+    result->difference = difference_of(verdicts, slot);
+    if (result->difference == 0) {
+        result->state = SLOT_IDENTICAL;
+    } else if (is_proven || result->state == SLOT_DIFFERING) {
+        result->state = SLOT_DIFFERING;
+    } else if (previous != 0) {
+        result->state = result->difference != previous ? SLOT_BUSY : SLOT_UNKNOWN;
+    } else {
+        return; /* The next comparison shows whether the difference stays. */
+    }
+    result->found_ns = now_ns;
+}
+
 enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot,
                                  struct slot_difference *last)
 {
-    enum comparable least = COMPARABLE_ALL;
+    enum comparable least = least_comparable(verdicts, slot);
 
-    for (unsigned i = 0; i < verdicts->count; i++) {
-        least = MAX(least, verdicts->checksums[i].slots[slot].comparable);
-    }
     if (least >= COMPARABLE_NONE) {
         return VERDICT_UNKNOWN;
     }

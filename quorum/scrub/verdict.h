@@ -11,7 +11,10 @@
  * Replicas also differ while only some have removed an expired value. Such a difference changes
  * when the others remove it too. A difference in values with a TTL therefore counts only if it is
  * still the same after all replicas have removed what had expired on any clock when it was first
- * seen. */
+ * seen.
+ *
+ * While writes are in flight, the dot sets differ. A difference then proves nothing, but slots with
+ * equal checksums are still identical, and are reported as such. */
 #pragma once
 
 #include "quorum/record/message.h"
@@ -24,6 +27,20 @@ enum verdict { VERDICT_UNKNOWN, VERDICT_SAME, VERDICT_PERSISTENT_SAME, VERDICT_D
 struct slot_difference {
     uint64_t hash;      /* Of the differences between the replicas' checksums. */
     int64_t expired_ms; /* That of `struct verdicts` when the difference was first seen. */
+};
+
+enum slot_state {
+    SLOT_UNKNOWN,
+    SLOT_IDENTICAL,
+    SLOT_DIFFERING,
+    SLOT_BUSY, /* Two comparisons in a row have each met other writes or expiries in progress. */
+};
+
+/* What the comparisons so far have shown about one slot. All zero: nothing. */
+struct slot_result {
+    enum slot_state state;
+    uint64_t found_ns;   /* When a comparison last showed that state. */
+    uint64_t difference; /* A hash of the difference at the last comparison; 0: there was none. */
 };
 
 /* The evaluation of one partition's checksums. */
@@ -39,7 +56,12 @@ struct verdicts {
 /* Begin to evaluate the checksums of `count` replicas, which must outlive `verdicts`. */
 void verdicts_init(struct verdicts *verdicts, const struct message_checksums *checksums,
                    unsigned count, int64_t expired_ms);
-/* Judge one slot, counted from the partition's first. Call this for every slot before the functions
+/* Update the `result` of one slot, counted from the partition's first. The dot sets need not be
+ * equal. `is_proven` says that verdicts_judge_slot has returned VERDICT_DIFFERS. Any other
+ * difference leaves the state and its time unchanged when it first appears. */
+void verdicts_update_result(const struct verdicts *verdicts, uint32_t slot, bool is_proven,
+                            uint64_t now_ns, struct slot_result *result);
+/* Judge one slot of replicas with equal dot sets. Call this for every slot before the functions
  * below. The caller keeps `last` from one comparison of the slot to the next. */
 enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot,
                                  struct slot_difference *last);

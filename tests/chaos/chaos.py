@@ -482,8 +482,8 @@ class Chaos:
         self.cluster.wait_whole(WHOLE_S)
         if index in self.damaged and self.damaged[index].is_gone():
             return
-        # Excuse: A chaos test ignores the exit status of `ringfort repair`, which cannot compare a partition that keeps
-        # changing. The node must replace the damaged file, and the replicas are compared after the load has ended.
+        # Excuse: A chaos test ignores the exit status of `ringfort repair`, which fails when it finds the damaged
+        # file. The node must replace that file, and the replicas are compared after the load has ended.
         output, _ = self._start_command(self.nodes[index], "repair").communicate(timeout=2 * WHOLE_S)
         self.say(f"ringfort repair on {self.name(index)}: {' '.join(output.split())[-300:]}")
 

@@ -61,7 +61,7 @@ enum run run_rf_verify(struct invocation *in)
         return RUN_REPLIED;
     }
     in->clients->io.verify(in->clients->io.context, first, last, &result);
-    reply_map(&in->reply, 10);
+    reply_map(&in->reply, 12);
     reply_bulk_text(&in->reply, "state");
     reply_bulk_text(&in->reply, verify_state(&result));
     put_number(&in->reply, "identical", result.identical);
@@ -78,6 +78,8 @@ enum run run_rf_verify(struct invocation *in)
     for (uint32_t i = 0; i < named; i++) {
         reply_integer(&in->reply, result.slots[i]);
     }
+    put_number(&in->reply, "busy", result.busy);
+    put_number(&in->reply, "comparing", result.comparing);
     return RUN_REPLIED;
 }
 

@@ -3,6 +3,8 @@
 
 import glob
 import os
+import re
+import threading
 
 from tests.e2e.disk import data_loss
 from tests.support.cases import arguments, main, run_cases, run_steps
@@ -196,6 +198,29 @@ def a_full_scrub_runs_on_request(cluster, given):
     check(status == 2 and "--slots must be SLOT or FIRST-LAST" in output, output)
 
 
+def a_repair_succeeds_beside_a_hot_key(cluster, given):
+    """Only the slot of that key may be left without a comparison."""
+    is_done = threading.Event()
+
+    def keep_writing(node):
+        with node.connect(30) as connection:
+            while not is_done.is_set():
+                connection.call("SET", "hot", node.name)
+
+    writers = [threading.Thread(target=keep_writing, args=[node]) for node in cluster for _ in range(3)]
+    cluster[0].terminate()  # The node forgets its earlier comparisons.
+    restart(cluster, cluster[0])
+    for writer in writers:
+        writer.start()
+    try:
+        output = run([given.ringfort, "repair", "-p", str(cluster[0].port)], 2 * HEALED_S)
+    finally:
+        is_done.set()
+        for writer in writers:
+            writer.join()
+    check(re.search("of 16384 slots, 1638[34] are identical on all replicas, 0 differ", output), output)
+
+
 def corrupt_one_sst_file(node):
     """Flip a byte in the first block of the newest SST file with records. A file's properties name
     its column family."""
@@ -328,6 +353,7 @@ def body():
                 old_records_do_not_come_back,
                 a_replica_is_rebuilt_on_request,
                 a_full_scrub_runs_on_request,
+                a_repair_succeeds_beside_a_hot_key,
                 a_corrupt_sst_file_is_found_and_replaced,
                 an_sst_file_corrupted_while_the_node_is_down_is_replaced,
                 a_corrupt_blob_file_is_found_and_replaced,

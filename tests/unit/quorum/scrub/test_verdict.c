@@ -148,7 +148,44 @@ TEST(a_difference_counts_once_it_has_outlasted_the_expired_values)
     ck_assert_int_eq(judge_expiring(&last, 5000, 1000, 20, 23), VERDICT_DIFFERS);
 }
 
-UNIT_MAIN(a_difference_counts_once_it_has_outlasted_the_expired_values,
+/* Update the result of a slot whose checksum is `sum` on two replicas and `other` on the third. */
+static enum slot_state update(struct slot_result *result, uint64_t now_ns, uint64_t sum,
+                              uint64_t other)
+{
+    const struct message_slot_checksum sums[] = {{.all = sum}, {.all = other}};
+    const struct message_checksums checksums[] = {
+        {1, &sums[0], 1, 0}, {1, &sums[0], 1, 0}, {1, &sums[1], 1, 0}};
+    struct verdicts verdicts;
+
+    verdicts_init(&verdicts, checksums, 3, 0);
+    verdicts_update_result(&verdicts, 0, false /* is_proven */, now_ns, result);
+    return result->state;
+}
+
+TEST(a_slot_is_busy_only_if_its_difference_changes)
+{
+    struct slot_result result = {0};
+
+    ck_assert_int_eq(update(&result, 1, 50, 50), SLOT_IDENTICAL);
+    ck_assert_int_eq(update(&result, 2, 60, 50), SLOT_IDENTICAL);
+    ck_assert_uint_eq(result.found_ns, 1);
+    ck_assert_int_eq(update(&result, 3, 77, 70), SLOT_BUSY);
+    ck_assert_uint_eq(result.found_ns, 3);
+    /* All replicas have applied another write, but the third still lacks the earlier one. */
+    ck_assert_int_eq(update(&result, 4, 87, 80), SLOT_UNKNOWN);
+    ck_assert_int_eq(update(&result, 5, 87, 87), SLOT_IDENTICAL);
+}
+
+TEST(writes_do_not_hide_a_proven_difference)
+{
+    struct slot_result result = {.state = SLOT_DIFFERING, .difference = 1};
+
+    ck_assert_int_eq(update(&result, 1, 60, 50), SLOT_DIFFERING);
+    ck_assert_int_eq(update(&result, 2, 60, 60), SLOT_IDENTICAL);
+}
+
+UNIT_MAIN(a_slot_is_busy_only_if_its_difference_changes, writes_do_not_hide_a_proven_difference,
+          a_difference_counts_once_it_has_outlasted_the_expired_values,
           an_outvoted_replica_is_corrupt, persistent_values_are_compared_while_others_expire,
           without_a_majority_the_smallest_replica_is_rebuilt_first,
           with_equal_key_counts_the_last_replica_is_rebuilt_first,
