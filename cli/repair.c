@@ -213,8 +213,7 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
     }
     if (progress.unknown > progress.busy) {
         printf("  slots without a result: %lld. A replica may be down or behind, which ringfort "
-               "status "
-               "shows\n",
+               "status shows\n",
                progress.unknown - progress.busy);
     }
     return progress.differing == 0 && progress.unknown == progress.busy ? 0 : 1;
