@@ -26,8 +26,9 @@ BACKLOG_JOBS = 40  # The producers keep this many jobs in the queue, so that the
 PHASE_JOBS = 60  # The number of jobs before the kill, during the outage and after the restart.
 POLL_S = 0.02
 
-# These libraries remove a job from the server before they record that it is in progress. They lose the job if the
-# connection breaks in between, with Redis too. Their workers therefore connect only to the nodes that survive.
+# Excuse: The workers of Celery, RQ and Sidekiq connect only to the nodes that survive. These libraries remove a job
+# from the server before they record that it is in progress. They lose the job if the connection breaks in between, with
+# Redis too.
 AT_MOST_ONCE_FETCH = {"celery_queue", "rq_queue", "sidekiq_queue"}
 
 

@@ -224,6 +224,8 @@ def selected(given):
     names = given.scripts or [
         name for name, script in SCRIPTS.items() if script.nodes_min <= size and name not in CAMPAIGNS
     ]
+    # Excuse: Unless they are named, the scripts that need root, a Redis server or other options are skipped. With
+    # `--minutes`, so are those for which no time remains.
     if not given.scripts and not can_freeze():
         names = [name for name in names if "freeze" not in SCRIPTS[name].needs]
         print("Skipping freeze-one: creating a cgroup requires root.", flush=True)

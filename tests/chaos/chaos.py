@@ -47,7 +47,8 @@ class Phase:
 
     def judged_from(self, end):
         """Return the time from which progress is measured if the phase ends at `end`."""
-        # Excuse: The chaos test requires progress only from 1.8 seconds after a fault.
+        # Excuse: A chaos test requires only one read and one write of each node with a quorum in each phase, after
+        # the first 1.8 seconds. It extends the phase up to PROGRESS_S to wait for them.
         return self.applied + min(int(GRACE_S * 1e9), ((self.waited_until or end) - self.applied) // 2)
 
     def unserved(self, rows, end, nodes=None):
@@ -166,6 +167,7 @@ class Chaos:
         phase = Phase(description, time.monotonic_ns())
         if self.phases:
             self.phases[-1].end = phase.begin
+            # Excuse: In a chaos test, a fault still explains errors in the calm phase that follows its `heal`.
             if not self.phases[-1].is_calm:
                 phase.faults |= self.phases[-1].faults
         phase.faults.absent |= set(range(len(self.nodes))) - set(self.everyone)

@@ -41,6 +41,7 @@ READS = {
 def call_all(link, commands):
     """Pipeline commands that only read, and repeat those that are refused."""
     replies = [reply for at in range(0, len(commands), BATCH) for reply in link.pipeline(commands[at : at + BATCH])]
+    # Excuse: The reads that compare a backup or a follower with its source are repeated if they are refused.
     return [served(link, *command) if isinstance(reply, Error) else reply for command, reply in zip(commands, replies)]
 
 
@@ -266,6 +267,7 @@ class CopyAudit:
         copies = self.copies
         time.sleep(max(0, copies.load.stopped + SHORT_TTL_MS / 1000 - time.monotonic()))
         copies.collect_canaries(renews=False)
+        # Excuse: In a chaos test, a follower may get partitions whole, provided that it gets some as changes.
         self.finding("followers got partitions as changes, and not whole").looked = copies.canaries_count
         caught_up = self.finding("each follower has reached the contents of the source")
         deadline = time.monotonic() + FOLLOW_S

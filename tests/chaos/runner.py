@@ -101,6 +101,7 @@ def run_script(
     raised. `slowdown` multiplies the clients' timeout, and is passed to Load."""
     run = Run(script, seed, how)
     run.again = again
+    # Excuse: At the level `quorum`, a chaos test runs no transactions and no collections.
     consistency = read_consistency(cluster.members())
     has_transactions = not consistency.allows_stale()  # A `quorum` database rejects them.
     timeout = 3.0 * slowdown

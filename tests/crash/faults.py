@@ -123,6 +123,8 @@ class Trial:
         return calls[1:] if self.machine.control.fault == FAULTS.index("full") else calls
 
     def must_stop(self):
+        # Excuse: A node may exit with status 0 after any call that fails during its shutdown. Its data is still
+        # checked.
         if self.machine.control.fault == FAULTS.index("short") or self.scene.arms_at == "stop":
             return False
         # Excuse: A node need not stop after a failed call that loses no data: on an informational file, a
@@ -262,6 +264,7 @@ def inject_named(rig, text, audits=AUDITS):
             rig, SCENES[scene], class_name, int(call), fault, getattr(errno, error), int(seed) + number, thread, audits
         ):
             return
+    # Excuse: A fault counts as done, although not as injected, if REACHES runs do not reach its call.
     rig.count("injections_not_reached")
 
 

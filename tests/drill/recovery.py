@@ -270,6 +270,8 @@ class Operator:
                 if words is None:
                     return
                 continue
+            # Excuse: A restore that says that it has written nothing is not checked for that if it was disturbed, or if
+            # the target evicts keys.
             if (
                 re.search(REFUSAL, result.text)
                 and len(troubles) == troubles_count
@@ -281,6 +283,8 @@ class Operator:
             words = self.after_failure(result, tried, own)
             if words is None:
                 break
+        # Excuse: A round may restore nothing if no snapshot from before the accident is intact, unless the damage is
+        # one bit of an unencrypted data file.
         if self.is_one_bit() or any(snapshot.time <= self.good.time for snapshot in scene.intact_snapshots()):
             raise Failed(f"the advice of `restore` leads nowhere, although the backup has the data: {result.text}")
         scene.outcomes.append("nothing to restore")
@@ -300,7 +304,8 @@ class Operator:
             more = self.run(with_options(result.words, options))
             self.scene.expect(more.status == 0, f"the advice of `restore` leads nowhere: {more.text}")
             self.state, _ = self.scene.read()
-        # The advice can name the latest snapshot, which has other passwords.
+        # Excuse: Users and libraries that a second restore brings back are checked only by name. The advice can name
+        # the latest snapshot, which has other passwords.
         absent = {name: how for name, how in absent.items() if name not in self.state}
         self.scene.expect(
             not absent, f"`restore` exits with 0, and its advice does not bring back all: {described(absent)}"

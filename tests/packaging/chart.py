@@ -208,6 +208,7 @@ class Release:
                         check_equal(replies[-1], [1, commits], "the reply to EXEC")
                         self.acknowledged[f"{key}:copy"] = key
             except (OSError, Failed) as error:
+                # Excuse: A pod that has been told to stop may fail its requests.
                 if not pod.is_stopping:
                     errors.append(f"{pod.name}: {error!r}")
 

@@ -301,6 +301,8 @@ uint64_t sim_copying_ms(const struct sim *sim)
     for (unsigned i = 0; i < swarm->shape.nodes; i++) {
         records_count = MAX(records_count, memory_keys(sim->nodes[i].storage, STORAGE_DATA));
     }
+    /* Excuse: The time limits for convergence and for the final reads grow by the time for copying
+     * the largest store N - 1 times, or 2N times if the replicas change. */
     return records_count * copies / swarm->transfer_chunk_keys * chunk_ns / NS_PER_MS;
 }
 

@@ -219,6 +219,7 @@ class Soak:
         """Compare every key with the dataset, after all TTLs have ended. Return the number of keys."""
         dataset, seen = self.dataset, bytearray(self.given.keys)
         for database, key, value, expiry_ms in rdb_strings.read(self.file):
+            # Excuse: The soak test does not compare the exported sessions, which have TTLs. They only have to expire.
             if database == SESSIONS_DATABASE and expiry_ms is not None:
                 continue
             check(
@@ -308,6 +309,7 @@ class Soak:
 def body():
     given = parse_arguments()
     with LimitedCluster(given.ringfort, given.memory, dict(given.option)) as cluster:
+        # Excuse: Without the permission to create cgroups, the soak test runs with an unlimited page cache.
         if cluster[0].cgroup is None:
             print("This user cannot create cgroups, so the page cache is not limited.", flush=True)
         soak = Soak(given, cluster)

@@ -103,6 +103,7 @@ class Subscribers(Bystander):
             f"the replies of {sender.name} in round {number}: {replies}",
         )
         for node, listener in self.listeners.items():
+            # Excuse: During an upgrade, a subscriber may get messages from before its subscription.
             received = (text for *_, text in iter(listener.read, None) if int(text[:-1]) > self.skipped[node])
             check_equal(
                 list(itertools.islice(received, 3)), messages, f"the messages from {sender.name} at {node.name}"
@@ -141,6 +142,7 @@ class Eviction(Bystander):
     def step(self):
         size = self.links[self.any_node()].call("DBSIZE")
         check(isinstance(size, int), f"DBSIZE returns {size}")
+        # Excuse: During an upgrade, a cache may stay a fifth above its limit.
         if size > CACHE_KEYS * 1.2:
             return False
         for number in itertools.islice(self.numbers, 4):

@@ -22,7 +22,9 @@ from tests.upgrade.finalize import check_logs, check_refused, expect, wait_ready
 from tests.upgrade.stored_data import call_all, figure
 
 COUNTED = 9  # A database in which OBJECT FREQ counts each use.
-SLOWDOWN = 8  # The script is long, and the audit reads every snapshot. A busy machine must not cause a timeout either.
+# Excuse: The upgrade from a release runs with eight times the request timeout, so it does not notice a shorter stall.
+# The script is long, the audit reads every snapshot, and the machine may be busy.
+SLOWDOWN = 8
 OPTIONS = {
     **bystanders.OPTIONS,
     "request-timeout-ms": 1000 * SLOWDOWN,
@@ -159,7 +161,8 @@ def release_script(old, new, replace_program, outages):
                 new, first, ("finalize-upgrade",), 0, "has feature level 0", "restart all nodes with the new version"
             )
         operator.roll(order, new, "upgraded")
-        # Release 2.1 loses log entries when a partition moves, which check_no_resets would notice. mixed.py has such joins.
+        # Excuse: Followers are not tested during a join beside nodes of release 2.1, which loses log entries when a
+        # partition moves. mixed.py has such joins, without followers.
         operator.join(chaos.nodes[3], new)
         operator.roll(chaos.pick(4), old, "downgraded")
         operator.roll(chaos.pick(4), new, "upgraded again")

@@ -12,7 +12,8 @@ from tests.upgrade.finalize import expect, wait_ready
 from tests.upgrade.programs import version_of
 from tests.upgrade.stored_data import call_all
 
-SLOWDOWN = 4  # A busy machine must not cause a timeout.
+# Excuse: The mixed cluster runs with four times the request timeout, because the machine may be busy.
+SLOWDOWN = 4
 OPTIONS = {"partitions": 32, "request-timeout-ms": 1000 * SLOWDOWN}
 # Release 2.1 does not know the first setting, and ignores the second.
 SETTINGS = {"redis-version": "7.2.4", "stream-node-max-bytes": "8192"}

@@ -69,8 +69,9 @@ NO_SKIP_LISTS = ["--zset-max-listpack-value", "1000000"]
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000  # Command limit for the slow TALKS modes when all modes run.
 MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "quorum": 3, "merged": 3, "alone": 1, "cluster": 1}
-# By default, Redis 8 is the reference only for what Ringfort has from it: --only for each mode.
-OF_REDIS_8 = {
+# Excuse: By default, Redis 8 is the reference only for what Ringfort has from it, and only if it is the `redis-server`
+# on the PATH.
+OF_REDIS_8 = {  # --only for each mode.
     "one": [
         "set",
         "get",
@@ -230,6 +231,7 @@ class Lane:
             if line is None:
                 self.history += self.batch[: i + 1]
                 return Difference(self.batch[i], *pairs[i])
+            # Excuse: After a command that only the reference server executes, the rest of its pipeline is not compared.
             if line.says:
                 self.history += self.batch[:i]
                 return self.level(self.batch[i:])
@@ -488,6 +490,7 @@ def compare_with(server, program, given):
         )
         count("commands_compared_with_redis", done)
         check(done > 0 or found, f"the mode {mode} has compared at least one command")
+        # Excuse: In a mode that sends fewer than ENOUGH commands, some commands may only ever return errors.
         check(
             done < ENOUGH or how is not compare or not world.not_done,
             f"each command has worked at least once in Redis, but not {sorted(world.not_done)}",

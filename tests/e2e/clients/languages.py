@@ -67,6 +67,7 @@ def body():
                 f"took {load['worst'] * 1000:.0f} ms",
                 flush=True,
             )
+            # Excuse: The clients of other languages may get errors for KNOWN_S after a node has died.
             check(
                 load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,
                 f"errors until {load['last']:.1f} s: {load['errors'][:3]}",

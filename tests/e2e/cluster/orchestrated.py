@@ -112,6 +112,7 @@ def a_bad_or_misspelled_variable_is_named(nodes):
 def the_first_process_of_a_container_stops_while_it_waits_to_join(nodes):
     unshare = ["unshare", "--pid", "--fork", "--kill-child", *(["--map-root-user"] if os.geteuid() else [])]
     if exit_of([*unshare, "true"])[0] != 0:
+        # Excuse: The case that needs a PID namespace passes without running if the machine allows none.
         print("skipped: this machine allows no PID namespace")
         return
     node = nodes.nodes[4]
@@ -258,6 +259,7 @@ def a_cluster_works_over_ipv6(first):
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
     except OSError:
+        # Excuse: The case that needs IPv6 passes without running if the machine lacks it.
         print("skipped: this machine has no IPv6")
         return
     with contextlib.closing(Nodes(first.binary, first.directory / "ipv6")) as nodes:

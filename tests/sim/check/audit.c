@@ -64,6 +64,8 @@ bool audit_on_size(struct sim *sim, const struct sim_client *client, const struc
     if (reply->type != RESP_INTEGER) {
         return false;
     }
+    /* Excuse: `DBSIZE` may count or omit a key with a TTL. It may return any number until
+     * COUNT_MAX_MS after convergence, or if an excuse lets one of its keys be unlisted. */
     bool passes =
         !sim->converged || (reply->integer >= expected && reply->integer <= expected + expiring);
     for (unsigned i = 0; i < sim->workload.keys_count && !passes; i++) {
@@ -198,7 +200,8 @@ void audit_run(struct sim *sim)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         client_wake(sim, CLIENTS_AUDIT + i, 0);
     }
-    /* Corrupt replicas are rebuilt one at a time, which takes longer. */
+    /* Excuse: The final reads may take twice as long in a run with corruption, because corrupt
+     * replicas are rebuilt one at a time. */
     uint64_t max_ms =
         (sim->swarm.faults[FAULT_CORRUPTION] ? 2ULL : 1ULL) * AUDIT_MAX_MS + sim_copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;

@@ -513,6 +513,8 @@ static void back_up(struct sim_backups *backups, struct snapshot_sources *source
     }
     image_init(&whole, sources->partitions_count);
     snapshot_reader_init(&reader, sources, (struct snapshot_io){backups, on_send, on_receive});
+    /* Excuse: A simulated backup may fail, even if no source has failed. Only those that succeed
+     * are checked. */
     if (image_update(&backups->image, &reader)) {
         check_accounts(backups);
         /* Excuse: An incremental backup during which a source fails is not compared with a full

@@ -131,6 +131,7 @@ static bool has_good_clocks(const struct sim *sim)
 {
     int64_t drift_ms = sim->swarm.wall_drift_ppm * (int64_t)(sim->now_ns / NS_PER_MS) / 1000000;
 
+    /* Excuse: Client-side caches get no keys with TTLs in runs whose clocks jump or differ. */
     return !sim->swarm.faults[FAULT_CLOCK] && sim->swarm.wall_spread_ms < 100 && drift_ms < 500;
 }
 
@@ -304,6 +305,8 @@ static void on_set(struct sim *sim, const struct request *request)
 
     for (unsigned i = 0; i < CACHES_COUNT; i++) {
         struct entry *entry = &sim->caches->items[i].entries[request->key];
+        /* Excuse: A cached absence has no deadline for its invalidation if a `DEL` overlaps the
+         * write. */
         bool may_stay_absent = meets_delete && entry->value[0] == '\0';
         if (entry->is_cached && entry->read_ns < request->sent_ns && entry->deadline_ns == 0 &&
             !may_stay_absent) {
@@ -315,6 +318,7 @@ static void on_set(struct sim *sim, const struct request *request)
 /* A reply follows the invalidations that the node had sent when the request was sent. */
 static void check_deadlines(struct sim *sim, const struct cache *cache, uint64_t sent_ns)
 {
+    /* Excuse: An invalidation through `REDIRECT` has no deadline before the end of the run. */
     if (cache->mode == MODE_REDIRECT) {
         return;
     }

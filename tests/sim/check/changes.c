@@ -45,6 +45,8 @@ static bool is(const struct resp_value *value, const char *text)
 static void reset(struct sim_consumer *consumer, const struct resp_value *fields)
 {
     consumer->has_flush = consumer->has_flush || is(&fields[4], "flush");
+    /* Excuse: A simulated consumer may get a partition whole at any time, even without a fault.
+     * Only its resulting copy is checked. */
     consumer->has_fallen_behind = consumer->has_fallen_behind || is(&fields[4], "behind");
     for (unsigned key = 0; key < COPIED_KEYS_COUNT; key++) {
         char name[16];

@@ -74,6 +74,8 @@ static void check_quorum(struct sim *sim, const struct sim_key *key)
         if (op->kind == LIN_GET || op->status == HISTORY_REFUSED) {
             continue;
         }
+        /* Excuse: At the level `quorum`, the order of a key's reads and writes is not checked if it
+         * has several writes. */
         if (write != NULL) {
             return;
         }
@@ -108,6 +110,8 @@ static void check_sloppy(struct sim *sim, const struct sim_key *key)
         if (op->kind == LIN_GET || op->status == HISTORY_REFUSED) {
             continue;
         }
+        /* Excuse: With a sloppy quorum, only the final value of a key is checked against its
+         * history, and only if it has at most one write. */
         if (write != NULL) {
             return;
         }

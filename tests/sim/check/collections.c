@@ -475,6 +475,8 @@ bool collections_on_reply(struct sim *sim, const struct command *command,
     struct collection_pair *pair = sim->collections.pairs[command->ops[0]];
     bool good = true;
 
+    /* Excuse: The results of commands on the TTLs of hash fields are in no history. Only their
+     * errors, their pages and the removal of expired fields are checked. */
     if (command->kind == COMMAND_COLLECTION_FIELDS) {
         return reply->type != RESP_ERROR || !collections_are_guaranteed(sim);
     }

@@ -88,6 +88,8 @@ void convergent_init(struct sim *sim)
             key->type = (enum type)prng_below(&sim->prng, TYPE_STRING);
             key->style = STYLE_SESSION;
         }
+        /* Excuse: Convergent collections get no TTLs in long runs, or if the clocks jump or
+         * differ. */
         if (key->type >= TYPE_STRING || (key->style >= STYLE_EXPIRING && !has_good_clocks(sim))) {
             key->style = STYLE_PLAIN;
         }
@@ -578,6 +580,7 @@ void convergent_check(struct sim *sim)
         const struct anomaly anomaly = {.kinds = ANOMALY_UNLISTED | ANOMALY_DISJOINT_QUORUMS,
                                         .subject =
                                             subject_of_name(sim, convergent_key_name(sim, i))};
+        /* Excuse: A convergent key that gets commands of several types only has to converge. */
         if (sim->convergent->keys[i].style != STYLE_MIXED) {
             convergent_history_check(sim, &sim->convergent->keys[i].history);
             (void)excuses_withdraw_failure(sim, &anomaly);

@@ -23,6 +23,8 @@ static bool must_see(const struct sim *sim, const struct convergent_op *later,
                      const struct convergent_op *op)
 {
     const struct layout *layout = &sim->swarm.layout;
+    /* Excuse: In the simulator, the regional writes of a region that is lost for good may be
+     * missing. */
     bool may_be_lost = layout->change == LAYOUT_LOSES_REGION && op->region == layout->count - 1;
 
     return op->status == OP_STATUS_DONE && op->ret < later->invoke &&
@@ -192,6 +194,8 @@ static bool must_show(const struct judge *judge, const struct convergent_op *add
     }
     FOR_OPS (op, judge->history) {
         bool counts = exactly || (op->verb != VERB_PUT && op->verb != VERB_SET);
+        /* Excuse: An increment of a convergent element may be lost with a sum whose removal it had
+         * not seen. */
         if (counts && (may_remove(judge, op, add) || may_end_sum(judge, op, add))) {
             return false;
         }

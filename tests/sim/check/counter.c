@@ -199,6 +199,8 @@ void counter_check(struct sim *sim, unsigned index)
     for (size_t i = 0; i < key->history.count && sim->failed == CHECK_NONE; i++) {
         const struct history_op *op = &key->history.ops[i];
         bool shows = op->kind == LIN_GET || op->kind == LIN_GETSET;
+        /* Excuse: If a counter is ever set or deleted, its results are checked against bounds, but
+         * not for their order or uniqueness. */
         if (shows && op->status == HISTORY_DONE && op->result != LIN_ANY &&
             check_bounds(sim, key, i) && !deleted) {
             check_order(sim, key, i);

@@ -63,7 +63,8 @@ void damage_check(struct sim *sim, unsigned node)
             continue;
         }
         damage->rebuilt[node] |= 1U << p;
-        /* A repair can spread a loss (scrub/verdict.h), so the damage of any replica counts. */
+        /* Excuse: A replica with an intact disk may be rebuilt if its reads have failed, or if
+         * another replica is damaged, because a repair can spread a loss (scrub/verdict.h). */
         if ((damaged_partitions(sim) >> p & 1) == 0 && (damage->failing_nodes >> node & 1) == 0) {
             sim_fail(sim, CHECK_CONVERGENCE,
                      "n%u rebuilds partition %u although none of its records is damaged", node + 1,

@@ -128,6 +128,7 @@ void evictions_on_closed(struct sim *sim, unsigned index)
 static enum step next_step(struct sim *sim, const struct writer *writer,
                            const struct resp_value *reply)
 {
+    /* Excuse: The clients of databases with a memory limit may get any error. */
     if (reply->type == RESP_ERROR) {
         return writer->step == STEP_SELECT                                  ? STEP_SELECT
                : writer->step <= STEP_CREATE || writer->step == STEP_DELETE ? STEP_CREATE

@@ -23,6 +23,8 @@ void fallbacks_check(struct sim *sim, unsigned node)
         const struct replica_sets *known = quorum_replica_sets(node_quorum(core), (uint16_t)p);
         uint16_t implied[REPLICAS_FALLBACKS_MAX];
         unsigned count = fallbacks_choose(&index, p, implied, REPLICAS_FALLBACKS_MAX);
+        /* Excuse: If the simulator moves replicas itself, only the number of fallbacks is checked,
+         * and only until the partition moves. */
         if (replica_moves_enabled(sim) && known->epoch > 1) {
             continue; /* The simulator has chosen these replicas, without a configuration. */
         }

@@ -261,6 +261,8 @@ static void check_rounds(struct sim *sim, const struct hot_client *client)
     const struct kind *kind = sim->hot_keys->kind;
     bool is_plain = kind == &KINDS[0] || kind->database == HOT_KEYS_QUORUM_DATABASE;
 
+    /* Excuse: The rounds of a read of a hot key are limited only in runs without transactions on
+     * it, faults, moves or slow links. */
     if (!is_plain || client->command.name != kind->reads[0] || swarm->faults_any ||
         members_replicas_change(sim) || swarm->link_bytes_per_s > 0) {
         return;
@@ -282,7 +284,8 @@ static void on_reply(struct sim *sim, struct hot_client *client, const struct re
 
     client->state = IDLE;
     refusals_check(sim, client->node, NULL, &client->command, reply);
-    /* Uncertain writes can add up to too many siblings. */
+    /* Excuse: `RF.SET` of a hot key may get any `-ERR`, because uncertain writes can add up to too
+     * many siblings. */
     if (resp_is_error(reply, "ERR") && !(hot->kind->write == SET_SIBLING && state == WRITING)) {
         sim_fail(sim, CHECK_REPLY, "n%u answers %s with -%.*s", client->node + 1,
                  client->command.name, (int)reply->text.size, (const char *)reply->text.data);
@@ -300,6 +303,7 @@ static void on_reply(struct sim *sim, struct hot_client *client, const struct re
     } else if (state == READING) {
         sim_mark(sim, MARK_HOT_KEY_READ);
         check_rounds(sim, client);
+        /* Excuse: Of the reads of a hot key, only a linearizable `GET` has its value checked. */
         if (hot->kind->database == HOT_KEYS_DATABASE &&
             strcmp(client->command.name, "GET hot") == 0) {
             check_get(sim, client, reply);
@@ -366,8 +370,9 @@ void hot_keys_begin(struct sim *sim)
         hot->kind = &KINDS[prng_below(&hot->prng, ARRAY_COUNT(KINDS))];
     } while (hot->kind->write == SET_LARGE && sim->swarm.link_bytes_per_s > 0);
     if (hot->kind->write == SET_LARGE) {
-        /* Each write adds pages, whose tombstones stay until a rebuild ends. In tiny chunks, the
-         * partition would be copied more slowly than it grows. */
+        /* Excuse: A hot key with large values is not tested on slow links or with tiny chunks. Each
+         * write adds pages, whose tombstones stay until a rebuild ends, so the partition could be
+         * copied more slowly than it grows. */
         sim->swarm.transfer_chunk_keys = LARGE_CHUNK_KEYS;
     }
     /* One read can help another, as when a transaction delays the writers. */

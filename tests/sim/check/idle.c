@@ -62,8 +62,9 @@ void idle_check(struct sim *sim)
     if (sim->swarm.seed % SEEDS != 0) {
         return;
     }
-    /* The scrub has each large collection read, and each convergent one with concurrent versions.
-     * Runs that damage records scrub once a second, so they return to the default period. */
+    /* Excuse: With collections, the cluster must become idle only at the default period of the
+     * scrub, which has each large collection read, and each convergent one with concurrent
+     * versions. Runs that damage records otherwise scrub once a second. */
     bool has_collections = sim->collections.pairs_count > 0 || sim->swarm.convergent_clients > 0;
     for (unsigned i = 0; i < sim->swarm.shape.nodes && has_collections; i++) {
         if (sim->nodes[i].core != NULL) {

@@ -400,6 +400,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
 
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node)
 {
+    /* Excuse: A node may stop with a fatal error after a read of its disk has failed. */
     return sim->nodes[node].reads_failed;
 }
 
@@ -531,6 +532,8 @@ static bool is_leaked(struct sim *sim, unsigned node, struct bytes key)
                                &record) == OK &&
                    object_is_metadata(buf_bytes(&record));
     buf_release(&record);
+    /* Excuse: A separate payload may stay without its metadata if the disk has lost a record of its
+     * slot. */
     return !is_used && (sim->damage.lost_slots[key_slot(owner)] >> node & 1) == 0;
 }
 

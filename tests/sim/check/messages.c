@@ -207,6 +207,8 @@ static void on_reply(struct sim *sim, unsigned index, const struct resp_value *r
     struct message_client *connection = &messages->connections[index];
 
     connection->awaited--;
+    /* Excuse: The clients of the node that fails may get any error, and their messages may be
+     * lost. */
     if (is_at_victim(sim, index)) {
         return;
     }

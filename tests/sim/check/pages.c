@@ -165,6 +165,8 @@ static bool check_census(struct census *census, char *detail, size_t detail_size
     }
     MAP_FOR (i, &census->pages) {
         const struct stored *page = census->pages.slots[i].value;
+        /* Excuse: Unused pages may remain while the key of their collection has a value with a
+         * TTL. */
         unused += !page->is_used && !awaits_expiry(census, page);
     }
     if (unused > 0) {

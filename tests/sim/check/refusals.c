@@ -35,7 +35,8 @@ static bool has_damaged_replica(const struct sim *sim, unsigned node)
             return true;
         }
     }
-    /* A node may not have found its damage yet. */
+    /* Excuse: A damaged record counts as a fault of its node until convergence, because the node
+     * may not have found it yet. */
     return !sim->converged && (sim->damage.corrupt[node] | sim->damage.lost[node]) != 0;
 }
 
@@ -102,7 +103,9 @@ static unsigned spare_nodes_count(const struct sim *sim)
         return 0;
     }
     if (swarm->layout.count > 0) {
-        /* A node that is no replica may depend on the only replica of its region. */
+        /* Excuse: If the first region has one replica and some nodes are no replicas, one fault
+         * allows any request to be refused. Such a node may depend on the only replica of its
+         * region. */
         return swarm->layout.replicas[0] > 1 || shape->nodes == shape->n ? 1 : 0;
     }
     if (members_replicas_change(sim) && shape->nodes - swarm->leavers <= shape->n) {

@@ -54,6 +54,8 @@ static const char *find_difference(const struct expected *expected)
     const struct summary *summary = &expected->layer->summary;
 
     for (uint32_t slot = 0; slot < SLOTS_COUNT; slot++) {
+        /* Excuse: After a restart, the checksums of damaged or unreliable slots are not checked,
+         * nor are the key counts of their partitions. */
         if (!summary->unreliable[slot] && !expected->is_damaged[slot] &&
             memcmp(&summary->sums[slot], &expected->sums[slot], sizeof(struct content)) != 0) {
             return "slot checksums";

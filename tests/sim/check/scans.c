@@ -217,8 +217,9 @@ static void apply_write(struct sim_scans *scans, enum state state)
 {
     for (unsigned key = scans->first; key < scans->end; key++) {
         struct scanned_key *item = &scans->keys[key];
-        item->state =
-            item->state == UNKNOWN ? UNKNOWN : state; /* An uncertain write may be late. */
+        /* Excuse: After one uncertain write, which may be late, scans and consumers may show any
+         * state of that key for the rest of the run. */
+        item->state = item->state == UNKNOWN ? UNKNOWN : state;
         item->value = scans->commands_count;
         item->is_required = item->is_required && item->state != UNKNOWN && passes(scans, key);
     }

@@ -49,6 +49,8 @@ static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
             if (member_has_left(sim, *by) || member_has_left(sim, *whom)) {
                 continue;
             }
+            /* Excuse: A clock that is off by a quarter to twice `max-clock-drift-ms` may be
+             * reported or not. */
             if (far ? off_ms + drift_ms < DRIFT_MAX_MS / 4 : off_ms > 2 * DRIFT_MAX_MS + drift_ms) {
                 return true;
             }

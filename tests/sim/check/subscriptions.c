@@ -91,6 +91,8 @@ static void on_number(struct sim *sim, int64_t number)
     struct sim_subscriptions *state = sim->subscriptions;
 
     watch_link(sim);
+    /* Excuse: A subscriber may miss messages after the publisher or its node has reconnected, until
+     * the first new one arrives. */
     if (state->received >= state->link_first && number != state->received + 1) {
         sim_fail(sim, CHECK_MESSAGES,
                  "a new subscriber of n%u has received %" PRId64 " after %" PRId64,

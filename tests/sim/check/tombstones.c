@@ -295,7 +295,8 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
         state->held = state->collected = state->shows = false;
         return;
     }
-    /* A rebuild discards the version vector, so late writes are stored until the rebuild ends. */
+    /* Excuse: During a rebuild, a replica may drop a value, or store one that is older than a
+     * collected tombstone. It has discarded its version vector, so it stores late writes. */
     enum transfer_reason reason = quorum_transfer_reason(quorum, partition);
     bool keeps_store = sim->swarm.faults[FAULT_CORRUPTION] || clone_is_duplicated(sim, node);
     bool rebuilds = reason == TRANSFER_CORRUPT || (reason == TRANSFER_DATA_LOSS && keeps_store);

@@ -530,6 +530,8 @@ static bool is_excused(struct sim *sim, enum key_class class)
 {
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
+        /* Excuse: If a lost write or disjoint quorums are excused for one list or account, the
+         * transactions on all lists or all accounts are not checked. */
         if (key->class == class &&
             workload_excuses(sim, key, ANOMALY_LOST_WRITE | ANOMALY_DISJOINT_QUORUMS)) {
             return true;

@@ -119,6 +119,8 @@ static bool ttl_done(struct sim *sim, struct sim_key *key, size_t op,
     if (reply->type != RESP_INTEGER || reply->integer < -2) {
         return false;
     }
+    /* Excuse: `PTTL` may report that a key has no TTL at any time. Only a TTL that it returns, and
+     * the absence of the key, are checked. */
     uint64_t expiry = reply->integer == -2   ? 0
                       : reply->integer == -1 ? LIN_ANY
                                              : ((uint64_t)reply->integer + STEP_MS / 2) / STEP_MS;

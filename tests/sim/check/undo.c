@@ -253,6 +253,9 @@ static bool keeps_everything(const struct sim *sim)
     bool has_other_flushes = swarm->flush_percent + sim->collections.flushes_count > 0 ||
                              caches_have_flushes(sim) || convergent_has_flushes(sim);
 
+    /* Excuse: The undo of a flush must be complete only in runs without faults, leaves, clock skew
+     * or many other flushes, and not in the first STARTED_MS. Otherwise the flush may be unlisted,
+     * or the undo may report partitions as missing or overtaken. */
     return !swarm->faults_any && swarm->leavers == 0 && !has_other_flushes &&
            sim->undo->flushes_count <= KEPT_PER_PARTITION_MAX &&
            sim->wall_high_ms - sim->wall_low_ms <= (int64_t)sim->options->max_clock_drift_ms;

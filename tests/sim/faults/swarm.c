@@ -354,8 +354,8 @@ static void draw_moves(struct swarm *swarm, enum profile profile)
         swarm->faults[FAULT_CLONE] || swarm->late + swarm->leavers > 0) {
         swarm->moves_gap_ns = 0;
     }
-    /* Each move restarts the requests of its partition. Where no request may fail, a partition
-     * therefore moves at most about once a second, which is still more than any operator causes. */
+    /* Excuse: Where no request may fail, a partition moves at most about once a second, which is
+     * still more than any operator causes. Each move restarts the requests of its partition. */
     if (swarm->moves_gap_ns > 0 && (!swarm->faults_any || swarm->has_victim)) {
         swarm->moves_gap_ns = MAX(swarm->moves_gap_ns, 250 * NS_PER_MS / swarm->partitions);
     }
