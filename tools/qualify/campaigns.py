@@ -8,6 +8,8 @@ steps that are most likely to find a bug come first.
 import dataclasses
 import pathlib
 
+from tests.compat.differential.reference import REDIS_7, VALKEY_9
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FUZZERS = len(list(ROOT.glob("tests/fuzz/fuzz_*.c")))
 DIFFER_MODES = 8
@@ -18,7 +20,7 @@ THREADED_TESTS = (
     "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced"
 )
 TOTALS = r"^[1-9]\d* passed, .*failed$"
-APPS_TOTALS = r"^[1-9]\d* passed, .*skipped$"
+APPS_TOTALS = r"^[1-9]\d* passed, \d+ failed, 0 skipped$"
 PLATFORM_TESTS = {"tests": r"^(\d+) passed, \d+ failed$"}  # As `./dev test` prints them there.
 CASES = {"cases": r"^ok \w+ \("}  # As tests/support/cases.py prints them.
 
@@ -30,6 +32,7 @@ class Step:
     command: str  # A timed step has {minutes} or {seconds}, and may have {seed}.
     minutes: float  # The length of a timed step, or the expected duration of another on two cores.
     is_alone: bool = False  # The step waits until the machine is idle.
+    programs: tuple = ()  # What must be on the PATH, because `./dev` does not install it.
     parts: int = 1  # {seconds} is the length of the run divided by this.
     # For each unit of work, a pattern for the numbers to add up. Without a group, its matches are counted.
     counts: dict = dataclasses.field(default_factory=dict)
@@ -101,7 +104,8 @@ STEPS = [
         "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}",
         3,
         parts=2 * DIFFER_MODES,
-        counts={"commands": counted("commands_compared_with_redis")},
+        programs=("valkey-server",),
+        counts={f"commands with {server}": rf"^{server}, \w+: (\d+) commands in " for server in (REDIS_7, VALKEY_9)},
         failure=r"^.*\n  redis: .*\n  ours: .*",
     ),
     chaos("bad-week", "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs", "bad-week", 10),

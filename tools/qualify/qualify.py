@@ -202,6 +202,8 @@ class Qualification:
         self.kill_leftovers()
         while (planned := self.next_run(total_s)) is not None:
             step, seconds = planned
+            if missing := [program for program in step.programs if not shutil.which(program)]:
+                raise Refusal(f"the step {step.name} needs {', '.join(missing)}; add that to the PATH, and resume")
             command = step.command_for(seconds, random.randrange(1 << 30))
             log = self.directory / f"{len(self.record.runs) + 1:03}-{step.name.replace('/', '-')}.log"
             left_s = self.remaining(total_s)

@@ -211,7 +211,7 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual(busy.call_count, 6)
 
     def test_a_real_step_fails_if_it_has_tested_nothing(self):
-        totals = "{0} passed, 0 failed\n{0} passed, 0 failed, 3 skipped\n0 tests failed out of {0}\nkilled {0} of {0}\n"
+        totals = "{0} passed, 0 failed\n{0} passed, 0 failed, 0 skipped\n0 tests failed out of {0}\nkilled {0} of {0}\n"
         totals += "95.0% of {0} lines ran; 0 functions never ran\n"
         for step in STEPS:
             for output in [] if step.name.startswith("build/") else ["", totals.format(0)]:
@@ -219,6 +219,21 @@ class QualifyTest(unittest.TestCase):
             if step.summary or step.counts == qualify.campaigns.CASES:
                 output = totals.format(10) + "ok a_case (0.1 s)" + coverage_output()
                 self.assertFalse(Record("", "", "").add(step, "", 1, "", output).failures, step.name)
+
+    def test_a_real_step_fails_if_it_has_omitted_a_part(self):
+        redis = "Redis 7.0, one: 9 commands in 1 s\nCOUNT commands_compared_with_redis 9\n"
+        for name, part, whole in (
+            ("apps/calm", "1 passed, 0 failed, 10 skipped", "11 passed, 0 failed, 0 skipped"),
+            ("differ", redis, redis + "Valkey 9, one: 9 commands in 1 s"),
+        ):
+            step = next(step for step in STEPS if step.name == name)
+            self.assertTrue(Record("", "", "").add(step, "", 1, "", part).failures, name)
+            self.assertFalse(Record("", "", "").add(step, "", 1, "", whole).failures, name)
+
+    def test_a_missing_program_postpones_its_step(self):
+        steps = [GOOD, Step("compare", "", "true", 1, programs=("no-such-server",))]
+        self.assertEqual(self.qualify(steps), 2)
+        self.assertIn("have not run: compare", self.page())
 
     def test_the_timed_steps_have_half_an_hour(self):
         self.assertGreaterEqual(sum(step.minutes for step in STEPS if step.is_timed()), 30)

@@ -66,7 +66,7 @@ class Record:
         if problem and not texts:
             texts = ["\n".join([problem, *output.splitlines()[1 - FAILURE_LINES_MAX :]])]
         if not problem and (not all(counts.values()) or step.summary and not summaries):
-            texts = ["The command has succeeded, but reports that it did nothing."]
+            texts = ["The command has succeeded, but reports that it did nothing, or only a part."]
         elif not problem and len(excerpts) < len(step.excerpts):
             texts = ["The command has succeeded, but its output lacks a part that the report quotes."]
         first = len(self.failures()) + 1
