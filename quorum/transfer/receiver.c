@@ -270,19 +270,19 @@ static bool lists_as_unreadable(const struct message_chunk *chunk, struct bytes 
     return false;
 }
 
-/* Handle a record that the last source cannot read. `object` is what the other sources have
+/* Handle a record that the sender cannot read. `object` is what all other sources have
  * supplied. If the record may be the last copy of a write, it counts as a gap, so that the owner
  * compares the dots. If all sources are corrupt, there are no dots, and any readable copy has to
  * suffice. It also suffices for a corrupt vnode, which has kept its own readable records. */
-static void on_unreadable_at_source(struct receiver *receiver, struct bytes key,
-                                    const struct object *object)
+static void on_unreadable_at_source(struct receiver *receiver, struct sender_role role,
+                                    struct bytes key, const struct object *object)
 {
     bool may_be_outdated = receiver->has_gained_dots && !receiver->rules.rewrites_all;
 
     if (receiver->hooks->waits_for_unreadable(receiver->context, key) &&
         (may_be_outdated || object_is_empty(object))) {
         receiver->has_gap = true;
-    } else if (object_is_empty(object)) {
+    } else if (role.is_last && object_is_empty(object)) {
         env_log(receiver->env, LOG_ERROR, "a record in slot %u is lost: no replica can read it",
                 key_slot(key));
     }
@@ -478,8 +478,8 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
                     vnode_resolve_orphans(receiver->vnodes, receiver->partition,
                                           &receiver->merge.chunk->vector->vector, key, &object);
     orphan_set_note(receiver->orphans, key, &object, &receiver->merge.chunk->vector->vector);
-    if (role.is_last && lists_as_unreadable(receiver->merge.chunk, key)) {
-        on_unreadable_at_source(receiver, key, &object);
+    if (role.follows_all && lists_as_unreadable(receiver->merge.chunk, key)) {
+        on_unreadable_at_source(receiver, role, key, &object);
     }
     if (resolved || !object_same(&object, before) || receiver->rules.rewrites_all) {
         receiver->merge.applying = true; /* This write must not queue the key again. */

@@ -38,6 +38,7 @@ struct receiver_rules {
 /* What the current sender means to the transfer. It can change at any time. */
 struct sender_role {
     bool is_last;            /* No further copy can supply a record that this one lacks. */
+    bool follows_all;        /* Each other copy that is needed has been read at least once. */
     bool resolves_orphans;   /* Its dot set decides about the orphans of the merged keys. */
     bool deletes_orphans;    /* If `is_last`, a record with an orphan is deleted instead. */
     bool may_have_lost_data; /* It is asked for what it has left, even while it is being rebuilt. */

@@ -371,6 +371,14 @@ bool sources_sender_is_last(const struct transfer *transfer)
     return transfer->sources.merged_count + 1U >= sources_needed(transfer->all, transfer);
 }
 
+bool sources_sender_repeats(const struct transfer *transfer)
+{
+    uint16_t sender = receiver_sender(transfer->receiver);
+    int replica = replica_index(transfer->all->env, transfer->partition, sender);
+
+    return replica >= 0 && (transfer->sources.repeats >> replica & 1) != 0;
+}
+
 /* Rule 6 of model/catch_up_model.py. A corrupt copy leaves no dots that would refuse a replaced
  * sibling from the next source. So it counts only when it is merged last, or for the second time.
  */

@@ -59,6 +59,8 @@ bool sources_have_enough(const struct transfers *transfers, struct transfer *tra
 bool transfer_restores_dots(const struct transfer *transfer);
 /* Return true if the copy of the current sender is the last that the transfer needs. */
 bool sources_sender_is_last(const struct transfer *transfer);
+/* Return true if the sender's corrupt copy is being merged for the second time. */
+bool sources_sender_repeats(const struct transfer *transfer);
 /* Let the sources that have refused be asked again, if the last request was long enough ago. */
 void sources_expire_refusals(struct transfer *transfer);
 /* Give the receiver a sender. The current sender is kept if possible, and is awaited for a few
