@@ -195,6 +195,32 @@ static void compare(struct sim *sim)
     }
 }
 
+/* Fail the run, and name the read that has not succeeded within `limit_s`. */
+static void fail_unfinished(struct sim *sim, int limit_s)
+{
+    const struct sim_workload *workload = &sim->workload;
+
+    if (!collections_are_audited(sim)) {
+        sim_fail(sim, CHECK_LIVENESS, "a collection cannot be read, %d s after the faults ended",
+                 limit_s);
+    }
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->failed == CHECK_NONE; i++) {
+        if (member_has_left(sim, i)) {
+            continue;
+        }
+        unsigned key = next_key(sim, i);
+        if (key < workload->keys_count) {
+            sim_fail(sim, CHECK_LIVENESS,
+                     "key %s cannot be read through n%u, %d s after the faults ended",
+                     workload->keys[key].name, i + 1, limit_s);
+        } else if (workload->counted[i] < DATABASES) {
+            sim_fail(sim, CHECK_LIVENESS, "%s fails through n%u, %d s after the faults ended",
+                     workload->listed[i] < DATABASES ? "KEYS" : "DBSIZE", i + 1, limit_s);
+        }
+    }
+    ASSERT(sim->failed != CHECK_NONE);
+}
+
 void audit_run(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -209,14 +235,7 @@ void audit_run(struct sim *sim)
         sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
     }
     if (sim->failed == CHECK_NONE && !audit_done(sim)) {
-        for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-            unsigned key = next_key(sim, i);
-            if (key < sim->workload.keys_count && !member_has_left(sim, i)) {
-                sim_fail(sim, CHECK_LIVENESS,
-                         "key %s cannot be read through n%u, %d s after the faults ended",
-                         sim->workload.keys[key].name, i + 1, (int)(max_ms / 1000));
-            }
-        }
+        fail_unfinished(sim, (int)(max_ms / 1000));
     }
     if (sim->converged) {
         compare(sim);
