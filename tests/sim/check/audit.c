@@ -64,6 +64,8 @@ bool audit_on_size(struct sim *sim, const struct sim_client *client, const struc
     if (reply->type != RESP_INTEGER) {
         return false;
     }
+    /* Excuse: `DBSIZE` may count or omit a key with a TTL. It may return any number until
+     * COUNT_MAX_MS after convergence, or if an excuse lets one of its keys be unlisted. */
     bool passes =
         !sim->converged || (reply->integer >= expected && reply->integer <= expected + expiring);
     for (unsigned i = 0; i < sim->workload.keys_count && !passes; i++) {
@@ -193,12 +195,39 @@ static void compare(struct sim *sim)
     }
 }
 
+/* Fail the run, and name the read that has not succeeded within `limit_s`. */
+static void fail_unfinished(struct sim *sim, int limit_s)
+{
+    const struct sim_workload *workload = &sim->workload;
+
+    if (!collections_are_audited(sim)) {
+        sim_fail(sim, CHECK_LIVENESS, "a collection cannot be read, %d s after the faults ended",
+                 limit_s);
+    }
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->failed == CHECK_NONE; i++) {
+        if (member_has_left(sim, i)) {
+            continue;
+        }
+        unsigned key = next_key(sim, i);
+        if (key < workload->keys_count) {
+            sim_fail(sim, CHECK_LIVENESS,
+                     "key %s cannot be read through n%u, %d s after the faults ended",
+                     workload->keys[key].name, i + 1, limit_s);
+        } else if (workload->counted[i] < DATABASES) {
+            sim_fail(sim, CHECK_LIVENESS, "%s fails through n%u, %d s after the faults ended",
+                     workload->listed[i] < DATABASES ? "KEYS" : "DBSIZE", i + 1, limit_s);
+        }
+    }
+    ASSERT(sim->failed != CHECK_NONE);
+}
+
 void audit_run(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         client_wake(sim, CLIENTS_AUDIT + i, 0);
     }
-    /* Corrupt replicas are rebuilt one at a time, which takes longer. */
+    /* Excuse: The final reads may take twice as long in a run with corruption, because corrupt
+     * replicas are rebuilt one at a time. */
     uint64_t max_ms =
         (sim->swarm.faults[FAULT_CORRUPTION] ? 2ULL : 1ULL) * AUDIT_MAX_MS + sim_copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
@@ -206,14 +235,7 @@ void audit_run(struct sim *sim)
         sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
     }
     if (sim->failed == CHECK_NONE && !audit_done(sim)) {
-        for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-            unsigned key = next_key(sim, i);
-            if (key < sim->workload.keys_count && !member_has_left(sim, i)) {
-                sim_fail(sim, CHECK_LIVENESS,
-                         "key %s cannot be read through n%u, %d s after the faults ended",
-                         sim->workload.keys[key].name, i + 1, (int)(max_ms / 1000));
-            }
-        }
+        fail_unfinished(sim, (int)(max_ms / 1000));
     }
     if (sim->converged) {
         compare(sim);
