@@ -50,7 +50,7 @@ static struct sender_role sender_role(void *context)
 
     return (struct sender_role){
         .is_last = is_last,
-        .follows_all = is_last || (reason == TRANSFER_CORRUPT && sources_sender_repeats(transfer)),
+        .follows_all = is_last || sources_sender_repeats(transfer),
         .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
                             is_last && !transfer_restores_dots(transfer),
         .deletes_orphans = data_loss_is_stale(transfer->all, transfer),
