@@ -151,14 +151,26 @@ static const struct pending_kind SENT = {
     .on_drain = on_drain,
 };
 
-static void send_to_replicas(struct env *env, const struct upload *upload, struct message *message)
+static void send_to_replicas(struct env *env, const struct upload *upload, uint32_t mask,
+                             struct message *message)
 {
     message->request = upload->pending.id;
     for (unsigned i = 0; i < upload->members_count; i++) {
-        if ((upload->sent >> i & 1) != 0) {
+        if ((mask >> i & 1) != 0) {
             send_message(env, upload->members[i], message);
         }
     }
+}
+
+/* Send the value to the members in `mask`, and wait for them. */
+static void send_value(struct env *env, struct upload *upload, uint32_t mask, struct bytes value)
+{
+    upload->awaited |= mask;
+    trace_scope_stage(&upload->pending.trace, "upload");
+    wake_at(upload, env->now.ns + upload->timeout_ms * NS_PER_MS);
+    send_to_replicas(env, upload, mask,
+                     &(struct message){.type = MESSAGE_UPLOAD, .upload.value = value});
+    check_answers(upload);
 }
 
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options)
@@ -167,6 +179,8 @@ void upload_start(struct env *env, struct upload *upload, const struct upload_op
 
     *upload = (struct upload){.members_count = replicas->count,
                               .need = options->need,
+                              .partition = options->partition,
+                              .timeout_ms = options->timeout_ms,
                               .start_ns = env->now.ns,
                               .parent = options->parent,
                               .waiter = options->waiter};
@@ -179,19 +193,37 @@ void upload_start(struct env *env, struct upload *upload, const struct upload_op
         }
     }
     ASSERT(upload->sent != 0);
-    upload->awaited = upload->sent;
     pending_add(env, &upload->pending, &SENT, env, UINT64_MAX);
-    trace_scope_stage(&upload->pending.trace, "upload");
-    wake_at(upload, env->now.ns + options->timeout_ms * NS_PER_MS);
-    send_to_replicas(env, upload,
-                     &(struct message){.type = MESSAGE_UPLOAD, .upload.value = options->value});
-    check_answers(upload);
+    send_value(env, upload, upload->sent, options->value);
+}
+
+bool upload_extend(struct env *env, struct upload *upload, struct bytes value)
+{
+    const struct replica_list *replicas = &env->replicas[upload->partition];
+    uint32_t slow = upload_slow_replicas(env, upload->partition, value.size), added = 0;
+
+    ASSERT(upload->has_called);
+    for (unsigned i = 0; i < replicas->count && upload->members_count < QUORUM_REPLICAS_MAX; i++) {
+        if ((slow >> i & 1) != 0 && bit_of(upload, replicas->members[i]) == 0) {
+            added |= 1U << upload->members_count;
+            upload->members[upload->members_count++] = replicas->members[i];
+        }
+    }
+    if (added == 0) {
+        return false;
+    }
+    upload->sent |= added;
+    upload->need =
+        (struct tally){.sets = {(uint16_t)added}, .needed = {(uint8_t)replica_count(added)}};
+    upload->has_called = false;
+    send_value(env, upload, added, value);
+    return true;
 }
 
 void upload_end(struct env *env, struct upload *upload)
 {
     if (upload->pending.id != 0) {
-        send_to_replicas(env, upload, &(struct message){.type = MESSAGE_UPLOAD_END});
+        send_to_replicas(env, upload, upload->sent, &(struct message){.type = MESSAGE_UPLOAD_END});
         pending_remove(env, &upload->pending);
     }
 }

@@ -385,6 +385,18 @@ static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t par
     upload_start(env, txn->uploads[index], &options);
 }
 
+/* A new replica would otherwise get its values in a part, which no other message can overtake. */
+static void extend_uploads(struct transaction *txn)
+{
+    for (uint32_t i = 0; i < txn->accesses.count; i++) {
+        const struct bytes value = access_at(txn, i)->write.value;
+        if (txn->uploads[i] != NULL && upload_extend(txn->protocol->env, txn->uploads[i], value)) {
+            txn->uploading_size += value.size;
+            return;
+        }
+    }
+}
+
 /* Start further uploads, about one part at a time. Return false if the attempt has to wait. */
 static bool upload_values(struct transaction *txn)
 {
@@ -398,6 +410,9 @@ static bool upload_values(struct transaction *txn)
         if (may_upload(txn->protocol->env, access_at(txn, txn->next_upload))) {
             upload_if_slow(txn, txn->next_upload, part_size);
         }
+    }
+    if (txn->uploading_size == 0 && txn->uploads != NULL) {
+        extend_uploads(txn);
     }
     return txn->uploading_size == 0;
 }

@@ -583,6 +583,27 @@ TEST(a_transaction_waits_for_a_thin_node_that_it_needs)
     world_free(world);
 }
 
+/* Make the fourth node a replica that every write needs, while the value of `pattern` travels. */
+static void add_replica_during(const char *pattern)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    (void)send_command(world, (host_without_key(world) + 1) % NODES_COUNT, pattern);
+    run_command(world, 0, "RF.SETN 4 1 4");
+    world_free(world);
+}
+
+TEST(a_new_replica_gets_the_upload_of_a_transaction)
+{
+    add_replica_during("MSET k ~4000000 {k}2 1");
+}
+
+TEST(a_new_replica_gets_the_value_of_a_write)
+{
+    add_replica_during("SET k ~4000000");
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -638,5 +659,6 @@ UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
           a_forwarded_transaction_outlasts_its_term, pages_of_keys_share_the_window,
           pages_of_changes_share_the_window, pages_of_snapshots_share_the_window,
           published_messages_share_the_window, a_transaction_waits_for_a_thin_node_that_it_needs,
+          a_new_replica_gets_the_upload_of_a_transaction, a_new_replica_gets_the_value_of_a_write,
           the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
           a_cluster_of_release_2_1_uses_pages)
