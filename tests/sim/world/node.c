@@ -203,7 +203,7 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
 
 /* Limit on consecutive timers that are due at once. A transfer with small chunks needs one per
  * key. */
-enum { TIMERS_OVERDUE_MAX = 256 };
+enum { TIMERS_OVERDUE_MAX = 256, SHORTAGE_MS = 1500 };
 
 enum ending { PROCESS_CONTINUES, DISK_FAILED, STOPPED, PROCESS_REJOINS, FATAL };
 
@@ -528,6 +528,12 @@ static void stats_run(struct sim *sim, struct sim_event *event)
         stats.storage.write_stopped = is_slow && node->disk_slow_factor > 64;
         stats.storage.write_delayed_rate = is_slow && node->disk_slow_factor > 8 ? 1 << 20 : 0;
         stats.disk_wait_ms = sim->now_ns < node->syncs_hang_until_ns ? 1000 : 0;
+        if (is_short) {
+            /* Excuse: A report of low disk space counts as a fault for SHORTAGE_MS. The node
+             * refuses writes for three seconds and until the next report, and then tells its peers.
+             */
+            refusals_on_fault(sim, node->index, node->index, sim->now_ns + SHORTAGE_MS * NS_PER_MS);
+        }
         struct event tick = {.type = EVENT_STATS, .stats = &stats};
         sim_after(sim, event, 1000000000);
         node_deliver(sim, node->index, &tick);
