@@ -9,7 +9,7 @@ import dataclasses
 import pathlib
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-FUZZERS = len(list(ROOT.glob("tests/fuzz/fuzz_*.c")))
+FUZZERS = (ROOT / "tests/fuzz/CMakeLists.txt").read_text().count("\nfuzzer(")
 DIFFER_MODES = 8
 # The unit tests of modules with threads, and the end-to-end tests that keep those threads busy.
 THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction test_rocks_filters"
