@@ -12,6 +12,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
+#include "quorum/forward/forward.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -36,6 +37,7 @@ struct passed_entry {
 
 /* One response that is being built. */
 struct changes_response {
+    struct pending_request pending; /* The parent of the reads. It has no deadline. */
     struct list link;
     struct change_source *source;
     struct arena arena;
@@ -125,6 +127,7 @@ static void send_page(struct env *env, uint16_t to, struct message *message)
 
 static void response_free(struct changes_response *response)
 {
+    pending_remove(response->source->env, &response->pending);
     dotset_release(&response->cursor.dots);
     dotset_release(&response->listed);
     buf_release(&response->entries);
@@ -290,6 +293,7 @@ static void read_keys(struct changes_response *response)
         response->good_count++;
         struct op op = change_source_operation(source->env, OP_GET, response->keys[index].key);
         op.is_local = true;
+        op.parent = response->pending.id;
         op.omitted_size_min = CHANGE_VALUE_MAX + 1;
         coordinator_start(source->coordinator, &op, (struct callback){on_key, response, index});
     }
@@ -315,8 +319,20 @@ static uint64_t end_of_phase_ns(const struct env *env)
     return env->now.ns + env->config->request_timeout_ms * NS_PER_MS / 4;
 }
 
+/* A read waits for a large record on a slow link, so the requester must wait longer too. */
+static void on_transit(struct pending_request *pending)
+{
+    const struct changes_response *response = pending->context;
+
+    forward_note_transit(response->source->env,
+                         (struct forward_origin){response->origin, response->request});
+}
+
+static const struct pending_kind READING = {.on_transit = on_transit};
+
 static void begin_reading(struct changes_response *response)
 {
+    pending_add(response->source->env, &response->pending, &READING, response, UINT64_MAX);
     response->stop_ns = end_of_phase_ns(response->source->env);
     read_keys(response);
 }

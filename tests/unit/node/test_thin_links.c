@@ -540,6 +540,26 @@ TEST(pages_of_changes_share_the_window)
     world_free(world);
 }
 
+/* The first write of k is due, and its read meets a large sibling that only one replica has. */
+TEST(a_page_of_changes_waits_for_its_reads)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "RF.SETN 4 4 1 FORCE");
+    run_seconds(world, 10);
+    /* No small requests run, because a reply with their changes would hide the failure. */
+    (void)send_command(world, 0, "RF.CHANGES CREATE consumer NOW");
+    cluster_run(&world->cluster, 3 * NS_PER_SECOND);
+    (void)send_command(world, 0, "RF.SET k small");
+    cluster_run(&world->cluster, 3 * NS_PER_SECOND);
+    (void)send_command(world, 0, "RF.SET k ~4000000");
+    cluster_run(&world->cluster, 100 * NS_PER_MS);
+    (void)send_command(world, 1, "RF.CHANGES READ consumer");
+    cluster_run(&world->cluster, 30 * NS_PER_SECOND);
+    ck_assert_uint_eq(world->waiting_count, 0);
+    world_free(world);
+}
+
 /* Await one more reply on the connection of `command`, which must contain a value of `size`. */
 static void expect_message(struct world *world, struct sent_command *command, size_t size)
 {
@@ -657,8 +677,9 @@ UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
           reads_that_wait_for_a_link_do_not_fill_admission, reads_of_large_siblings_are_not_shed,
           reads_take_turns_if_the_queue_of_a_link_is_full,
           a_forwarded_transaction_outlasts_its_term, pages_of_keys_share_the_window,
-          pages_of_changes_share_the_window, pages_of_snapshots_share_the_window,
-          published_messages_share_the_window, a_transaction_waits_for_a_thin_node_that_it_needs,
+          pages_of_changes_share_the_window, a_page_of_changes_waits_for_its_reads,
+          pages_of_snapshots_share_the_window, published_messages_share_the_window,
+          a_transaction_waits_for_a_thin_node_that_it_needs,
           a_new_replica_gets_the_upload_of_a_transaction, a_new_replica_gets_the_value_of_a_write,
           the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
           a_cluster_of_release_2_1_uses_pages)
