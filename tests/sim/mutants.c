@@ -342,6 +342,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_lost_keys_not_stored] = true,
     [MUTANT_rebuild_drops_vector] = true,
     [MUTANT_recovered_keys_dropped] = true,
+    [MUTANT_comparison_ignored] = true,
     [MUTANT_transfer_waits_for_lost] = true,
     [MUTANT_rebuild_deadlock] = true,
     [MUTANT_rebuild_concurrent] = true,

@@ -245,6 +245,7 @@ KILLED_BY = {
     "no_fence": "a_scan_while_partitions_move",
     "read_repair_adds_dots": "a_lost_write_comes_back_by_read_repair",
     "rebuild_concurrent": "two_corrupt_replicas_rebuild_each_other",
+    "comparison_ignored": "a_lost_value_among_values_that_expire",
     "recovered_keys_dropped": "a_tombstone_is_collected_after_a_restart",
     "return_reuses_dots": "a_former_replica_returns",
     "dbsize_ignores_refusal": "dbsize_passes_over_a_replica_that_is_rebuilt",
