@@ -106,6 +106,8 @@ static void on_response(struct pending_request *pending, uint16_t from,
     upload->awaited &= ~bit;
     if (message->type == MESSAGE_ACKS) {
         upload->held |= bit;
+    } else {
+        upload->refused |= bit;
     }
     check_answers(upload);
 }
@@ -204,11 +206,15 @@ bool upload_extend(struct env *env, struct upload *upload, struct bytes value)
 
     ASSERT(upload->has_called);
     for (unsigned i = 0; i < replicas->count && upload->members_count < QUORUM_REPLICAS_MAX; i++) {
-        if ((slow >> i & 1) != 0 && bit_of(upload, replicas->members[i]) == 0) {
-            added |= 1U << upload->members_count;
+        if ((slow >> i & 1) == 0) {
+            continue;
+        }
+        if (bit_of(upload, replicas->members[i]) == 0) {
             upload->members[upload->members_count++] = replicas->members[i];
         }
+        added |= bit_of(upload, replicas->members[i]);
     }
+    added &= ~(upload->held | upload->awaited | upload->refused);
     if (added == 0) {
         return false;
     }

@@ -21,7 +21,7 @@ struct upload {
     struct pending_request pending;
     uint16_t members[QUORUM_REPLICAS_MAX]; /* The replicas so far, for the masks below. */
     unsigned members_count;
-    uint32_t sent, awaited, held;
+    uint32_t sent, awaited, held, refused;
     struct tally need;
     uint16_t partition;
     uint32_t timeout_ms;
@@ -49,8 +49,9 @@ uint32_t upload_slow_replicas(const struct env *env, uint16_t partition, uint64_
  * in a later step: when all have answered, soon after `need` is met, or when the value has not
  * moved for the timeout. In each case the write may begin. */
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options);
-/* After the waiter has been called, send the same `value` to the slow replicas that the partition
- * has gained meanwhile. Return true if there are any. The waiter is then called once more. */
+/* After the waiter has been called, send the same `value` to the slow replicas that have been added
+ * or have connected meanwhile. Return true if there are any. The waiter is then called once more.
+ */
 bool upload_extend(struct env *env, struct upload *upload, struct bytes value);
 /* Return true if `member` has confirmed that it holds the value. */
 bool upload_is_held(const struct upload *upload, uint16_t member);

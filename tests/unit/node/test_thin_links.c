@@ -624,6 +624,21 @@ TEST(a_new_replica_gets_the_value_of_a_write)
     add_replica_during("SET k ~4000000");
 }
 
+TEST(a_returning_replica_gets_the_upload_of_a_transaction)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned outsider = host_without_key(world), returning = (outsider + 2) % NODES_COUNT;
+    (void)send_command(world, (outsider + 1) % NODES_COUNT, "MSET k ~4000000 {k}2 1");
+    cluster_kill(&world->cluster, returning, false /* power */);
+    cluster_run(&world->cluster, NS_PER_SECOND);
+    cluster_start(&world->cluster, returning);
+    await_replies(world);
+    ck_assert_uint_lt(world->longest_delay_ns, NS_PER_SECOND);
+    world_free(world);
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -681,5 +696,5 @@ UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
           pages_of_snapshots_share_the_window, published_messages_share_the_window,
           a_transaction_waits_for_a_thin_node_that_it_needs,
           a_new_replica_gets_the_upload_of_a_transaction, a_new_replica_gets_the_value_of_a_write,
-          the_window_follows_the_link, a_write_is_invisible_until_its_value_has_arrived,
-          a_cluster_of_release_2_1_uses_pages)
+          a_returning_replica_gets_the_upload_of_a_transaction, the_window_follows_the_link,
+          a_write_is_invisible_until_its_value_has_arrived, a_cluster_of_release_2_1_uses_pages)
