@@ -54,6 +54,10 @@ uint64_t workload_new_value(struct sim *sim, unsigned key)
     if (prng_chance(&sim->prng, sim->swarm.value_big_one_in)) {
         size = (size_t)prng_below(&sim->prng,
                                   sim->swarm.has_large_values ? VALUE_LARGE_MAX : VALUE_BIG_MAX);
+        if (sim->swarm.has_large_values && workload->keys[key].class == KEY_CAUSAL) {
+            size /=
+                4; /* Siblings add up, and their reads would exceed the capacity of the links. */
+        }
     }
     buf_clear(&workload->value);
     buf_printf(&workload->value, "%s/%" PRIu64 "/", workload->keys[key].name, value);
