@@ -325,13 +325,53 @@ static void send_hints(struct round *round)
     sloppy_send(round->sloppy, missing);
 }
 
+/* If `message` is a large repair, return the mask of the replicas whose links are full. The value
+ * is often on its way there already, and each read would add another copy to the queue. */
+static uint32_t congested_replicas(const struct round *round, const struct message *message)
+{
+    const struct env *env = round->rounds->env;
+    const struct quorum_io *io = &env->options.io;
+    uint32_t congested = 0;
+    uint64_t size = 0;
+
+    if (message->type != MESSAGE_REPAIR || io->link_room == NULL) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < message->repair.versions_count; i++) {
+        size += message->repair.versions[i].payload.size;
+    }
+    if (!message_size_is_large(size, env->config->large_value_bytes)) {
+        return 0;
+    }
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        if (i != round->self && io->link_room(io->context, round->replicas[i]) == 0) {
+            congested |= 1U << i;
+        }
+    }
+    return congested;
+}
+
+/* Return the mask of the replicas that get the write only when it is hedged, because their links
+ * are full and the others form a quorum. */
+static uint32_t postponed_replicas(const struct round *round)
+{
+    if (round->hedge_ns == UINT64_MAX) {
+        return 0;
+    }
+    uint32_t congested = congested_replicas(round, round->write.message);
+    uint32_t others = round_ready(round) & ~round->failed & ~congested;
+
+    return tally_is_met(round->need, others) ? congested : 0;
+}
+
 /* Send the write to the live replicas that still need it. A replica that is catching up gets the
  * write too, but cannot count. */
 static void send_write(struct round *round)
 {
     struct env *env = round->rounds->env;
     const struct round_write *write = &round->write;
-    uint32_t done = round->sent | round->counted | round->failed | round_self_bit(round);
+    uint32_t done = round->sent | round->counted | round->failed | round_self_bit(round) |
+                    postponed_replicas(round);
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
         uint16_t member = round->replicas[i];
@@ -362,11 +402,13 @@ static void send_missing(struct round *round)
 void round_broadcast(const struct round *round, struct message *message)
 {
     struct env *env = round->rounds->env;
+    uint32_t omitted = round_self_bit(round) | congested_replicas(round, message);
 
     ASSERT(message->request == 0);
     for (unsigned i = 0; i < round->replicas_count; i++) {
         uint16_t member = round->replicas[i];
-        if (i != round->self && member_is_live(env, member) && disk_space_at(env, member, true)) {
+        if ((omitted >> i & 1) == 0 && member_is_live(env, member) &&
+            disk_space_at(env, member, true)) {
             send_message(env, member, message);
         }
     }
@@ -518,7 +560,10 @@ static void hedge(struct round *round)
 {
     bool late = round->rounds->env->now.ns >= half_time_ns(round);
 
-    if (snitch_may_hedge(round->rounds->env, half_time_ns(round), &round->hedge_ns)) {
+    if (round->kind == ROUND_WRITE) {
+        round->hedge_ns = UINT64_MAX;
+        send_write(round);
+    } else if (snitch_may_hedge(round->rounds->env, half_time_ns(round), &round->hedge_ns)) {
         trace_scope_mark(&round->pending.trace, "hedge");
         round->timed_ns = 0;
         round->hedge_ns = late ? UINT64_MAX : half_time_ns(round);
@@ -660,6 +705,9 @@ void round_write(struct round *round, const struct round_write *write)
     }
     if (write->sequence > commit->durable) {
         group_commit_wait(commit, write->sequence, waiter);
+    }
+    if (congested_replicas(round, write->message) != 0) {
+        round->hedge_ns = commit->env->now.ns / 2 + round->pending.deadline_ns / 2;
     }
     arm(round);
     send_write(round);

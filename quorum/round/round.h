@@ -205,7 +205,8 @@ MUST_CHECK bool round_query(struct round *round, const struct object *local,
                             const struct round_query *query);
 /* Send a write, which this node has applied, and await W acknowledgements. May call back. */
 void round_write(struct round *round, const struct round_write *write);
-/* Send a `small` write to the other replicas, and ask for no acknowledgement. */
+/* Send a `small` write to the other replicas, and ask for no acknowledgement. A large repair
+ * is not sent over a full link. */
 void round_broadcast(const struct round *round, struct message *message);
 
 /* -- The responses of a complete query. */
