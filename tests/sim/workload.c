@@ -55,8 +55,8 @@ uint64_t workload_new_value(struct sim *sim, unsigned key)
         size = (size_t)prng_below(&sim->prng,
                                   sim->swarm.has_large_values ? VALUE_LARGE_MAX : VALUE_BIG_MAX);
         if (sim->swarm.has_large_values && workload->keys[key].class == KEY_CAUSAL) {
-            size /=
-                4; /* Siblings add up, and their reads would exceed the capacity of the links. */
+            /* Siblings add up, and their reads would exceed the capacity of the links. */
+            size /= 4;
         }
     }
     buf_clear(&workload->value);

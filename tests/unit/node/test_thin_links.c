@@ -40,6 +40,7 @@ struct world {
     uint64_t packet_delay_ns;  /* Of the packet that is being sent. */
     uint64_t longest_delay_ns; /* Of any packet. */
     uint64_t sent_size;        /* On all links. */
+    uint64_t thin_size;        /* Toward `thin_host`. */
     unsigned waiting_count, small_count;
     struct sent_command commands[CONNECTIONS_MAX]; /* By connection. */
 };
@@ -109,6 +110,7 @@ static void transmit(struct world *world, unsigned from, struct connection_bytes
         world->packet_delay_ns = *busy_ns - cluster->now_ns;
         world->longest_delay_ns = MAX(world->longest_delay_ns, world->packet_delay_ns);
         world->sent_size += size;
+        world->thin_size += to == thin ? size : 0;
         cluster_transmit(cluster, sent.id, (struct bytes){sent.bytes.data + at, size});
     }
     world->packet_delay_ns = 0;
@@ -639,6 +641,60 @@ TEST(a_returning_replica_gets_the_upload_of_a_transaction)
     world_free(world);
 }
 
+/* While a value crosses the thin link to one replica, each read that asks this replica finds it
+ * outdated. The other replicas complete the repair. */
+static void read_beside_a_thin_replica(enum variant variant)
+{
+    enum { VALUE_SIZE = 1000000 };
+    struct world *world = world_new(variant);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned outsider = host_without_key(world), host = (outsider + 1) % NODES_COUNT;
+    for (unsigned thin = 2; thin < NODES_COUNT; thin++) {
+        world->thin_host = (outsider + thin) % NODES_COUNT;
+        run_command(world, host, "SET k ~1000000");
+        run_command(world, host, "SET k 1"); /* The link has now been measured. */
+        run_seconds(world, 3);
+        world->thin_size = 0;
+        (void)send_command(world, host, "SET k ~1000000");
+        for (unsigned i = 0; i < 30; i++) {
+            cluster_run(&world->cluster, 30 * NS_PER_MS);
+            (void)send_command(world, host, "RF.WITH R 3 GET k =1000000");
+        }
+        await_replies(world);
+        run_seconds(world, 10);
+        ck_assert_uint_lt(world->thin_size, 4 * VALUE_SIZE);
+    }
+    world_free(world);
+}
+
+TEST(read_repairs_do_not_pile_up)
+{
+    read_beside_a_thin_replica(LINEARIZABLE);
+}
+
+TEST(unacknowledged_read_repairs_do_not_pile_up)
+{
+    read_beside_a_thin_replica(QUORUM_DATABASE);
+}
+
+/* The other nodes tell each other the new store epoch of that node. */
+TEST(a_lost_disk_does_not_block_the_links_of_other_nodes)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned outsider = host_without_key(world);
+    (void)send_command(world, (outsider + 1) % NODES_COUNT, "SET k ~4000000");
+    cluster_kill(&world->cluster, outsider, true /* power */);
+    storage_close(cluster_take_directory(&world->cluster, outsider).storage);
+    cluster_run(&world->cluster, NS_PER_SECOND / 2);
+    cluster_start(&world->cluster, outsider);
+    await_replies(world);
+    ck_assert_uint_lt(world->longest_delay_ns, NS_PER_SECOND);
+    world_free(world);
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -682,10 +738,11 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(a_value_crosses_each_link_once, concurrent_writes_of_one_key_succeed,
-          a_large_value_is_read_while_it_is_replaced, many_medium_values_share_the_window,
-          pages_take_as_long_as_they_need, transactions_send_their_values_ahead,
-          concurrent_transactions_of_one_key_succeed,
+UNIT_MAIN(read_repairs_do_not_pile_up, unacknowledged_read_repairs_do_not_pile_up,
+          a_lost_disk_does_not_block_the_links_of_other_nodes, a_value_crosses_each_link_once,
+          concurrent_writes_of_one_key_succeed, a_large_value_is_read_while_it_is_replaced,
+          many_medium_values_share_the_window, pages_take_as_long_as_they_need,
+          transactions_send_their_values_ahead, concurrent_transactions_of_one_key_succeed,
           siblings_and_quorum_databases_have_large_records, a_read_waits_for_its_repair,
           hints_and_pulls_are_not_repeated, one_thin_node_does_not_delay_the_writes_of_others,
           a_new_link_is_not_assumed_to_be_fast, forwarded_transactions_do_not_fill_a_link,
