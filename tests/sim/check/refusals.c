@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/time_units.h"
+#include "node/wiring.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
@@ -15,6 +16,7 @@ struct sim_refusals {
     struct sim_event event;
     /* The end of the last fault of each link, or 0. The diagonal has those of the nodes. */
     uint64_t until_ns[SIM_NODES_MAX][SIM_NODES_MAX];
+    uint64_t formed_ns; /* When a node was first seen to serve, or 0. */
 };
 
 /* -- Faults. */
@@ -74,6 +76,10 @@ void refusals_observe(struct sim *sim)
     bool is_general = affects_all(sim);
 
     for (unsigned a = 0; a < sim->swarm.shape.nodes; a++) {
+        const struct node *core = sim->nodes[a].core;
+        if (sim->refusals->formed_ns == 0 && core != NULL && core->env.state == NODE_SERVING) {
+            sim->refusals->formed_ns = sim->now_ns;
+        }
         if (is_general || has_fault(sim, a)) {
             refusals_on_fault(sim, a, a, sim->now_ns);
         }
@@ -174,7 +180,11 @@ static bool has_quorums(const struct sim *sim, struct request request, uint32_t 
         *failed = 1U << sim->swarm.victim;
         return true;
     }
-    return find_failed(sim, request, request.needs_all_replicas ? 0 : spare_nodes_count(sim),
+    /* Excuse: A new cluster forms only when all its initial members are connected. Until then, one
+     * fault anywhere allows any request to be refused. */
+    bool is_forming = sim->refusals->formed_ns == 0 || request.sent_ns < sim->refusals->formed_ns;
+    return find_failed(sim, request,
+                       is_forming || request.needs_all_replicas ? 0 : spare_nodes_count(sim),
                        failed);
 }
 
