@@ -264,6 +264,9 @@ static bool needs_upload(const struct coordinator *coordinator, const struct req
     uint32_t slow =
         upload_slow_replicas(coordinator->env, request->partition, request->op.value.size);
 
+    for (unsigned i = 0; slow >> i != 0 && request->upload != NULL; i++) {
+        slow &= ~((uint32_t)upload_is_held(request->upload, round->replicas[i]) << i);
+    }
     if ((slow & tally_members(round->w)) == 0 || key_is_range_tombstone(request->op.key)) {
         return false;
     }
@@ -271,11 +274,31 @@ static bool needs_upload(const struct coordinator *coordinator, const struct req
            (request_stores_value(request) && !tally_is_met(round->w, round_ready(round) & ~slow));
 }
 
+/* Return true if a forwarded write would wait behind the queues of this node until its rank is too
+ * old. Only its origin can upload the value, because it chooses the rank afterwards. */
+static bool needs_upload_by_origin(const struct coordinator *coordinator,
+                                   const struct request *request)
+{
+    const struct round *round = &request->round;
+    uint32_t congested =
+        upload_congested_replicas(coordinator->env, request->partition, request->op.value.size);
+
+    return congested != 0 && request->upload_name.id == 0 && request_stores_value(request) &&
+           !tally_is_met(round->w, round_ready(round) & ~congested);
+}
+
+static void await_upload(struct coordinator *coordinator, struct request *request)
+{
+    request_move(coordinator, request, REQUEST_UPLOADING);
+    list_push_back(&coordinator->uploading, &request->link);
+    round_leave(&request->round);
+}
+
 static void on_uploaded(void *context, uint64_t token, const void *answer)
 {
     struct request *request = context;
     struct coordinator *coordinator = request->round.options.context;
-    const struct env *env = coordinator->env;
+    struct env *env = coordinator->env;
 
     (void)token;
     (void)answer;
@@ -284,6 +307,9 @@ static void on_uploaded(void *context, uint64_t token, const void *answer)
     round_return(&request->round, env->now.ns + request->op.timeout_ms * NS_PER_MS);
     if (env->now.ns >= env->drain_ns) {
         request_finish(coordinator, request, OUTCOME_BUSY);
+    } else if (needs_upload(coordinator, request) &&
+               upload_extend(env, request->upload, request->op.value)) {
+        await_upload(coordinator, request);
     } else {
         begin(coordinator, request);
     }
@@ -298,13 +324,11 @@ static void start_upload(struct coordinator *coordinator, struct request *reques
                                            .parent = request->op.parent,
                                            .waiter = {on_uploaded, request, 0}};
 
-    request_move(coordinator, request, REQUEST_UPLOADING);
-    list_push_back(&coordinator->uploading, &request->link);
     request->upload = ARENA_ARRAY(&request->arena, struct upload, 1);
     upload_start(coordinator->env, request->upload, &options);
     request->upload_name =
         (struct message_upload_name){coordinator->env->options.self, request->upload->pending.id};
-    round_leave(&request->round);
+    await_upload(coordinator, request);
 }
 
 /* -- The main path. */
@@ -467,13 +491,18 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
 
 /* -- Restarts. */
 
-void coordinator_restart(struct coordinator *coordinator, struct request *request)
+static void prepare_restart(struct coordinator *coordinator, struct request *request)
 {
     if (request->origin.member == QUORUM_MEMBER_NONE && !request->may_be_issued) {
         request->op.step = OP_STEP_ALL; /* The rank may have become too old. */
         request->queried = NULL;
     }
     request_reset(coordinator, request);
+}
+
+void coordinator_restart(struct coordinator *coordinator, struct request *request)
+{
+    prepare_restart(coordinator, request);
     begin(coordinator, request);
 }
 
@@ -619,6 +648,21 @@ static void on_forward_result(struct forward *forward, uint16_t from, const stru
     }
 }
 
+/* Begin again. This node may be a replica now, or the links may be too full for another copy of the
+ * value. `is_congested` says that those of the coordinator are. */
+static void restart_forwarded(struct coordinator *coordinator, struct request *request,
+                              bool is_congested)
+{
+    prepare_restart(coordinator, request);
+    bool has_receiver = (round_ready(&request->round) & ~round_self_bit(&request->round)) != 0;
+    if (request->upload == NULL && has_receiver &&
+        (is_congested || needs_upload(coordinator, request))) {
+        start_upload(coordinator, request);
+    } else {
+        begin(coordinator, request);
+    }
+}
+
 static void on_forward_end(struct forward *forward, enum forward_end end)
 {
     struct request *request = forwarded_request(forward);
@@ -626,8 +670,8 @@ static void on_forward_end(struct forward *forward, enum forward_end end)
     request->may_be_issued |=
         request->op.step == OP_STEP_WRITE && (end == FORWARD_LOST || forward->has_lost_target);
     round_return(&request->round, forward->pending.deadline_ns);
-    if (end == FORWARD_MOVED) {
-        coordinator_restart(forward->owner, request); /* This node may be a replica now. */
+    if (end == FORWARD_MOVED || end == FORWARD_CONGESTED) {
+        restart_forwarded(forward->owner, request, end == FORWARD_CONGESTED);
     } else if (end == FORWARD_LOST && !forward->plan.repeatable) {
         request_fail(forward->owner, request, OUTCOME_UNCERTAIN, request->round.w.needed[0], 0);
     } else {
@@ -671,6 +715,7 @@ static void start_forward(struct coordinator *coordinator, struct request *reque
                  .regional = request->round.options.scope == ROUND_REGIONAL,
                  .repeatable = only_reads || op->step == OP_STEP_WRITE,
                  .hedges = only_reads,
+                 .may_upload = !only_reads && op->value.size > 0 && request->upload == NULL,
                  .patience_ns = left_ns / FORWARD_PATIENCE_SHARES},
         .parent = {QUORUM_MEMBER_NONE, op->parent},
     };
@@ -737,7 +782,11 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
         request->start_by_ns = forward_start_by_ns(coordinator->env, from, message,
                                                    message->forward.sent_ms, op.timeout_ms);
     }
-    begin(coordinator, request);
+    if (needs_upload_by_origin(coordinator, request)) {
+        coordinator_forward_or_refuse(coordinator, request, REFUSE_VALUE);
+    } else {
+        begin(coordinator, request);
+    }
 }
 
 void coordinator_on_result(struct coordinator *coordinator, uint16_t from,

@@ -37,6 +37,20 @@ uint32_t upload_slow_replicas(const struct env *env, uint16_t partition, uint64_
     return slow;
 }
 
+uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, uint64_t size)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct quorum_io *io = &env->options.io;
+    uint32_t slow = upload_slow_replicas(env, partition, size), congested = 0;
+
+    for (unsigned i = 0; slow >> i != 0; i++) {
+        if ((slow >> i & 1) != 0 && io->link_room(io->context, replicas->members[i]) == 0) {
+            congested |= 1U << i;
+        }
+    }
+    return congested;
+}
+
 static struct upload *upload_of(struct pending_request *pending)
 {
     return CONTAINER_OF(pending, struct upload, pending);

@@ -45,6 +45,8 @@ struct upload_options {
 /* Return the mask of the live replicas of `partition` that would take long to receive `size` bytes.
  * It is empty for a small size, and before feature level 2. */
 uint32_t upload_slow_replicas(const struct env *env, uint16_t partition, uint64_t size);
+/* Return the mask of those of them whose links are full, so that a large message has to wait. */
+uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, uint64_t size);
 /* Send the value to the other live replicas, of which there must be one. The waiter is called once,
  * in a later step: when all have answered, soon after `need` is met, or when the value has not
  * moved for the timeout. In each case the write may begin. */

@@ -341,6 +341,10 @@ static void on_response(struct pending_request *request, uint16_t from,
         return;
     } else if (message->refusal.reason == REFUSE_QUEUE_FULL && forward->plan.repeatable) {
         forward->kind->send(forward, from);
+    } else if (message->refusal.reason == REFUSE_VALUE && forward->plan.may_upload) {
+        if (forward_settle(forward, from, FORWARD_FAILED)) {
+            forward->kind->on_end(forward, FORWARD_CONGESTED);
+        }
     } else if (message->refusal.reason != REFUSE_EPOCH) { /* Even an unknown reason. */
         if (forward_settle(forward, from, FORWARD_REFUSED)) {
             forward->kind->on_end(forward, FORWARD_UNSERVED);

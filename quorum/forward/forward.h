@@ -35,10 +35,10 @@ enum forward_order {
     FORWARD_SELF_OR_FIRST,
 };
 
-/* How a request may be forwarded. In the masks, bit i stands for replica i in the current epoch. */
 /* A repeatable request that does not hedge gives one replica this part of its time. */
 enum { FORWARD_PATIENCE_SHARES = 4 };
 
+/* How a request may be forwarded. In the masks, bit i stands for replica i in the current epoch. */
 struct forward_plan {
     uint16_t partition;
     enum forward_order order;
@@ -49,6 +49,7 @@ struct forward_plan {
     bool repeatable; /* No harm is done if several members serve it. */
     bool hedges;     /* If repeatable: a member is slow once it takes longer than most reads. */
     bool abandons;   /* If not repeatable: the answer of a very slow member is not awaited. */
+    bool may_upload; /* REFUSE_VALUE ends the request with FORWARD_CONGESTED. */
     uint64_t patience_ns; /* If not 0: a member that takes this long for the request is slow. */
 };
 
@@ -61,9 +62,10 @@ enum forward_answer {
 
 /* Why a request has ended without an answer. */
 enum forward_end {
-    FORWARD_UNSERVED, /* No replica or no time is left. Nothing was applied. */
-    FORWARD_MOVED,    /* The partition has new replicas. Nothing was applied. */
-    FORWARD_LOST,     /* The answer is missing. The request may have been applied, or may be. */
+    FORWARD_UNSERVED,  /* No replica or no time is left. Nothing was applied. */
+    FORWARD_MOVED,     /* The partition has new replicas. Nothing was applied. */
+    FORWARD_LOST,      /* The answer is missing. The request may have been applied, or may be. */
+    FORWARD_CONGESTED, /* The member's links have no room for the value. Nothing was applied. */
 };
 
 /* The owner of one kind of request. */

@@ -43,7 +43,7 @@ enum refuse_reason {
     REFUSE_BUSY,
     REFUSE_CATCHING_UP, /* The vnode is catching up: transfer/catch_up.h. */
     REFUSE_DISK_FULL,   /* The disk is too full for a write, repair or hint. */
-    REFUSE_VALUE,       /* The replica lacks the value that a write has omitted. */
+    REFUSE_VALUE,       /* The value that a write omits is missing, or it needs an upload. */
     REFUSE_EPOCH,       /* The sender's epoch is stale: replica/epoch_fence.c. */
     /* The write or repair is durable, but a transaction may have skipped it: vnode/settling.h. Only
      * a linearizable operation does not count this as an acknowledgement. */

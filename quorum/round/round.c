@@ -9,6 +9,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
+#include "quorum/env/upload.h"
 #include "quorum/record/page.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/digest_read.h"
@@ -329,26 +330,15 @@ static void send_hints(struct round *round)
  * is often on its way there already, and each read would add another copy to the queue. */
 static uint32_t congested_replicas(const struct round *round, const struct message *message)
 {
-    const struct env *env = round->rounds->env;
-    const struct quorum_io *io = &env->options.io;
-    uint32_t congested = 0;
     uint64_t size = 0;
 
-    if (message->type != MESSAGE_REPAIR || io->link_room == NULL) {
+    if (message->type != MESSAGE_REPAIR) {
         return 0;
     }
     for (uint32_t i = 0; i < message->repair.versions_count; i++) {
         size += message->repair.versions[i].payload.size;
     }
-    if (!message_size_is_large(size, env->config->large_value_bytes)) {
-        return 0;
-    }
-    for (unsigned i = 0; i < round->replicas_count; i++) {
-        if (i != round->self && io->link_room(io->context, round->replicas[i]) == 0) {
-            congested |= 1U << i;
-        }
-    }
-    return congested;
+    return upload_congested_replicas(round->rounds->env, round->options.partition, size);
 }
 
 /* Return the mask of the replicas that get the write only when it is hedged, because their links

@@ -695,6 +695,23 @@ TEST(a_lost_disk_does_not_block_the_links_of_other_nodes)
     world_free(world);
 }
 
+/* The links of the outsider are idle, but each replica has seconds of uploads for the others. A
+ * write that waited behind them would arrive late, after a newer write of its key. */
+TEST(a_forwarded_write_does_not_wait_behind_uploads)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned outsider = host_without_key(world);
+    for (unsigned i = 1; i < NODES_COUNT; i++) {
+        (void)send_command(world, (outsider + i) % NODES_COUNT, "SET {k}# ~4000000");
+    }
+    (void)send_command(world, outsider, "SET k ~100000");
+    run_seconds(world, 1);
+    run_command(world, outsider, "SET k 1");
+    world_free(world);
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -738,7 +755,8 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(read_repairs_do_not_pile_up, unacknowledged_read_repairs_do_not_pile_up,
+UNIT_MAIN(a_forwarded_write_does_not_wait_behind_uploads, read_repairs_do_not_pile_up,
+          unacknowledged_read_repairs_do_not_pile_up,
           a_lost_disk_does_not_block_the_links_of_other_nodes, a_value_crosses_each_link_once,
           concurrent_writes_of_one_key_succeed, a_large_value_is_read_while_it_is_replaced,
           many_medium_values_share_the_window, pages_take_as_long_as_they_need,
