@@ -120,7 +120,7 @@ STEPS = [
         counts={f"commands with {server}": rf"^{server}, \w+: (\d+) commands in " for server in (REDIS_7, VALKEY_9)},
         failure=r"^.*\n  redis: .*\n  ours: .*",
     ),
-    Step("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 2),
+    Step("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 4),
     Step(
         "fuzz",
         "The fuzzers, with all checks of both sanitizers",
@@ -217,15 +217,15 @@ STEPS = [
         "platform/debian-13",
         "The build, the short suite and the crash tests on Debian 13",
         "./dev platform debian-13",
-        6,
+        15,
         counts=PLATFORM_TESTS,
     ),
-    Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 6, counts=PLATFORM_TESTS),
+    Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 15, counts=PLATFORM_TESTS),
     Step(
         "platform/arm64",
         "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
         "./dev platform arm64",
-        12,
+        25,
         counts=PLATFORM_TESTS,
     ),
     Step(
