@@ -96,6 +96,15 @@ static struct message_checksums checksums_of(struct scrub *scrub, uint16_t parti
                                           sweep_schedule_next_expiry_ms(scrub->schedule)};
 }
 
+/* Forget what is known about the slots of a partition, because one of its copies is replaced. */
+static void forget_results(struct scrub *scrub, uint16_t partition)
+{
+    uint32_t partitions = scrub->env->options.partitions_count;
+
+    memset(&scrub->results[slot_partition_first(partition, partitions)], 0,
+           SLOTS_COUNT / partitions * sizeof(scrub->results[0]));
+}
+
 /* -- Rebuilding one replica of a partition at a time.
  *
  * Two replicas that rebuild concurrently would wait for each other, and lose the writes that only
@@ -166,6 +175,7 @@ static void on_turn_response(struct pending_request *request, uint16_t from,
     if ((unsigned)__builtin_popcount(granted) + 1 == count) {
         pending_remove(env, request);
         if (may_rebuild(scrub, turn->partition)) {
+            forget_results(scrub, turn->partition);
             rebuild_begin(scrub->transfers, turn->partition);
         }
     }
@@ -633,11 +643,9 @@ static void on_replicas(void *context, uint16_t partition)
 {
     struct scrub *scrub = context;
     struct comparison *comparison = &scrub->comparisons[partition];
-    uint32_t partitions = scrub->env->options.partitions_count;
 
     *comparison = (struct comparison){.confirmed_ns = comparison->confirmed_ns};
-    memset(&scrub->results[slot_partition_first(partition, partitions)], 0,
-           SLOTS_COUNT / partitions * sizeof(scrub->results[0]));
+    forget_results(scrub, partition);
     if (scrub->partition == partition) {
         pending_remove(scrub->env,
                        &scrub->request); /* The responses would come from the previous replicas. */
@@ -645,6 +653,12 @@ static void on_replicas(void *context, uint16_t partition)
     if (scrub->turn.partition == partition) {
         pending_remove(scrub->env, &scrub->turn.request);
     }
+}
+
+static void on_replica_reset(void *context, uint16_t partition, unsigned replica)
+{
+    (void)replica;
+    forget_results(context, partition);
 }
 
 static void on_recheck(void *context)
@@ -680,6 +694,7 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
     scrub->differences = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->differences[0]));
     vnodes_observe(scrub->vnodes, (struct vnode_observer){.context = scrub,
                                                           .on_replicas = on_replicas,
+                                                          .on_replica_reset = on_replica_reset,
                                                           .on_recheck = on_recheck});
 }
 

@@ -97,10 +97,12 @@ void verdicts_update_result(const struct verdicts *verdicts, uint32_t slot, bool
     result->difference = difference_of(verdicts, slot);
     if (result->difference == 0) {
         result->state = SLOT_IDENTICAL;
+        result->has_stayed = false;
     } else if (is_proven || result->state == SLOT_DIFFERING) {
         result->state = SLOT_DIFFERING;
     } else if (previous != 0) {
-        result->state = result->difference != previous ? SLOT_BUSY : SLOT_UNKNOWN;
+        result->has_stayed |= result->difference == previous;
+        result->state = result->has_stayed ? SLOT_UNKNOWN : SLOT_BUSY;
     } else {
         return; /* The next comparison shows whether the difference stays. */
     }

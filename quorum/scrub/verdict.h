@@ -41,6 +41,8 @@ struct slot_result {
     enum slot_state state;
     uint64_t found_ns;   /* When a comparison last showed that state. */
     uint64_t difference; /* A hash of the difference at the last comparison; 0: there was none. */
+    bool has_stayed; /* Since the slot was last identical, a difference has appeared twice in a row.
+                      */
 };
 
 /* The evaluation of one partition's checksums. */

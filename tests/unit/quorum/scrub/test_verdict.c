@@ -173,7 +173,9 @@ TEST(a_slot_is_busy_only_if_its_difference_changes)
     ck_assert_uint_eq(result.found_ns, 3);
     /* All replicas have applied another write, but the third still lacks the earlier one. */
     ck_assert_int_eq(update(&result, 4, 87, 80), SLOT_UNKNOWN);
-    ck_assert_int_eq(update(&result, 5, 87, 87), SLOT_IDENTICAL);
+    /* A further write in flight does not hide that. */
+    ck_assert_int_eq(update(&result, 5, 99, 80), SLOT_UNKNOWN);
+    ck_assert_int_eq(update(&result, 6, 99, 99), SLOT_IDENTICAL);
 }
 
 TEST(writes_do_not_hide_a_proven_difference)
