@@ -308,7 +308,7 @@ static void on_uploaded(void *context, uint64_t token, const void *answer)
     if (env->now.ns >= env->drain_ns) {
         request_finish(coordinator, request, OUTCOME_BUSY);
     } else if (needs_upload(coordinator, request) &&
-               upload_extend(env, request->upload, request->op.value)) {
+               upload_extend(env, request->upload, request->op.value, request->op.value.size)) {
         await_upload(coordinator, request);
     } else {
         begin(coordinator, request);
@@ -555,10 +555,12 @@ static void send_forward(struct forward *forward, uint16_t member)
             message.forward.op.rank = rank_for_forwarding(env->options.actor, hlc_next(env, 0));
         }
     }
-    if (request->op.step != OP_STEP_QUERY && request->upload != NULL &&
-        upload_is_held(request->upload, member)) {
-        message.forward.op.value = (struct bytes){NULL, 0};
+    if (request->op.step != OP_STEP_QUERY && request->upload != NULL) {
+        /* Even a member that lacks the upload learns of it, so that it does not ask for one. */
         message.forward.upload = request->upload_name.id;
+        if (upload_is_held(request->upload, member)) {
+            message.forward.op.value = (struct bytes){NULL, 0};
+        }
     }
     message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / NS_PER_MS, 1U);
     env->stats.ops_forwarded++;

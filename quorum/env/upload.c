@@ -213,10 +213,11 @@ void upload_start(struct env *env, struct upload *upload, const struct upload_op
     send_value(env, upload, upload->sent, options->value);
 }
 
-bool upload_extend(struct env *env, struct upload *upload, struct bytes value)
+bool upload_extend(struct env *env, struct upload *upload, struct bytes value, uint64_t size)
 {
     const struct replica_list *replicas = &env->replicas[upload->partition];
-    uint32_t slow = upload_slow_replicas(env, upload->partition, value.size), added = 0;
+    uint32_t slow = upload_slow_replicas(env, upload->partition, size), added = 0;
+    unsigned known_count = upload->members_count;
 
     ASSERT(upload->has_called);
     for (unsigned i = 0; i < replicas->count && upload->members_count < QUORUM_REPLICAS_MAX; i++) {
@@ -228,13 +229,18 @@ bool upload_extend(struct env *env, struct upload *upload, struct bytes value)
         }
         added |= bit_of(upload, replicas->members[i]);
     }
-    added &= ~(upload->held | upload->awaited | upload->refused);
+    added &= ~(upload->held | upload->awaited | upload->refused | upload->extended);
     if (added == 0) {
         return false;
     }
     upload->sent |= added;
-    upload->need =
-        (struct tally){.sets = {(uint16_t)added}, .needed = {(uint8_t)replica_count(added)}};
+    upload->extended |= added;
+    upload->start_ns = env->now.ns;
+    /* If the replicas are the same and a quorum has the value, the others get only a short wait. */
+    if (upload->members_count > known_count || !tally_is_met(upload->need, upload->held)) {
+        upload->need =
+            (struct tally){.sets = {(uint16_t)added}, .needed = {(uint8_t)replica_count(added)}};
+    }
     upload->has_called = false;
     send_value(env, upload, added, value);
     return true;
@@ -348,7 +354,7 @@ static bool restore_forward(struct env *env, uint16_t from, struct message_forwa
         find(env, (struct message_upload_name){from, forward->upload});
 
     if (received == NULL) {
-        return false;
+        return forward->op.value.size > 0; /* The sender knows that, and has included the value. */
     }
     forward->op.value = (struct bytes){received->value, received->size};
     return true;

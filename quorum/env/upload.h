@@ -22,6 +22,7 @@ struct upload {
     uint16_t members[QUORUM_REPLICAS_MAX]; /* The replicas so far, for the masks below. */
     unsigned members_count;
     uint32_t sent, awaited, held, refused;
+    uint32_t extended; /* upload_extend sends the value to each member at most once. */
     struct tally need;
     uint16_t partition;
     uint32_t timeout_ms;
@@ -53,8 +54,9 @@ uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, ui
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options);
 /* After the waiter has been called, send the same `value` to the slow replicas that have been added
  * or have connected meanwhile. Return true if there are any. The waiter is then called once more.
- */
-bool upload_extend(struct env *env, struct upload *upload, struct bytes value);
+
+ * `size` is that of the message which would otherwise carry the value, in bytes. */
+bool upload_extend(struct env *env, struct upload *upload, struct bytes value, uint64_t size);
 /* Return true if `member` has confirmed that it holds the value. */
 bool upload_is_held(const struct upload *upload, uint16_t member);
 /* Return true if the value is still on its way to `member`. */

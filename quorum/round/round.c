@@ -349,7 +349,8 @@ static uint32_t postponed_replicas(const struct round *round)
         return 0;
     }
     uint32_t congested = congested_replicas(round, round->write.message);
-    uint32_t others = round_ready(round) & ~round->failed & ~congested;
+    uint32_t others = round_ready(round) & ~round->failed & ~congested &
+                      round_with_space(round, round->write.small);
 
     return tally_is_met(round->need, others) ? congested : 0;
 }
@@ -1108,6 +1109,9 @@ static void on_member_data_loss(struct round *round, uint16_t member)
         if (round->sloppy != NULL) {
             sloppy_forget(round->sloppy, member, true /* lost_data */);
             send_hints(round);
+        }
+        if (is_running(round) && round->hedge_ns != UINT64_MAX) {
+            send_write(round); /* A postponed replica may be needed now. */
         }
     } else if (replica >= 0 && round->responses.slots[replica].asked != NULL) {
         responses_forget(&round->responses, (unsigned)replica);

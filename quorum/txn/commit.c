@@ -386,11 +386,12 @@ static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t par
 }
 
 /* A new replica would otherwise get its values in a part, which no other message can overtake. */
-static void extend_uploads(struct transaction *txn)
+static void extend_uploads(struct transaction *txn, uint64_t part_size)
 {
     for (uint32_t i = 0; i < txn->accesses.count; i++) {
         const struct bytes value = access_at(txn, i)->write.value;
-        if (txn->uploads[i] != NULL && upload_extend(txn->protocol->env, txn->uploads[i], value)) {
+        if (txn->uploads[i] != NULL &&
+            upload_extend(txn->protocol->env, txn->uploads[i], value, MAX(part_size, value.size))) {
             txn->uploading_size += value.size;
             return;
         }
@@ -412,7 +413,7 @@ static bool upload_values(struct transaction *txn)
         }
     }
     if (txn->uploading_size == 0 && txn->uploads != NULL) {
-        extend_uploads(txn);
+        extend_uploads(txn, part_size);
     }
     return txn->uploading_size == 0;
 }
