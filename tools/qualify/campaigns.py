@@ -86,6 +86,14 @@ def long_cases(name, subject, module, counts):
 
 STEPS = [
     Step(
+        "test",
+        "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
+        "./dev test --all",
+        40,
+        summary=TOTALS,
+        failure=r"^  NOT PASSED: .*",
+    ),
+    Step(
         "build/release",
         "The release build, with its test programs",
         "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt",
@@ -94,14 +102,6 @@ STEPS = [
     sim("sim", "The simulator", "", 7),
     sim("sim/changes", "The simulator with a consumer of the change stream", "--aim changes", 2),
     sim("sim/scans", "The simulator with a client that scans keys", "--aim scans", 1),
-    Step(
-        "test",
-        "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
-        "./dev test --all",
-        40,
-        summary=TOTALS,
-        failure=r"^  NOT PASSED: .*",
-    ),
     chaos("bad-week", "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs", "bad-week", 10),
     Step(
         "models",
