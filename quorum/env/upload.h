@@ -46,7 +46,7 @@ struct upload_options {
 /* Return the mask of the live replicas of `partition` that would take long to receive `size` bytes.
  * It is empty for a small size, and before feature level 2. */
 uint32_t upload_slow_replicas(const struct env *env, uint16_t partition, uint64_t size);
-/* Return the mask of those of them whose links are full, so that a large message has to wait. */
+/* Return the mask of the slow replicas whose links are full, so that a large message must wait. */
 uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, uint64_t size);
 /* Send the value to the other live replicas, of which there must be one. The waiter is called once,
  * in a later step: when all have answered, soon after `need` is met, or when the value has not
@@ -54,7 +54,6 @@ uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, ui
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options);
 /* After the waiter has been called, send the same `value` to the slow replicas that have been added
  * or have connected meanwhile. Return true if there are any. The waiter is then called once more.
-
  * `size` is that of the message which would otherwise carry the value, in bytes. */
 bool upload_extend(struct env *env, struct upload *upload, struct bytes value, uint64_t size);
 /* Return true if `member` has confirmed that it holds the value. */

@@ -327,7 +327,7 @@ static void send_hints(struct round *round)
 }
 
 /* If `message` is a large repair, return the mask of the replicas whose links are full. The value
- * is often on its way there already, and each read would add another copy to the queue. */
+ * is often in the queue of such a link already, and each read would add another copy. */
 static uint32_t congested_replicas(const struct round *round, const struct message *message)
 {
     uint64_t size = 0;
