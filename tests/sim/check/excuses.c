@@ -127,15 +127,9 @@ static bool is_timeout_of_expiring_key(const struct sim *sim, const struct anoma
     for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
         expires |= sim->excuses->disputed_ns[command->keys[i]] > command->sent_ns;
     }
-    const struct sim_client *client = anomaly->client;
-    expires |= client != NULL && sim->excuses->client_disputed_ns[client->index] > command->sent_ns;
-    for (unsigned i = 0; client != NULL && i < client->count; i++) {
-        size_t at = (client->first + i) % ARRAY_COUNT(client->commands);
-        expires |= has_expiring_key(sim, &client->commands[at]);
-    }
-    /* The second reply is the timeout of a transaction that has been forwarded. */
-    return expires && (replies(anomaly, "TRYAGAIN the transaction did not commit within") ||
-                       replies(anomaly, "UNCERTAIN too few replicas"));
+    expires |= anomaly->client != NULL &&
+               sim->excuses->client_disputed_ns[anomaly->client->index] > command->sent_ns;
+    return expires && replies(anomaly, "TRYAGAIN the transaction did not commit within");
 }
 
 /* A regional request never waits for another region, whatever happens there. */
@@ -268,7 +262,7 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
         {"expiry_disputed", ANOMALY_ERROR, SCOPE_CLUSTER, false, is_timeout_of_expiring_key,
          FAILURE_MODES,
          "a transaction on a key that has expired on only some nodes can "
-         "time out, like those that wait for its other keys or share its pipeline."},
+         "time out, like those that wait for its other keys or follow it in a pipeline."},
     /* The wall clocks have differed by more than CONTEXT_AHEAD_MS. */
     [EXCUSE_CONTEXT_AHEAD] = {"context_ahead", ANOMALY_CONTEXT_REFUSED, SCOPE_CLUSTER, false, NULL,
                               "internals/storage-format.md",
