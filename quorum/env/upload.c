@@ -189,28 +189,60 @@ static void send_value(struct env *env, struct upload *upload, uint32_t mask, st
     check_answers(upload);
 }
 
+/* Send the value to the live members that neither hold nor await it, and wait as `options` say. */
+static void send_missing(struct env *env, struct upload *upload,
+                         const struct upload_options *options)
+{
+    uint32_t missing = 0;
+
+    for (unsigned i = 0; i < upload->members_count; i++) {
+        if (member_is_live(env, upload->members[i])) {
+            missing |= 1U << i;
+        }
+    }
+    missing &= ~(upload->held | upload->awaited);
+    upload->sent |= missing;
+    upload->refused = 0;
+    upload->extended = 0;
+    upload->need = options->need;
+    upload->partition = options->partition;
+    upload->timeout_ms = options->timeout_ms;
+    upload->start_ns = env->now.ns;
+    upload->parent = options->parent;
+    upload->waiter = options->waiter;
+    upload->has_called = false;
+    if ((missing | upload->awaited) == 0) {
+        wake_at(upload, env->now.ns + 1);
+    } else {
+        send_value(env, upload, missing, options->value);
+    }
+}
+
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options)
 {
     const struct replica_list *replicas = &env->replicas[options->partition];
 
-    *upload = (struct upload){.members_count = replicas->count,
-                              .need = options->need,
-                              .partition = options->partition,
-                              .timeout_ms = options->timeout_ms,
-                              .start_ns = env->now.ns,
-                              .parent = options->parent,
-                              .waiter = options->waiter};
+    *upload = (struct upload){.members_count = replicas->count};
     for (unsigned i = 0; i < replicas->count; i++) {
         upload->members[i] = replicas->members[i];
-        if (replicas->members[i] == env->options.self) {
-            upload->held |= 1U << i;
-        } else if (member_is_live(env, replicas->members[i])) {
-            upload->sent |= 1U << i;
-        }
     }
-    ASSERT(upload->sent != 0);
+    upload->held = bit_of(upload, env->options.self);
     pending_add(env, &upload->pending, &SENT, env, UINT64_MAX);
-    send_value(env, upload, upload->sent, options->value);
+    send_missing(env, upload, options);
+    ASSERT(upload->sent != 0);
+}
+
+bool upload_resume(struct env *env, struct upload *upload, const struct upload_options *options)
+{
+    const struct replica_list *replicas = &env->replicas[options->partition];
+
+    ASSERT(upload->has_called);
+    if (replicas->count != upload->members_count ||
+        memcmp(replicas->members, upload->members, replicas->count * sizeof(uint16_t)) != 0) {
+        return false;
+    }
+    send_missing(env, upload, options);
+    return true;
 }
 
 bool upload_extend(struct env *env, struct upload *upload, struct bytes value, uint64_t size)

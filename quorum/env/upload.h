@@ -52,6 +52,10 @@ uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, ui
  * in a later step: when all have answered, soon after `need` is met, or when the value has not
  * moved for the timeout. In each case the write may begin. */
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options);
+/* After the waiter has been called, do as upload_start for another write of the same value, but
+ * send it only to the replicas that lack it. Return false, and do nothing, if that write has
+ * other replicas. */
+bool upload_resume(struct env *env, struct upload *upload, const struct upload_options *options);
 /* After the waiter has been called, send the same `value` to the slow replicas that have been added
  * or have connected meanwhile. Return true if there are any. The waiter is then called once more.
  * `size` is that of the message which would otherwise carry the value, in bytes. */

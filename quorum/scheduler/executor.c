@@ -914,7 +914,8 @@ static void commit(struct txn_executor *executor)
                                           .publication = publication,
                                           .awaits_applied = executor->awaits_applied,
                                           .may_propose = may_propose,
-                                          .parent = first_job_id(executor)});
+                                          .parent = first_job_id(executor),
+                                          .uploads = executor->uploads});
 }
 
 /* -- The attempt. */

@@ -75,7 +75,8 @@ struct txn_executor {
     uint64_t timeout_ns; /* For one read, and for the commit. */
     uint32_t declared;   /* The entries of the view below this index are declared keys. */
 
-    bool reads_latest; /* All keys are read through a quorum. Set before the first run. */
+    bool reads_latest;           /* All keys are read through a quorum. Set before the first run. */
+    struct txn_uploads *uploads; /* For txn_commit. Borrowed, and set before the first run. */
     struct txn_lead lead;
     uint64_t began_ns, executed_ns; /* The second is 0 until all programs have ended. */
     uint64_t preempted_ns;          /* When the running program first used up a time slice, or 0. */

@@ -7,7 +7,7 @@
  *     AWAITING_TIME <----+      +--> DECIDING (the second round) ------------------+
  *
  * An attempt begins in UPLOADING, where it has no id and no locks yet. If links are slow, it sends
- * its large values ahead there (env/upload.h).
+ * its large values ahead there (uploads.h).
  *
  * SENDING chooses the next step, and never waits. An attempt can be aborted, or learn the outcome
  * from a recovery, in any phase. An abort that needs the second round leads from VOTING to
@@ -28,10 +28,10 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
-#include "quorum/env/upload.h"
 #include "quorum/record/key.h"
 #include "quorum/txn/plan.h"
 #include "quorum/txn/protocol.h"
+#include "quorum/txn/uploads.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/membership/feature_level.h"
 
@@ -76,7 +76,7 @@ struct transaction {
     bool is_split; /* The items do not fit one part. */
 
     uint64_t large_size;     /* Of the values that may be uploaded. */
-    struct upload **uploads; /* NULL, or by access: NULL if its value travels in its part. */
+    bool has_uploads;        /* Otherwise all values travel in their parts. */
     uint32_t next_upload;    /* The first access that has not been considered for an upload. */
     uint64_t uploading_size; /* Of the uploads that are awaited. */
     bool needs_all_voters;   /* An upload waits for every live replica, and not only a quorum. */
@@ -153,13 +153,6 @@ static void transaction_free(struct transaction *txn)
 {
     struct arena arena = txn->arena;
 
-    if (txn->uploads != NULL) {
-        for (uint32_t i = 0; i < txn->accesses.count; i++) {
-            if (txn->uploads[i] != NULL) {
-                pending_remove(txn->protocol->env, &txn->uploads[i]->pending);
-            }
-        }
-    }
     list_remove(&txn->link);
     txn->protocol->bulk_count -= txn->is_bulk;
     pending_remove(txn->protocol->env, &txn->pending);
@@ -170,12 +163,9 @@ static void end(struct transaction *txn, enum outcome outcome)
 {
     ASSERT(outcome != OUTCOME_UNCERTAIN || txn->phase == DECIDING);
     enter(txn, ENDED);
-    if (txn->uploads != NULL) {
-        for (uint32_t i = 0; i < txn->accesses.count; i++) {
-            if (txn->uploads[i] != NULL) {
-                upload_end(txn->protocol->env, txn->uploads[i]);
-            }
-        }
+    /* If no rival has caused a failure, a replica may have lost an upload without notice. */
+    if (txn->has_uploads && (outcome != OUTCOME_CONFLICT || txn->result.stale_count == 0)) {
+        txn_uploads_end_all(txn->protocol->env, txn->waiter.uploads);
     }
     txn->decision = NULL;
     txn->result.outcome = outcome;
@@ -365,24 +355,28 @@ static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t par
         .timeout_ms = env->config->request_timeout_ms,
         .parent = txn->pending.id,
         .waiter = {on_uploaded, txn, index}};
+    bool is_slow = upload_slow_replicas(env, partition, MAX(part_size, value.size)) != 0;
 
-    if (upload_slow_replicas(env, partition, MAX(part_size, value.size)) == 0) {
+    if (!is_slow && txn_uploads_find(txn->waiter.uploads, index) == NULL) {
         return;
     }
     if (list->old != 0) {
         options.need.needed[1] = MAX(sets->old.r, sets->old.w);
     }
-    if (txn->uploads == NULL) {
-        txn->uploads = arena_alloc_zero(&txn->arena, txn->accesses.count * sizeof(txn->uploads[0]));
+    if (!txn->has_uploads) {
+        txn->has_uploads = true;
         txn->needs_all_voters = lacks_replica(txn);
     }
     /* A voter that lacks this value votes on no key, and the quorum of another key may need it. */
     if (txn->needs_all_voters) {
         options.need = tally_of_count(options.need, list->count);
     }
-    txn->uploads[index] = ARENA_ARRAY(&txn->arena, struct upload, 1);
-    txn->uploading_size += value.size;
-    upload_start(env, txn->uploads[index], &options);
+    if (txn_uploads_resume(env, txn->waiter.uploads, index, &options)) {
+        txn->uploading_size += value.size;
+    } else if (is_slow) {
+        txn_uploads_start(env, txn->waiter.uploads, index, &options);
+        txn->uploading_size += value.size;
+    }
 }
 
 /* A new replica would otherwise get its values in a part, which no other message can overtake. */
@@ -390,8 +384,9 @@ static void extend_uploads(struct transaction *txn, uint64_t part_size)
 {
     for (uint32_t i = 0; i < txn->accesses.count; i++) {
         const struct bytes value = access_at(txn, i)->write.value;
-        if (txn->uploads[i] != NULL &&
-            upload_extend(txn->protocol->env, txn->uploads[i], value, MAX(part_size, value.size))) {
+        struct upload *upload = txn_uploads_find(txn->waiter.uploads, i);
+        if (upload != NULL &&
+            upload_extend(txn->protocol->env, upload, value, MAX(part_size, value.size))) {
             txn->uploading_size += value.size;
             return;
         }
@@ -410,9 +405,11 @@ static bool upload_values(struct transaction *txn)
          txn->next_upload++) {
         if (may_upload(txn->protocol->env, access_at(txn, txn->next_upload))) {
             upload_if_slow(txn, txn->next_upload, part_size);
+        } else {
+            txn_uploads_end(txn->protocol->env, txn->waiter.uploads, txn->next_upload);
         }
     }
-    if (txn->uploading_size == 0 && txn->uploads != NULL) {
+    if (txn->uploading_size == 0 && txn->has_uploads) {
         extend_uploads(txn, part_size);
     }
     return txn->uploading_size == 0;
@@ -487,7 +484,7 @@ static bool items_without_uploads(const struct transaction *txn, const struct pa
     prepare->omitted = omitted;
     prepare->omitted_count = 0;
     for (uint32_t i = 0; i < part->count; i++) {
-        const struct upload *upload = txn->uploads[indexes[i]];
+        const struct upload *upload = txn_uploads_find(txn->waiter.uploads, indexes[i]);
         size_t start = i > 0 ? part->ends[i - 1] : 0, size = part->ends[i] - start;
         if (!attempt_group_has(&txn->header.groups[txn->groups[indexes[i]]], voter)) {
             continue;
@@ -573,7 +570,7 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
         if (!header->voters[voter].is_asked || is_finished(txn, voter)) {
             continue;
         }
-        if (txn->uploads == NULL || member == env->options.self) {
+        if (!txn->has_uploads || member == env->options.self) {
             message->txn_prepare.items = items_for(txn, part, voter, &items);
         } else if (!items_without_uploads(txn, part, voter, &items, &message->txn_prepare)) {
             txn->votes[voter] = IS_OUT; /* To the protocol, this is a lost message. */
@@ -1068,7 +1065,7 @@ static bool step(struct transaction *txn)
             abort_attempt(txn);
         }
     } else if (txn->phase == UPLOADING) {
-        if (!upload_values(txn)) {
+        if (txn->waiter.uploads != NULL && !upload_values(txn)) {
             return false;
         }
         enter(txn, SENDING);

@@ -15,6 +15,7 @@
 #include "quorum/txn/record.h"
 
 struct txn_protocol;
+struct txn_uploads;
 
 /* A commit that is in its second round may outlast its deadline by this much. */
 enum { TXN_DECIDE_OVERTIME_MS = 5000 };
@@ -100,6 +101,9 @@ struct txn_commit_waiter {
      * OUTCOME_CONFLICT. It must not call the protocol. */
     bool (*may_propose)(void *context);
     uint64_t parent; /* 0, or a request that gets pending_on_transit when the attempt does. */
+    /* Borrowed until the callback; NULL: no value is uploaded. After a conflict, the set may hold
+     * uploads. The caller passes it to the next attempt, or ends them (uploads.h). */
+    struct txn_uploads *uploads;
 };
 
 /* Apply all writes atomically if all records that were read are still current. A set without

@@ -366,6 +366,45 @@ TEST(concurrent_transactions_of_one_key_succeed)
     world_free(world);
 }
 
+/* A small write spoils the first attempt, whose value needs most of a second. */
+static uint64_t bytes_sent_for_conflict(struct world *world, unsigned host, const char *command,
+                                        const char *rival)
+{
+    run_command(world, host, "SET k 1");
+    uint64_t before = world->sent_size;
+    (void)send_command(world, host, command);
+    cluster_run(&world->cluster, 100 * NS_PER_MS);
+    run_command(world, (host + 1) % NODES_COUNT, rival);
+    return world->sent_size - before;
+}
+
+TEST(a_conflict_does_not_repeat_an_upload)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        uint64_t size = bytes_sent_for_conflict(world, host, "SET k ~900000 GET =2", "SET k ~2");
+        ck_assert_uint_lt(size, 4 * 900000);
+        run_on_each(world, "GET k =900000");
+    }
+    world_free(world);
+}
+
+/* The values of the two attempts differ only in their first byte. */
+TEST(a_value_that_a_conflict_has_changed_is_uploaded_again)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        (void)bytes_sent_for_conflict(
+            world, host,
+            "EVAL redis.call('SET',KEYS[1],redis.call('GET',KEYS[1])..ARGV[1]:sub(2)) 1 k ~900000",
+            "SET k ~1");
+        run_on_each(world, "GET k =900000");
+    }
+    world_free(world);
+}
+
 TEST(siblings_and_quorum_databases_have_large_records)
 {
     struct world *world = world_new(QUORUM_DATABASE);
@@ -755,7 +794,9 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(a_forwarded_write_does_not_wait_behind_uploads, read_repairs_do_not_pile_up,
+UNIT_MAIN(a_conflict_does_not_repeat_an_upload,
+          a_value_that_a_conflict_has_changed_is_uploaded_again,
+          a_forwarded_write_does_not_wait_behind_uploads, read_repairs_do_not_pile_up,
           unacknowledged_read_repairs_do_not_pile_up,
           a_lost_disk_does_not_block_the_links_of_other_nodes, a_value_crosses_each_link_once,
           concurrent_writes_of_one_key_succeed, a_large_value_is_read_while_it_is_replaced,
