@@ -767,11 +767,13 @@ static void dispute_keys(struct sim *sim, const struct command *command, uint64_
 
 /* A command that has only waited extends the excuse to no others, or a stuck lock could renew it.
  */
-static void note_disputed(struct sim *sim, const struct anomaly *anomaly)
+void excuses_on_refusal(struct sim *sim, const struct anomaly *anomaly)
 {
     const struct command *command = anomaly->command;
 
-    if (!has_expiring_key(sim, command)) {
+    observe_all(sim);
+    if (!has_expiring_key(sim, command) ||
+        find_cause(sim, EXCUSE_EXPIRY_DISPUTED, anomaly) == NULL) {
         return;
     }
     if (anomaly->client != NULL) {
@@ -794,9 +796,6 @@ bool excuses_allow(struct sim *sim, const struct anomaly *anomaly)
     for (enum excuse excuse = 0; excuse < EXCUSES_COUNT; excuse++) {
         if (find_cause(sim, excuse, anomaly) != NULL) {
             sim->marks.excuses[excuse] = 1;
-            if (excuse == EXCUSE_EXPIRY_DISPUTED) {
-                note_disputed(sim, anomaly);
-            }
             return true;
         }
     }

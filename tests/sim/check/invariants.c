@@ -73,12 +73,14 @@ static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* Record the dot of a value that RF.SET has written. Other payloads, such as pages, are
+/* Record the dot of a value that RF.SET has written. Other payloads, such as pages and cursors, are
  * binary and can look like any value id. */
-static void note_causal(struct sim *sim, const struct version *version, const struct sim_dot *dot)
+static void note_causal(struct sim *sim, struct bytes key, const struct version *version,
+                        const struct sim_dot *dot)
 {
     struct sim_invariants *invariants = &sim->invariants;
-    if (version->kind != VERSION_VALUE || (version->flags & VERSION_CAUSAL) == 0) {
+    if (version->kind != VERSION_VALUE || (version->flags & VERSION_CAUSAL) == 0 ||
+        key_is_cursor(key)) {
         return;
     }
     uint64_t value = workload_value_id(sim, version->payload);
@@ -176,7 +178,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
     if (first == NULL) {
         note_new(sim, node, key, version);
         first = arena_copy(&invariants->arena, &now, sizeof(now));
-        note_causal(sim, version, first);
+        note_causal(sim, key, version, first);
         note_issued(sim, invariants_partition(sim, key), version->dot);
         (void)map_set(&invariants->dots, id, first);
         first->next_of_key = map_set(&invariants->keys, first->key_hash, first);

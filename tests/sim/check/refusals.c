@@ -226,15 +226,16 @@ void refusals_check(struct sim *sim, unsigned node, const struct sim_client *cli
         return;
     }
     refusals_observe(sim);
-    if (!has_quorums(sim, request, &failed)) {
-        return;
-    }
     const struct anomaly anomaly = {.kinds = ANOMALY_ERROR,
                                     .subject = subject_of_command(sim, command, node),
                                     .from_ns = command->sent_ns,
                                     .command = command,
                                     .reply = reply,
                                     .client = client};
+    excuses_on_refusal(sim, &anomaly);
+    if (!has_quorums(sim, request, &failed)) {
+        return;
+    }
     excuses_on_failed_nodes(sim, failed);
     if (excuses_allow(sim, &anomaly)) {
         return;
