@@ -149,6 +149,8 @@ static bool admission_begin(struct coordinator *coordinator, struct request *req
     return check_disk_space(coordinator, request, ready, fallbacks);
 }
 
+static bool check_links(struct coordinator *coordinator, struct request *request);
+
 bool admission_before_write(struct coordinator *coordinator, struct request *request)
 {
     uint32_t ready = round_ready(&request->round);
@@ -157,7 +159,8 @@ bool admission_before_write(struct coordinator *coordinator, struct request *req
     ASSERT(request->state == REQUEST_DECIDING);
     return check_quorum(coordinator, request, request->round.w, ready, fallbacks) &&
            (MUTANT(disk_space_not_rechecked) ||
-            check_disk_space(coordinator, request, ready, fallbacks));
+            check_disk_space(coordinator, request, ready, fallbacks)) &&
+           check_links(coordinator, request);
 }
 
 /* The local record is unreadable, so another replica should coordinate. If no readable copy exists
@@ -274,7 +277,7 @@ static bool needs_upload(const struct coordinator *coordinator, const struct req
            (request_stores_value(request) && !tally_is_met(round->w, round_ready(round) & ~slow));
 }
 
-/* Return true if a forwarded write would wait behind the queues of this node until its rank is too
+/* Return true if a write would wait behind the queues of this node until its rank is too
  * old. Only its origin can upload the value, because it chooses the rank afterwards. */
 static bool needs_upload_by_origin(const struct coordinator *coordinator,
                                    const struct request *request)
@@ -504,6 +507,21 @@ void coordinator_restart(struct coordinator *coordinator, struct request *reques
 {
     prepare_restart(coordinator, request);
     begin(coordinator, request);
+}
+
+/* Return false if the write begins again with an upload, because the links are full. */
+static bool check_links(struct coordinator *coordinator, struct request *request)
+{
+    if (!needs_upload_by_origin(coordinator, request)) {
+        return true;
+    }
+    if (request->origin.member != QUORUM_MEMBER_NONE) {
+        coordinator_forward_or_refuse(coordinator, request, REFUSE_VALUE);
+    } else {
+        prepare_restart(coordinator, request);
+        start_upload(coordinator, request);
+    }
+    return false;
 }
 
 /* R responses could miss every replica that has refused, so the query asks max(R, W). */
@@ -784,9 +802,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
         request->start_by_ns = forward_start_by_ns(coordinator->env, from, message,
                                                    message->forward.sent_ms, op.timeout_ms);
     }
-    if (needs_upload_by_origin(coordinator, request)) {
-        coordinator_forward_or_refuse(coordinator, request, REFUSE_VALUE);
-    } else {
+    if (check_links(coordinator, request)) {
         begin(coordinator, request);
     }
 }

@@ -103,6 +103,16 @@ static bool write_has_payloads(const struct message_write *write)
            have_payloads(write->versions + 1, write->versions_count - 1);
 }
 
+static bool repair_has_payloads(const struct message_repair *repair)
+{
+    for (uint32_t i = 0; i < repair->versions_count; i++) {
+        if (repair->versions[i].payload_absent && repair->versions[i].kind != VERSION_VALUE) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool span_text_is_valid(struct bytes text)
 {
     return text.size == 0 || (text.size <= SPAN_TEXT_MAX && bytes_is_alphanumeric(text, " _.|-"));

@@ -399,7 +399,9 @@ MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
-        replica_on_message, &quorum->replica, have_payloads(it->versions, it->versions_count),
+        replica_on_message, &quorum->replica, repair_has_payloads(it),
+    /* From feature level 2, values can omit their payloads. A replica that lacks such a version
+     * replies REFUSE_VALUE. */
     FIELD_LIST(1, version, versions)
     FIELD_LIST(2, dot, obsolete) /* The versions that were replaced. */
     /* A replica that denies one of the versions has silently lost it. */

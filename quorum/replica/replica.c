@@ -309,11 +309,38 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
     acknowledge(replica, from, write, &object, replica->commit->sequence);
 }
 
-static void on_repair(struct replica *replica, uint16_t from, const struct message *repair,
+/* Return a copy of `repair` in which the versions of `object` replace those without a payload, or
+ * NULL if `object` lacks one of them. */
+static const struct message *complete_repair(const struct message *repair,
+                                             const struct object *object, struct arena *arena)
+{
+    struct message *copy = arena_copy(arena, repair, sizeof(*repair));
+    struct version *versions = ARENA_ARRAY(arena, struct version, repair->repair.versions_count);
+
+    for (uint32_t i = 0; i < repair->repair.versions_count; i++) {
+        const struct version *version = &repair->repair.versions[i];
+        if (version->payload_absent) {
+            version = object_find(object, version->dot);
+            if (version == NULL || version->kind != VERSION_VALUE || version->payload_absent) {
+                return NULL;
+            }
+        }
+        versions[i] = *version;
+    }
+    copy->repair.versions = versions;
+    return copy;
+}
+
+static void on_repair(struct replica *replica, uint16_t from, const struct message *received,
                       const struct object *before, uint64_t sequence)
 {
+    const struct message *repair = complete_repair(received, before, &replica->env->step);
     struct object object = object_clone(before, &replica->env->step);
 
+    if (repair == NULL) {
+        send_refusal(replica->env, from, received, REFUSE_VALUE);
+        return;
+    }
     lost_record_on_repair(replica->health, repair, before);
     lost_record_on_versions(replica->health, repair->partition, before, repair->repair.versions,
                             repair->repair.versions_count);
@@ -325,7 +352,7 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
         store_save(replica->store, repair->key, &object, before);
         sequence = replica->commit->sequence;
     }
-    acknowledge(replica, from, repair, &object, sequence);
+    acknowledge(replica, from, received, &object, sequence);
 }
 
 /* Return true if this node is too busy for the message. */

@@ -355,6 +355,29 @@ static uint32_t postponed_replicas(const struct round *round)
     return tally_is_met(round->need, others) ? congested : 0;
 }
 
+/* Return the form of the write that `replica` gets first. A repair on a full link omits its values,
+ * because a replica that the read has not asked probably has them. */
+static struct message *first_form(const struct round *round, unsigned replica)
+{
+    struct arena *step = &round->rounds->env->step;
+    struct message *whole = round->write.message;
+
+    if ((congested_replicas(round, whole) >> replica & 1) == 0) {
+        return round->write.short_form != NULL ? round->write.short_form : whole;
+    }
+    struct message *copy = arena_copy(step, whole, sizeof(*whole));
+    struct version *versions =
+        arena_copy(step, whole->repair.versions, whole->repair.versions_count * sizeof(*versions));
+    for (uint32_t i = 0; i < whole->repair.versions_count; i++) {
+        if (versions[i].kind == VERSION_VALUE) {
+            versions[i].payload = (struct bytes){NULL, 0};
+            versions[i].payload_absent = true;
+        }
+    }
+    copy->repair.versions = versions;
+    return copy;
+}
+
 /* Send the write to the live replicas that still need it. A replica that is catching up gets the
  * write too, but cannot count. */
 static void send_write(struct round *round)
@@ -371,8 +394,7 @@ static void send_write(struct round *round)
             round->sent |= 1U << i;
             latency_sent(&env->members[member].latencies[LATENCY_ACK], round->pending.id,
                          env->now.ns);
-            send_message(env, member,
-                         write->short_form != NULL ? write->short_form : write->message);
+            send_message(env, member, first_form(round, i));
         }
     }
     if (write->sloppy) {

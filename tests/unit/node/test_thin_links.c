@@ -253,7 +253,14 @@ static void run_on_one(struct world *world, unsigned host, unsigned count, const
     await_replies(world);
 }
 
-enum variant { LINEARIZABLE, QUORUM_DATABASE, SLOPPY_QUORUM, SMALL_QUEUES, RELEASE_2_1 };
+enum variant {
+    LINEARIZABLE,
+    QUORUM_DATABASE,
+    SLOPPY_QUORUM,
+    SMALL_QUEUES,
+    READ_ONE_WRITE_ALL,
+    RELEASE_2_1
+};
 
 static struct world *world_new(enum variant variant)
 {
@@ -269,6 +276,10 @@ static struct world *world_new(enum variant variant)
     if (variant == QUORUM_DATABASE || variant == SLOPPY_QUORUM) {
         cluster->options->consistency = CONSISTENCY_QUORUM;
         cluster->options->sloppy_quorum = variant == SLOPPY_QUORUM;
+    }
+    if (variant == READ_ONE_WRITE_ALL) {
+        cluster->options->r = 1;
+        cluster->options->w = 3;
     }
     if (variant == SMALL_QUEUES) {
         cluster->options->peer_queue_max_bytes = 2 * 1024 * 1024;
@@ -751,6 +762,36 @@ TEST(a_forwarded_write_does_not_wait_behind_uploads)
     world_free(world);
 }
 
+/* The links are idle when the first write arrives, and full when its query has ended. */
+TEST(a_write_does_not_wait_behind_an_upload_that_began_during_its_query)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned outsider = host_without_key(world), host = (outsider + 1) % NODES_COUNT;
+    run_command(world, host, "SET k ~100000");
+    world->one_way_ns = 20 * NS_PER_MS;
+    (void)send_command(world, host, "SET k ~100000");
+    for (unsigned i = 0; i < 5; i++) {
+        (void)send_command(world, host, "SET {k}# ~900000");
+    }
+    run_seconds(world, 1);
+    run_command(world, outsider, "SET k 1");
+    world_free(world);
+}
+
+/* With R = 1, a read knows of no other copy, and must make sure that W replicas have the value. */
+TEST(a_repair_on_a_full_link_omits_a_value_that_the_replica_has)
+{
+    struct world *world = world_new(READ_ONE_WRITE_ALL);
+
+    run_command(world, 0, "SET k ~900000");
+    uint64_t before = world->sent_size;
+    run_on_one(world, 0, 10, "GET k =900000");
+    ck_assert_uint_lt(world->sent_size - before, 5 * 900000);
+    world_free(world);
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -794,7 +835,9 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(a_conflict_does_not_repeat_an_upload,
+UNIT_MAIN(a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
+          a_repair_on_a_full_link_omits_a_value_that_the_replica_has,
+          a_conflict_does_not_repeat_an_upload,
           a_value_that_a_conflict_has_changed_is_uploaded_again,
           a_forwarded_write_does_not_wait_behind_uploads, read_repairs_do_not_pile_up,
           unacknowledged_read_repairs_do_not_pile_up,

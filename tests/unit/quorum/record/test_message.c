@@ -123,7 +123,9 @@ TEST(a_version_that_is_stored_has_its_payload)
     ck_assert(!ACCEPTS(HINT, .hint = {NULL, 0}));
     ck_assert(!ACCEPTS(HINT, .hint = {(struct version[]){*VALUE, *VALUE}, 2}));
     ck_assert(ACCEPTS(REPAIR, .repair = {NULL, 0}));
-    ck_assert(!ACCEPTS(REPAIR, .repair = {NO_PAYLOAD, 1}));
+    ck_assert(ACCEPTS(REPAIR, .repair = {NO_PAYLOAD, 1})); /* The receiver may hold the value. */
+    ck_assert(!ACCEPTS(REPAIR,
+                       .repair = {VERSION(.kind = VERSION_TOMBSTONE, .payload_absent = true), 1}));
     ck_assert(accepts_keys(a_key(), NO_PAYLOAD)); /* The receiver checks that it has the dot. */
 }
 

@@ -171,6 +171,23 @@ TEST(read_repair_stores_a_version_without_adding_its_dot)
     fixture_release(&fixture);
 }
 
+TEST(a_repair_without_payload_needs_the_value)
+{
+    struct version version = peer_write(1, "one");
+    const struct message repair = {.type = MESSAGE_REPAIR,
+                                   .repair = {.versions = &version, .versions_count = 1}};
+
+    version.payload = (struct bytes){NULL, 0};
+    version.payload_absent = true;
+    begin();
+    receive(repair);
+    must_have_refused(REFUSE_VALUE);
+    receive_write(peer_write(1, "one"), NULL);
+    receive(repair);
+    must_hold_only("one");
+    fixture_release(&fixture);
+}
+
 TEST(a_ttl_update_without_payload_needs_the_value)
 {
     const struct version update = {.dot = {PEER_ACTOR, 2},
@@ -238,7 +255,8 @@ TEST(low_disk_space_admits_only_deletes_and_a_write_stall_only_reads)
     fixture_release(&fixture);
 }
 
-UNIT_MAIN(a_write_waits_for_its_record_and_is_acknowledged_after_the_sync,
+UNIT_MAIN(a_repair_without_payload_needs_the_value,
+          a_write_waits_for_its_record_and_is_acknowledged_after_the_sync,
           a_duplicate_is_not_saved_again_and_also_waits_for_the_sync,
           a_replaced_sibling_that_arrives_late_stays_replaced,
           a_read_returns_the_difference_once_it_is_durable,
