@@ -149,8 +149,6 @@ static bool admission_begin(struct coordinator *coordinator, struct request *req
     return check_disk_space(coordinator, request, ready, fallbacks);
 }
 
-static bool check_links(struct coordinator *coordinator, struct request *request);
-
 bool admission_before_write(struct coordinator *coordinator, struct request *request)
 {
     uint32_t ready = round_ready(&request->round);
@@ -159,8 +157,7 @@ bool admission_before_write(struct coordinator *coordinator, struct request *req
     ASSERT(request->state == REQUEST_DECIDING);
     return check_quorum(coordinator, request, request->round.w, ready, fallbacks) &&
            (MUTANT(disk_space_not_rechecked) ||
-            check_disk_space(coordinator, request, ready, fallbacks)) &&
-           check_links(coordinator, request);
+            check_disk_space(coordinator, request, ready, fallbacks));
 }
 
 /* The local record is unreadable, so another replica should coordinate. If no readable copy exists
@@ -215,6 +212,7 @@ static bool admission_of_copy(struct coordinator *coordinator, struct request *r
 }
 
 static void begin(struct coordinator *coordinator, struct request *request);
+static bool check_links(struct coordinator *coordinator, struct request *request);
 static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err,
                       struct local_record *local);
 static void on_disk_read(void *context, const struct load_waiter *waiter, struct bytes key,
@@ -476,7 +474,8 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     if (request->state == REQUEST_LOADING && !request->has_awaited_locks) {
         request->wall_ms = coordinator->env->now.wall_ms;
     }
-    if (!admission_after_load(coordinator, request, err, local)) {
+    if (!admission_after_load(coordinator, request, err, local) ||
+        !check_links(coordinator, request)) {
         return;
     }
     if (request->op.step == OP_STEP_WRITE && !request->read_only &&
@@ -802,9 +801,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
         request->start_by_ns = forward_start_by_ns(coordinator->env, from, message,
                                                    message->forward.sent_ms, op.timeout_ms);
     }
-    if (check_links(coordinator, request)) {
-        begin(coordinator, request);
-    }
+    begin(coordinator, request);
 }
 
 void coordinator_on_result(struct coordinator *coordinator, uint16_t from,

@@ -102,6 +102,5 @@ void coordinator_read_again(struct coordinator *coordinator, struct request *req
 /* Return the number of requests that wait for suspect replicas to respond again. */
 uint32_t coordinator_suspect_waits(const struct coordinator *coordinator);
 
-/* Check the write quorum, the disk space and the links again, after the query phase of a write.
- * False means that the request has ended, moved or begun again. */
+/* Check the write quorum and the disk space again, after the query phase of a write. */
 bool admission_before_write(struct coordinator *coordinator, struct request *request);

@@ -326,19 +326,26 @@ static void send_hints(struct round *round)
     sloppy_send(round->sloppy, missing);
 }
 
+/* Return the size of the values of a repair, or 0 for any other message. */
+static uint64_t repair_size(const struct message *message)
+{
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; message->type == MESSAGE_REPAIR && i < message->repair.versions_count;
+         i++) {
+        size += message->repair.versions[i].payload.size;
+    }
+    return size;
+}
+
 /* If `message` is a large repair, return the mask of the replicas whose links are full. The value
  * is often in the queue of such a link already, and each read would add another copy. */
 static uint32_t congested_replicas(const struct round *round, const struct message *message)
 {
-    uint64_t size = 0;
+    uint64_t size = repair_size(message);
 
-    if (message->type != MESSAGE_REPAIR) {
-        return 0;
-    }
-    for (uint32_t i = 0; i < message->repair.versions_count; i++) {
-        size += message->repair.versions[i].payload.size;
-    }
-    return upload_congested_replicas(round->rounds->env, round->options.partition, size);
+    return size > 0 ? upload_congested_replicas(round->rounds->env, round->options.partition, size)
+                    : 0;
 }
 
 /* Return the mask of the replicas that get the write only when it is hedged, because their links
@@ -355,14 +362,29 @@ static uint32_t postponed_replicas(const struct round *round)
     return tally_is_met(round->need, others) ? congested : 0;
 }
 
-/* Return the form of the write that `replica` gets first. A repair on a full link omits its values,
- * because a replica that the read has not asked probably has them. */
+/* Return true if a repair first goes to `replica` without its values, which the replica may well
+ * have. If its link is slow but not full, that is tried only if the round will wait for the answer.
+ * Otherwise an outdated replica could stay so. */
+static bool omits_values(const struct round *round, unsigned replica)
+{
+    uint64_t size = repair_size(round->write.message);
+    uint32_t bit = 1U << replica;
+
+    if (size == 0 ||
+        (upload_slow_replicas(round->rounds->env, round->options.partition, size) & bit) == 0) {
+        return false;
+    }
+    return (congested_replicas(round, round->write.message) & bit) != 0 ||
+           !tally_is_met(round->need, round_ready(round) & ~bit);
+}
+
+/* Return the form of the write that `replica` gets first. It is valid during this step. */
 static struct message *first_form(const struct round *round, unsigned replica)
 {
     struct arena *step = &round->rounds->env->step;
     struct message *whole = round->write.message;
 
-    if ((congested_replicas(round, whole) >> replica & 1) == 0) {
+    if (!omits_values(round, replica)) {
         return round->write.short_form != NULL ? round->write.short_form : whole;
     }
     struct message *copy = arena_copy(step, whole, sizeof(*whole));

@@ -781,14 +781,14 @@ TEST(a_write_does_not_wait_behind_an_upload_that_began_during_its_query)
 }
 
 /* With R = 1, a read knows of no other copy, and must make sure that W replicas have the value. */
-TEST(a_repair_on_a_full_link_omits_a_value_that_the_replica_has)
+TEST(a_repair_on_a_slow_link_omits_a_value_that_the_replica_has)
 {
     struct world *world = world_new(READ_ONE_WRITE_ALL);
 
-    run_command(world, 0, "SET k ~900000");
+    run_on_one(world, 0, 3, "SET k ~900000"); /* The links have now been measured. */
     uint64_t before = world->sent_size;
     run_on_one(world, 0, 10, "GET k =900000");
-    ck_assert_uint_lt(world->sent_size - before, 5 * 900000);
+    ck_assert_uint_lt(world->sent_size - before, 900000);
     world_free(world);
 }
 
@@ -836,7 +836,7 @@ TEST(a_cluster_of_release_2_1_uses_pages)
 }
 
 UNIT_MAIN(a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
-          a_repair_on_a_full_link_omits_a_value_that_the_replica_has,
+          a_repair_on_a_slow_link_omits_a_value_that_the_replica_has,
           a_conflict_does_not_repeat_an_upload,
           a_value_that_a_conflict_has_changed_is_uploaded_again,
           a_forwarded_write_does_not_wait_behind_uploads, read_repairs_do_not_pile_up,
