@@ -257,6 +257,11 @@ void attempt_item_encode(const struct attempt_item *item, struct buf *out)
     }
 }
 
+size_t attempt_item_trailer_size(struct bytes key)
+{
+    return key_is_job(key) ? 3 * sizeof(uint64_t) : 0;
+}
+
 static void read_what_was_read(struct reader *in, uint64_t flags, struct attempt_item *item)
 {
     item->read_rank = read_rank(in);

@@ -96,6 +96,8 @@ struct attempt_dot {
 void attempt_header_encode(const struct attempt_header *header, struct buf *out);
 void attempt_item_encode(const struct attempt_item *item, struct buf *out);
 void attempt_dot_encode(struct attempt_dot dot, struct buf *out);
+/* Return the number of bytes that follow the value in an encoded item of `key`. */
+size_t attempt_item_trailer_size(struct bytes key);
 /* Decode a header. Return false if it is malformed, or names a partition that is not below
  * `partitions_count`. Its members may be unknown to this node. */
 MUST_CHECK bool attempt_header_decode(struct bytes encoded, uint32_t partitions_count,

@@ -709,6 +709,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
             .regional = request->query.regional,
             .r = request->query.r,
             .timeout_ms = (uint32_t)MAX(left_ms, 1U),
+            .parent = id,
         };
         request->verifying++;
         uint64_t outer = tracer_enter(&env->tracer, request->pending.trace.span);

@@ -302,12 +302,12 @@ static bool may_go_on(const struct transaction *txn)
 
 /* -- Uploads. */
 
-/* A direct write makes its own upload. The item of any other key but a job ends with its value. */
+/* A direct write makes its own upload. */
 static bool may_upload(const struct env *env, const struct txn_access *access)
 {
     return message_size_is_large(access->write.value.size, env->config->large_value_bytes) &&
            access->writes && access->write.live && !access->write.keeps_value &&
-           access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
+           access->role != TXN_ROLE_DIRECT;
 }
 
 static void on_uploaded(void *context, uint64_t index, const void *answer)
@@ -493,9 +493,13 @@ static bool items_without_uploads(const struct transaction *txn, const struct pa
             return false;
         }
         if (upload != NULL && upload_is_held(upload, member)) {
-            size -= access_at(txn, indexes[i])->write.value.size;
+            const struct txn_access *access = access_at(txn, indexes[i]);
+            size_t trailer_size = attempt_item_trailer_size(access->read.key);
+            buf_put(out, part->items.data + start, size - trailer_size - access->write.value.size);
             omitted[prepare->omitted_count++] =
-                (struct message_omitted){upload->pending.id, out->size + size};
+                (struct message_omitted){upload->pending.id, out->size};
+            start += size - trailer_size;
+            size = trailer_size;
         }
         buf_put(out, part->items.data + start, size);
     }

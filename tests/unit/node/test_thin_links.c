@@ -495,6 +495,35 @@ TEST(forwarded_transactions_do_not_fill_a_link)
     world_free(world);
 }
 
+/* The commands are small, but the commit of a forwarded one includes its reply. */
+TEST(receipts_do_not_fill_a_link)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    world->bytes_per_s = THIN_BYTES_PER_S / 2;
+    run_together(world, 12, "SET other# ~900000"); /* The links have now been measured. */
+    run_command(world, 0, "SET k ~100000");
+    unsigned outsider = host_without_key(world);
+    run_on_one(world, 0, 10, "RPUSH {k}list ~200000");
+    world->longest_delay_ns = 0;
+    run_on_one(world, outsider, 10, "LPOP {k}list =200000");
+    ck_assert_uint_lt(world->longest_delay_ns, NS_PER_SECOND);
+    world_free(world);
+}
+
+/* A key that only some replicas list is read, and that read repairs the others. */
+TEST(a_page_of_keys_waits_for_its_reads)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    world->bytes_per_s = THIN_BYTES_PER_S / 2;
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        miss_write(world, host, "RF.SET {k}# ~4000000");
+        run_command(world, host, "KEYS {k}*");
+    }
+    world_free(world);
+}
+
 TEST(reads_that_wait_for_a_link_do_not_fill_admission)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -835,7 +864,8 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
+UNIT_MAIN(receipts_do_not_fill_a_link, a_page_of_keys_waits_for_its_reads,
+          a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
           a_repair_on_a_slow_link_omits_a_value_that_the_replica_has,
           a_conflict_does_not_repeat_an_upload,
           a_value_that_a_conflict_has_changed_is_uploaded_again,
