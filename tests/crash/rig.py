@@ -347,7 +347,9 @@ class Load:
                 check(reply == "OK" or command[0] != "SET", f"{command[:2]} answers {reply}")
                 write.acknowledged = self.machine.control.journal_size
                 self.acknowledged += 1
-                self.acknowledged_late += injected != 0
+                # Excuse: A DEL of an absent key may be answered after a sync has failed, because it writes nothing. The
+                # audit still checks that the key stays absent.
+                self.acknowledged_late += injected != 0 and reply != 0
 
     def run(self, rounds, until=lambda: False):
         """Return True when all rounds were done, False when the node has gone."""
