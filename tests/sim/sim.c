@@ -228,14 +228,14 @@ uint64_t sim_awake_ns(const struct sim *sim)
 }
 
 /* Run until every command in flight has a reply or a closed connection, and until the requests of
- * disconnected clients have ended. Their transactions can last much longer than a timeout. */
+ * disconnected clients have ended. Their transactions and uploads can last much longer than a timeout. */
 static void drain(struct sim *sim)
 {
     uint64_t awake_ns = sim_awake_ns(sim);
     uint64_t until_ns = awake_ns + (uint64_t)(IDLE_MAX_MS + CLIENT_WAIT_MAX_MS) * NS_PER_MS;
     sim_until(sim, awake_ns);
     while (sim->failed == CHECK_NONE &&
-           (clients_busy(sim) || !net_clients_quiet(sim) || state_has_jobs(sim))) {
+           (clients_busy(sim) || !net_clients_quiet(sim) || state_has_long_requests(sim))) {
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_LIVENESS, "a client is still waiting %d ms after the faults ended",
                      IDLE_MAX_MS);

@@ -26,8 +26,8 @@ bool state_is_left_out(const struct sim *sim, unsigned i, uint16_t partition);
 const struct env *state_env(const struct sim *sim, unsigned i);
 /* Return true if a running member is catching up, rebuilding or handing off a partition. */
 bool state_has_transfers(const struct sim *sim);
-/* Return true if the transaction scheduler of a running member has a job. */
-bool state_has_jobs(const struct sim *sim);
+/* Return true if a running member has a transaction, or a write that waits for its upload. */
+bool state_has_long_requests(const struct sim *sim);
 /* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */
 bool state_has_attempts(const struct sim *sim, unsigned i);
 /* Append the snapshot description of running node `i`, which must have no open batch. */
