@@ -362,9 +362,8 @@ static uint32_t postponed_replicas(const struct round *round)
     return tally_is_met(round->need, others) ? congested : 0;
 }
 
-/* Return true if a repair first goes to `replica` without its values, which the replica may well
- * have. If its link is slow but not full, that is tried only if the round will wait for the answer.
- * Otherwise an outdated replica could stay so. */
+/* Return true if a repair first goes to `replica` without its values. That is worth a round trip if
+ * the link is full. With R < W, every read repairs, although the replicas usually agree, so a slow link is reason enough. */
 static bool omits_values(const struct round *round, unsigned replica)
 {
     uint64_t size = repair_size(round->write.message);
@@ -375,7 +374,7 @@ static bool omits_values(const struct round *round, unsigned replica)
         return false;
     }
     return (congested_replicas(round, round->write.message) & bit) != 0 ||
-           !tally_is_met(round->need, round_ready(round) & ~bit);
+           round->r.needed[0] < round->w.needed[0];
 }
 
 /* Return the form of the write that `replica` gets first. It is valid during this step. */
