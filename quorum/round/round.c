@@ -363,7 +363,8 @@ static uint32_t postponed_replicas(const struct round *round)
 }
 
 /* Return true if a repair first goes to `replica` without its values. That is worth a round trip if
- * the link is full. With R < W, every read repairs, although the replicas usually agree, so a slow link is reason enough. */
+ * the link is full. With R < W, every read repairs, although the replicas usually agree, so a slow
+ * link is reason enough. */
 static bool omits_values(const struct round *round, unsigned replica)
 {
     uint64_t size = repair_size(round->write.message);

@@ -228,7 +228,8 @@ uint64_t sim_awake_ns(const struct sim *sim)
 }
 
 /* Run until every command in flight has a reply or a closed connection, and until the requests of
- * disconnected clients have ended. Their transactions and uploads can last much longer than a timeout. */
+ * disconnected clients have ended. Their transactions and uploads can last much longer than a
+ * timeout. */
 static void drain(struct sim *sim)
 {
     uint64_t awake_ns = sim_awake_ns(sim);

@@ -129,7 +129,8 @@ bool state_has_long_requests(const struct sim *sim)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
         if (core != NULL && !member_has_left(sim, i) && node_quorum(core) != NULL &&
-            (!txn_scheduler_is_idle(&node_quorum(core)->scheduler) || !list_empty(&node_quorum(core)->coordinator.uploading))) {
+            (!txn_scheduler_is_idle(&node_quorum(core)->scheduler) ||
+             !list_empty(&node_quorum(core)->coordinator.uploading))) {
             return true;
         }
     }
