@@ -49,7 +49,10 @@ def counts_between(samples, begin, end):
             result["silent"] |= is_inside
             continue
         if is_inside:
-            is_new = sample.process != previous.process
+            # A node that restarts itself keeps its process id.
+            is_new = sample.process != previous.process or any(
+                sample.counts[name] < previous.counts[name] for name in FIELDS
+            )
             result["restarted"] |= is_new and previous.process is not None
             for name in FIELDS:
                 result[name] += sample.counts[name] - (0 if is_new else previous.counts[name])
