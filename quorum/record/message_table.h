@@ -688,7 +688,9 @@ MESSAGE(45, TXN_RESERVE, txn_reserve, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(2, uint32_t, hold_ms)    /* The duration; 0 releases the reservation. */
     FIELD_NUMBER(3, uint32_t, keys_count) /* A large reservation is sent in parts. */
     FIELD_NUMBER(4, uint32_t, first)      /* The index of the first key of this part. */
-    FIELD_NUMBERS(5, uint64_t, hashes, .max = TXN_RESERVE_KEYS_MAX) /* The XXH3 of each key. */)
+    FIELD_NUMBERS(5, uint64_t, hashes, .max = TXN_RESERVE_KEYS_MAX) /* The XXH3 of each key. */
+    /* The members that the sender cannot reach. The receiver relays the reservation to them. */
+    FIELD_NUMBERS(6, uint16_t, unreached, .max = CONFIGURATION_MEMBERS_MAX))
 
 /* Subscribes to the changes of the key. `request` identifies the subscription. */
 MESSAGE(46, SUBSCRIBE, subscribe, KEY, EPOCH_ANY,

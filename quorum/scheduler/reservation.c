@@ -4,15 +4,26 @@
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
 #include "quorum/scheduler/constants.h"
 #include "quorum/scheduler/executor.h"
+#include "ring/membership/configuration.h"
+
+/* The id of a relayed reservation has its holder above these bits, which no holder's id exceeds. */
+enum { OWN_ID_BITS = 48 };
+
+/* A bit for each member to which this node relays a reservation. */
+struct relay_targets {
+    uint8_t bits[CONFIGURATION_MEMBERS_MAX / 8];
+};
 
 struct active {
     struct list link;
     struct txn_reservation reservation; /* Without its hashes. */
     uint64_t serial;                    /* Kept when the reservation is announced again. */
+    struct relay_targets targets;       /* Kept too, so that they also get the release. */
     uint64_t until_ns;
     uint64_t multiplier; /* Secret and odd, so that clients cannot degrade the table. */
     size_t slots_count;
@@ -165,7 +176,48 @@ void txn_reservations_release(struct txn_reservations *reservations)
     }
 }
 
-static void apply(struct txn_reservations *reservations, const struct txn_reservation *reservation)
+static struct message message_of(const struct txn_reservation *reservation)
+{
+    return (struct message){
+        .type = MESSAGE_TXN_RESERVE,
+        .request = reservation->id,
+        .txn_reserve = {.started_ms = reservation->started_ms,
+                        .hold_ms = reservation->hold_ms,
+                        .keys_count = reservation->keys_count,
+                        .first = reservation->first,
+                        .hashes = reservation->hashes,
+                        .hashes_count = reservation->hashes_count},
+    };
+}
+
+/* A suspect member may still delay its writes, so it gets the release. */
+static void send_if_reachable(struct env *env, uint16_t member, struct message *message)
+{
+    bool is_wanted = member_is_live(env, member) ||
+                     (env->members[member].silent && message->txn_reserve.hold_ms == 0);
+
+    if (member != env->options.self && is_wanted) {
+        send_message(env, member, message);
+    }
+}
+
+/* The message names no unreached members, so it travels no further. */
+static void relay(struct env *env, const struct txn_reservation *reservation,
+                  const struct relay_targets *targets)
+{
+    struct message message = message_of(reservation);
+
+    message.request |= (uint64_t)(reservation->member + 1) << OWN_ID_BITS;
+    for (uint16_t member = 0; member < env->options.members_count; member++) {
+        if ((targets->bits[member / 8] >> member % 8 & 1) != 0) {
+            send_if_reachable(env, member, &message);
+        }
+    }
+}
+
+/* Add, replace or release a reservation. Relay that to `targets`, and to its earlier targets. */
+static void apply(struct txn_reservations *reservations, const struct txn_reservation *reservation,
+                  struct relay_targets targets)
 {
     uint64_t now_ns = reservations->env->now.ns;
     size_t slots_count = 2 * (size_t)reservation->hashes_count;
@@ -179,19 +231,26 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
             continue;
         }
         serial = old->serial;
+        for (size_t i = 0; i < ARRAY_COUNT(targets.bits); i++) {
+            targets.bits[i] |= old->targets.bits[i];
+        }
         if (reservation->first == 0) {
             remove_active(reservations, old);
             wake_at(reservations, now_ns);
         }
     }
-    if (reservation->hold_ms == 0 || slots_count == 0 ||
-        reservations->active_count == RESERVATIONS_MAX) {
+    if (reservations->active_count == RESERVATIONS_MAX) {
+        return;
+    }
+    relay(reservations->env, reservation, &targets);
+    if (reservation->hold_ms == 0 || slots_count == 0) {
         return;
     }
     struct active *active = mem_alloc_zero(1, sizeof(*active) + slots_count * sizeof(uint64_t));
     active->reservation = *reservation;
     active->reservation.hashes = NULL;
     active->serial = serial != 0 ? serial : ++reservations->serial;
+    active->targets = targets;
     active->until_ns = now_ns + duration_ns(reservations->env, reservation);
     active->multiplier = reservations->env->options.hash_seed | 1;
     active->slots_count = slots_count;
@@ -209,6 +268,8 @@ void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t me
     LIST_FOR_SAFE (item, after, &reservations->active) {
         struct active *active = CONTAINER_OF(item, struct active, link);
         if (active->reservation.member == member) {
+            const struct txn_reservation release = {.member = member, .id = active->reservation.id};
+            relay(reservations->env, &release, &active->targets);
             remove_active(reservations, active);
             wake_at(reservations, reservations->env->now.ns);
         }
@@ -219,26 +280,22 @@ static void announce_part(struct txn_reservations *reservations,
                           const struct txn_reservation *reservation)
 {
     struct env *env = reservations->env;
-    struct message message = {
-        .type = MESSAGE_TXN_RESERVE,
-        .request = reservation->id,
-        .txn_reserve = {.started_ms = reservation->started_ms,
-                        .hold_ms = reservation->hold_ms,
-                        .keys_count = reservation->keys_count,
-                        .first = reservation->first,
-                        .hashes = reservation->hashes,
-                        .hashes_count = reservation->hashes_count},
-    };
+    struct message message = message_of(reservation);
+    uint16_t *unreached = ARENA_ARRAY(&env->step, uint16_t, env->options.members_count);
+    uint32_t unreached_count = 0;
 
     ASSERT(reservation->member == env->options.self);
-    apply(reservations, reservation);
+    apply(reservations, reservation, (struct relay_targets){0});
     for (uint16_t member = 0; member < env->options.members_count; member++) {
-        /* A suspect member may still delay its writes, so it gets the release. */
-        bool is_wanted = member_is_live(env, member) ||
-                         (env->members[member].silent && reservation->hold_ms == 0);
-        if (member != env->options.self && is_wanted) {
-            send_message(env, member, &message);
+        if (!member_is_live(env, member) && !env->members[member].is_gone) {
+            unreached[unreached_count++] = member;
         }
+    }
+    message.txn_reserve.unreached = unreached;
+    for (uint16_t member = 0; member < env->options.members_count; member++) {
+        bool relays = replica_index(env, reservation->partition, member) >= 0;
+        message.txn_reserve.unreached_count = relays ? unreached_count : 0;
+        send_if_reachable(env, member, &message);
     }
 }
 
@@ -269,9 +326,16 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
                                                 .hashes_count = body->hashes_count,
                                                 .keys_count = body->keys_count,
                                                 .first = body->first};
+    struct relay_targets targets = {0};
 
     ASSERT(message->type == MESSAGE_TXN_RESERVE);
-    apply(reservations, &reservation);
+    for (uint32_t i = 0; i < body->unreached_count; i++) {
+        uint16_t member = body->unreached[i];
+        if (member < reservations->env->options.members_count) {
+            targets.bits[member / 8] |= (uint8_t)(1U << member % 8);
+        }
+    }
+    apply(reservations, &reservation, targets);
     return reservation;
 }
 

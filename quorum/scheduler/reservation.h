@@ -5,6 +5,11 @@
  * repeated conflicts, the coordinator announces a reservation of the keys to all nodes. Each node
  * then delays the plain writes of its own clients, and its younger transactions, on those keys.
  *
+ * A node behind a cut link would not hear of the reservation, and could keep spoiling the
+ * transaction. The replicas of one of its keys therefore relay it, as a reservation of their own,
+ * to the members that the holder cannot reach. Any two nodes that can write a key reach a common
+ * replica.
+ *
  * A reservation is advisory and is kept only in memory. It ends when its holder releases it or
  * becomes unreachable, or after the announced time. A plain write waits only for the reservations
  * that existed when it arrived, so it does not starve either, and the wait does not count toward
@@ -23,6 +28,7 @@ struct txn_reservation {
     uint32_t hold_ms;       /* The duration; 0 releases the reservation. */
     const uint64_t *hashes; /* Of the keys, as in struct txn_key. */
     uint32_t hashes_count;
+    uint16_t partition; /* Of one key, whose replicas relay the reservation. It is not sent. */
     /* A large reservation is sent and kept in parts. These fields are set by this module. */
     uint32_t keys_count; /* Of all parts. */
     uint32_t first;      /* The index of hashes[0] among them. */
@@ -56,7 +62,7 @@ void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t me
 /* Apply a copy of this node's own reservation, and send it to all live members. */
 void txn_reservations_announce(struct txn_reservations *reservations,
                                const struct txn_reservation *reservation);
-/* Apply MESSAGE_TXN_RESERVE, and return the reservation, which borrows its hashes. */
+/* Apply and relay MESSAGE_TXN_RESERVE, and return the reservation, which borrows its hashes. */
 struct txn_reservation txn_reservations_on_message(struct txn_reservations *reservations,
                                                    uint16_t from, const struct message *message);
 /* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. */

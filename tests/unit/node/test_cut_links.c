@@ -1,0 +1,155 @@
+/* tests/unit/node/test_cut_links.c - a busy job queue keeps answering beside a cut link.
+ *
+ * Five nodes in three zones have default options and syncs of 10 ms. Each has a producer and a
+ * worker of one queue, whose keys are in different partitions. A link between two zones is cut.
+ * Then the other node in the zone of one end dies, so that end lacks some quorums. */
+#include "base/prng.h"
+#include "base/time_units.h"
+
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/unit.h"
+
+enum { NODES_COUNT = 5, CLIENTS_COUNT = 2 * NODES_COUNT, WAIT_MAX_MS = 2000 };
+
+enum role { CUT_END, VICTIM, FAR_END, FAR_NEIGHBOUR, BYSTANDER };
+
+static const char *const ZONES[NODES_COUNT] = {"b", "b", "c", "c", "a"}; /* By role. */
+
+struct queue_client {
+    unsigned host;
+    uint64_t id;
+    uint64_t sent_ns; /* 0 if it awaits no reply. */
+    bool has_job;
+};
+
+struct world {
+    struct cluster cluster;
+    struct prng prng;
+    unsigned hosts[NODES_COUNT]; /* By role. */
+    struct queue_client clients[CLIENTS_COUNT];
+    bool is_cut;
+};
+
+static struct route route(struct cluster *cluster, unsigned from, unsigned to)
+{
+    const struct world *world = CONTAINER_OF(cluster, struct world, cluster);
+    unsigned ends = 1U << world->hosts[CUT_END] | 1U << world->hosts[FAR_END];
+
+    return (struct route){.delay_ns = NS_PER_MS,
+                          .is_cut = world->is_cut && (1U << from | 1U << to) == ends};
+}
+
+static bool must_be_served(const struct world *world, const struct queue_client *client)
+{
+    bool has_death = world->cluster.hosts[world->hosts[VICTIM]].core == NULL;
+
+    return !has_death || client->host == world->hosts[BYSTANDER] ||
+           client->host == world->hosts[FAR_NEIGHBOUR];
+}
+
+static bool on_effect(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    struct world *world = CONTAINER_OF(cluster, struct world, cluster);
+
+    if (effect->type == EFFECT_CLIENT_SEND) {
+        struct queue_client *client = &world->clients[effect->client_send.id - 1];
+        const struct bytes reply = effect->client_send.bytes;
+        ck_assert_msg(reply.data[0] != '-' || !must_be_served(world, client), "n%u: %.*s",
+                      index + 1, (int)reply.size, reply.data);
+        client->has_job = reply.data[0] == '$';
+        client->sent_ns = 0;
+    }
+    return true;
+}
+
+static void send_next(struct world *world, struct queue_client *client)
+{
+    unsigned queue = (unsigned)world->cluster.seed;
+    char line[256];
+
+    if (client->id % 2 == 0) {
+        (void)snprintf(
+            line, sizeof(line),
+            "EVAL \"redis.call('INCR', KEYS[1]) return redis.call('LPUSH', KEYS[2], 1)\" "
+            "2 count%u waiting%u\r\n",
+            queue, queue);
+    } else if (client->has_job) {
+        (void)snprintf(line, sizeof(line),
+                       "EVAL \"redis.call('DECR', KEYS[1]) redis.call('LPOP', KEYS[2]) "
+                       "return redis.call('INCR', KEYS[3])\" 3 count%u active%u done%u\r\n",
+                       queue, queue, queue);
+    } else {
+        (void)snprintf(line, sizeof(line), "BLMOVE waiting%u active%u RIGHT LEFT 0.5\r\n", queue,
+                       queue);
+    }
+    client->sent_ns = world->cluster.now_ns;
+    cluster_send(&world->cluster, client->host, client->id, bytes_of(line));
+}
+
+static void run_load(struct world *world, unsigned duration_ms)
+{
+    struct cluster *cluster = &world->cluster;
+
+    for (unsigned ms = 0; ms < duration_ms; ms++) {
+        for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
+            struct queue_client *client = &world->clients[i];
+            if (client->sent_ns != 0 && must_be_served(world, client)) {
+                ck_assert_uint_le((cluster->now_ns - client->sent_ns) / NS_PER_MS, WAIT_MAX_MS);
+            } else if (client->sent_ns == 0 && prng_chance(&world->prng, 20)) {
+                send_next(world, client);
+            }
+        }
+        cluster_run(cluster, NS_PER_MS);
+    }
+}
+
+static void world_init(struct world *world, uint64_t seed)
+{
+    struct cluster *cluster = &world->cluster;
+
+    *world = (struct world){0};
+    prng_init(&world->prng, seed);
+    for (unsigned i = 0; i < NODES_COUNT; i++) {
+        uint64_t other = prng_below(&world->prng, i + 1);
+        world->hosts[i] = world->hosts[other];
+        world->hosts[other] = i;
+    }
+    cluster_init(cluster, NODES_COUNT);
+    for (unsigned role = 0; role < NODES_COUNT; role++) {
+        struct host *host = &cluster->hosts[world->hosts[role]];
+        (void)snprintf(host->rack, sizeof(host->rack), "%s", ZONES[role]);
+        host->sync_ns = 10 * NS_PER_MS;
+    }
+    cluster_set_members(cluster, NODES_COUNT);
+    cluster->seed = seed;
+    cluster->options->partitions = 16;
+    cluster->hooks = (struct cluster_hooks){.route = route, .effect = on_effect};
+    for (unsigned i = 0; i < NODES_COUNT; i++) {
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, 4 * NS_PER_SECOND);
+    for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
+        world->clients[i].host = i / 2;
+        world->clients[i].id = cluster_connect(cluster, i / 2, LISTENER_STANDALONE);
+    }
+}
+
+TEST(a_busy_queue_answers_beside_a_cut_link_and_a_dead_node)
+{
+    /* In these, one end of the link is n1, to which the other nodes forward their transactions. */
+    static const uint64_t SEEDS[] = {0, 1, 18};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SEEDS); i++) {
+        struct world world;
+
+        world_init(&world, SEEDS[i]);
+        run_load(&world, 2000);
+        world.is_cut = true;
+        run_load(&world, 5000);
+        cluster_kill(&world.cluster, world.hosts[VICTIM], false /* power */);
+        run_load(&world, 5000);
+        cluster_release(&world.cluster);
+    }
+}
+
+UNIT_MAIN(a_busy_queue_answers_beside_a_cut_link_and_a_dead_node)
