@@ -896,11 +896,9 @@ void txn_decision_cancel(struct txn_decision *decision)
 
 /* -- The other voters. */
 
-bool txn_decisions_on_stalled(void *context, const struct attempt_header *header,
+bool txn_decisions_on_stalled(struct txn_decisions *decisions, const struct attempt_header *header,
                               struct bytes encoded, enum txn_verdict outcome)
 {
-    struct txn_decisions *decisions = context;
-
     if (map_get(&decisions->by_id, attempt_id_key(header->id)) != NULL) {
         return false;
     }

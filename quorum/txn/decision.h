@@ -74,7 +74,7 @@ bool txn_decisions_are_piling_up(const struct txn_decisions *decisions, uint16_t
 /* -- The other voters. */
 
 /* The hook `on_stalled` of struct txn_voter_hooks. The work begins from a timer. */
-bool txn_decisions_on_stalled(void *decisions, const struct attempt_header *header,
+bool txn_decisions_on_stalled(struct txn_decisions *decisions, const struct attempt_header *header,
                               struct bytes encoded, enum txn_verdict outcome);
 /* Take note of a MESSAGE_TXN_INQUIRE, MESSAGE_TXN_LEARN or MESSAGE_TXN_DONE, before the voter
  * does. Return false if the message has been answered, and is not for the voter. */

@@ -7,6 +7,19 @@
 #include "quorum/vnode/layer.h"
 #include "ring/membership/configuration.h"
 
+static bool on_stalled(void *context, const struct attempt_header *header, struct bytes encoded,
+                       enum txn_verdict outcome)
+{
+    struct txn_protocol *protocol = context;
+
+    return txn_decisions_on_stalled(&protocol->decisions, header, encoded, outcome);
+}
+
+static void on_outdated(void *protocol, struct bytes key)
+{
+    txn_read_repair(protocol, key);
+}
+
 void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds,
                        struct coordinator *coordinator)
 {
@@ -23,7 +36,7 @@ void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds,
     buf_init(&protocol->scratch, SIZE_MAX);
     txn_absences_init(&protocol->absences, &layer->vnodes);
     txn_voter_init(&protocol->voter, rounds->fence, &protocol->absences, layer,
-                   (struct txn_voter_hooks){txn_decisions_on_stalled, &protocol->decisions});
+                   (struct txn_voter_hooks){on_stalled, on_outdated, protocol});
     txn_decisions_init(&protocol->decisions, layer->env, &protocol->voter);
 }
 

@@ -5,7 +5,7 @@
  *     read.h       records, local or remote            apply.h      the versions of a commit
  *     decision.h   the second round, and recovery      entry.h      its state of each attempt
  *     absence.h    collected tombstones, for WATCH     receipts.h   replies of forwarded jobs
- *                                                      log.h        both on the disk
+ *     uploads.h    values that are sent ahead          log.h        both on the disk
  */
 #pragma once
 
@@ -30,7 +30,8 @@ struct txn_protocol {
 
     struct list commits; /* The calls of txn_commit that have not ended. */
     uint32_t bulk_count; /* Those of them that share a limit on their cost in flight. */
-    size_t reads_count, services_count;          /* See read.c. */
+    size_t reads_count, services_count; /* See read.c. */
+    uint64_t repairing;                 /* A bit, chosen by its key, for each txn_read_repair. */
     uint16_t *voter_positions, *group_positions; /* See plan.c. */
     struct buf scratch;
 };

@@ -1,6 +1,7 @@
 /* quorum/txn/read.c - reads a record for a transaction, at a replica that may be remote. */
 #include "quorum/txn/read.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
@@ -383,6 +384,31 @@ void txn_read_range(struct txn_protocol *protocol, struct bytes key, struct txn_
 {
     ASSERT(range.size > 0);
     start(protocol, key, wants_latest, range, deadline_ns, waiter);
+}
+
+static void on_repaired(void *context, uint64_t bit, const void *answer)
+{
+    struct txn_protocol *protocol = context;
+
+    (void)answer;
+    protocol->repairing &= ~bit;
+}
+
+void txn_read_repair(struct txn_protocol *protocol, struct bytes key)
+{
+    const struct env *env = protocol->env;
+    uint64_t bit = 1ULL << hash_seeded(key, env->options.hash_seed) % 64;
+    const struct op op = {.kind = OP_GET,
+                          .no_digest = true,
+                          .omitted_size_min = 1,
+                          .timeout_ms = env->config->request_timeout_ms,
+                          .key = key};
+
+    if ((protocol->repairing & bit) == 0) {
+        protocol->repairing |= bit;
+        coordinator_start(protocol->coordinator, &op,
+                          (struct callback){on_repaired, protocol, bit});
+    }
 }
 
 void txn_reads_release(struct txn_protocol *protocol)

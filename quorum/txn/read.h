@@ -38,6 +38,9 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
  * which is in `range`. The range must not be empty. */
 void txn_read_range(struct txn_protocol *protocol, struct bytes key, struct txn_range range,
                     bool wants_latest, uint64_t deadline_ns, struct txn_read_waiter waiter);
+/* Bring this replica's copy of `key` up to date with a linearizable read, whose result is dropped.
+ * At most 64 such reads run at a time, and one per key, so a call may do nothing. */
+void txn_read_repair(struct txn_protocol *protocol, struct bytes key);
 /* Serve a MESSAGE_TXN_READ. A message about the wrong kind of key is dropped. */
 void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
                          const struct message *message);

@@ -285,6 +285,11 @@ static void check_record(struct check *check, const struct attempt_item *it,
                (it->writes && !supersedes(it, object)) ||
                (it->version.payload_absent && attempt_item_find_value(it, object) == NULL)) {
         note_stale(check, it);
+        /* The quorum that has read the key did not include this replica, but that of another key
+         * may need its vote. Every attempt would then fail until anti-entropy has run. */
+        if (it->latest_hlc != 0 && rank_compare(it->read_rank, rank_to_exceed(object)) > 0) {
+            check->voter->hooks.on_outdated(check->voter->hooks.context, it->key);
+        }
     }
     check->part->sequence =
         MAX(check->part->sequence, store_read_sequence(&layer->store, it->key, sequence));

@@ -23,6 +23,8 @@ struct txn_voter_hooks {
      * work has already begun. */
     bool (*on_stalled)(void *context, const struct attempt_header *header, struct bytes encoded,
                        enum txn_verdict outcome);
+    /* A quorum has a later version of `key` than this replica. It must not call the voter. */
+    void (*on_outdated)(void *context, struct bytes key);
     void *context;
 };
 

@@ -2,7 +2,7 @@
  *
  * Five nodes in three zones have default options and syncs of 10 ms. Each has a producer and a
  * worker of one queue, whose keys are in different partitions. A link between two zones is cut.
- * Then the other node in the zone of one end dies, so that end lacks some quorums. */
+ * The other node in the zone of one end fails, so that end lacks some quorums. */
 #include "base/prng.h"
 #include "base/time_units.h"
 
@@ -27,7 +27,7 @@ struct world {
     struct prng prng;
     unsigned hosts[NODES_COUNT]; /* By role. */
     struct queue_client clients[CLIENTS_COUNT];
-    bool is_cut;
+    bool is_cut, has_failed_node;
 };
 
 static struct route route(struct cluster *cluster, unsigned from, unsigned to)
@@ -41,9 +41,7 @@ static struct route route(struct cluster *cluster, unsigned from, unsigned to)
 
 static bool must_be_served(const struct world *world, const struct queue_client *client)
 {
-    bool has_death = world->cluster.hosts[world->hosts[VICTIM]].core == NULL;
-
-    return !has_death || client->host == world->hosts[BYSTANDER] ||
+    return !world->has_failed_node || client->host == world->hosts[BYSTANDER] ||
            client->host == world->hosts[FAR_NEIGHBOUR];
 }
 
@@ -147,9 +145,31 @@ TEST(a_busy_queue_answers_beside_a_cut_link_and_a_dead_node)
         world.is_cut = true;
         run_load(&world, 5000);
         cluster_kill(&world.cluster, world.hosts[VICTIM], false /* power */);
+        world.has_failed_node = true;
         run_load(&world, 5000);
         cluster_release(&world.cluster);
     }
 }
 
-UNIT_MAIN(a_busy_queue_answers_beside_a_cut_link_and_a_dead_node)
+/* The far end misses writes of one key, and the hung disk makes its vote necessary for another. */
+TEST(a_busy_queue_answers_beside_a_cut_link_and_a_hung_disk)
+{
+    static const uint64_t SEEDS[] = {1, 7};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SEEDS); i++) {
+        struct world world;
+
+        world_init(&world, SEEDS[i]);
+        run_load(&world, 1000);
+        cluster_hang_disk(&world.cluster, world.hosts[VICTIM],
+                          world.cluster.now_ns + 8 * NS_PER_SECOND);
+        world.has_failed_node = true;
+        run_load(&world, 4000);
+        world.is_cut = true;
+        run_load(&world, 4000);
+        cluster_release(&world.cluster);
+    }
+}
+
+UNIT_MAIN(a_busy_queue_answers_beside_a_cut_link_and_a_hung_disk,
+          a_busy_queue_answers_beside_a_cut_link_and_a_dead_node)
