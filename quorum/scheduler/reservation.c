@@ -386,9 +386,11 @@ static bool has_priority(const struct txn_reservations *reservations,
                          const struct txn_reservation *other, int64_t started_ms)
 {
     uint16_t self = reservations->env->options.self;
+    uint64_t relayed_for = other->id >> OWN_ID_BITS;
+    uint64_t holder = relayed_for != 0 ? relayed_for - 1 : other->member;
 
-    return other->member != self && (other->started_ms < started_ms ||
-                                     (other->started_ms == started_ms && other->member < self));
+    return holder != self &&
+           (other->started_ms < started_ms || (other->started_ms == started_ms && holder < self));
 }
 
 static bool covers_any(const struct active *active, const struct txn_key *keys, uint32_t count)
