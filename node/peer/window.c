@@ -120,11 +120,13 @@ void window_on_echo(struct window *window, uint64_t now_ns, const struct control
     window->echoed = echo->sent;
 }
 
-/* A longer round trip is believed only if a smaller window could not have shortened it. */
+/* A longer round trip is believed only if a smaller window could not have shortened it. The first
+ * one always is. A long link that is busy from the start would otherwise pass for a congested one.
+ */
 void window_on_round_trip(struct window *window, uint64_t round_trip_ns)
 {
-    if (round_trip_ns < window->round_trip_ns || in_flight(window) == 0 ||
-        window->size <= size_min(window)) {
+    if (window->round_trip_ns == 0 || round_trip_ns < window->round_trip_ns ||
+        in_flight(window) == 0 || window->size <= size_min(window)) {
         window->round_trip_ns = round_trip_ns;
     }
 }
