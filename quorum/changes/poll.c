@@ -11,6 +11,7 @@
 
 enum {
     SUMMARIES_MAX = 4 * CURSORS_MAX,
+    REPEAT_MS = 100,
     PATIENCE_MS = 250, /* After this time, a poll does not wait for more than majorities. */
 };
 
@@ -18,6 +19,9 @@ struct poll {
     struct pending_request pending;
     struct callback waiter;
     struct arena arena;
+    struct vnode_layer *layer;
+    struct bytes name;
+    bool awaits_all;
     bool *awaited; /* By member. */
     unsigned awaited_count, silent_count;
     bool is_patient;
@@ -235,10 +239,26 @@ static void finish(struct pending_request *pending)
     poll_free(poll);
 }
 
+static bool has_all_quorums(const struct vnodes *vnodes)
+{
+    for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
+        if (!vnode_has_quorum(vnodes, (uint16_t)i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* At the end of a move, this node can count on replicas that still believe that they are joining.
+ * A poll that lacks their answers is repeated until its deadline. */
 static void finish_if_answered(struct poll *poll)
 {
-    if (poll->awaited_count == 0 ||
-        (!poll->is_patient && has_majorities(poll->pending.context, poll))) {
+    struct env *env = poll->layer->env;
+
+    if (poll->awaited_count == 0 && !has_majorities(env, poll) &&
+        has_all_quorums(&poll->layer->vnodes)) {
+        pending_wake_at(env, &poll->pending, env->now.ns + REPEAT_MS * NS_PER_MS);
+    } else if (poll->awaited_count == 0 || (!poll->is_patient && has_majorities(env, poll))) {
         finish(&poll->pending);
     }
 }
@@ -262,10 +282,19 @@ static void on_response(struct pending_request *pending, uint16_t from,
     }
 }
 
+static void ask(struct poll *poll);
+
 static void on_wake(struct pending_request *pending)
 {
-    poll_of(pending)->is_patient = false;
-    finish_if_answered(poll_of(pending));
+    struct poll *poll = poll_of(pending);
+
+    if (poll->awaited_count == 0) {
+        pending_renumber(pending->context, pending);
+        ask(poll);
+    } else {
+        poll->is_patient = false;
+        finish_if_answered(poll);
+    }
 }
 
 static void on_member(struct pending_request *pending, struct member_change change)
@@ -284,22 +313,18 @@ static const struct pending_kind POLL = {
     .on_member = on_member,
 };
 
-void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits_all,
-                       struct callback waiter)
+/* Forget any earlier answers, and ask all live replicas. This may free the poll. */
+static void ask(struct poll *poll)
 {
-    struct env *env = layer->env;
-    struct poll *poll = mem_alloc_zero(1, sizeof(*poll));
-    const struct message_poll_response own = answer(layer, name);
+    struct env *env = poll->layer->env;
+    const struct message_poll_response own = answer(poll->layer, poll->name);
 
-    arena_init(&poll->arena, 4096);
-    poll->waiter = waiter;
+    ASSERT(poll->awaited_count == 0);
+    memset(poll->partitions, 0, env->options.partitions_count * sizeof(*poll->partitions));
+    poll->summaries_count = 0;
+    poll->silent_count = 0;
     poll->is_patient = true;
-    poll->awaited = arena_alloc_zero(&poll->arena, CONFIGURATION_MEMBERS_MAX * sizeof(bool));
-    poll->partitions =
-        arena_alloc_zero(&poll->arena, env->options.partitions_count * sizeof(*poll->partitions));
-    pending_add(env, &poll->pending, &POLL, env,
-                env->now.ns + env->config->request_timeout_ms * NS_PER_MS);
-    if (!awaits_all) {
+    if (!poll->awaits_all) {
         pending_wake_at(env, &poll->pending, env->now.ns + PATIENCE_MS * NS_PER_MS);
     }
     take(env, poll, env->options.self, &own);
@@ -309,7 +334,7 @@ void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits
             if (member != env->options.self && !poll->awaited[member] &&
                 member_is_live(env, member)) {
                 struct message message = {
-                    .type = MESSAGE_POLL, .request = poll->pending.id, .poll = {name}};
+                    .type = MESSAGE_POLL, .request = poll->pending.id, .poll = {poll->name}};
                 poll->awaited[member] = true;
                 poll->awaited_count++;
                 poll->silent_count++;
@@ -318,6 +343,25 @@ void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits
         }
     }
     finish_if_answered(poll);
+}
+
+void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits_all,
+                       struct callback waiter)
+{
+    struct env *env = layer->env;
+    struct poll *poll = mem_alloc_zero(1, sizeof(*poll));
+
+    arena_init(&poll->arena, 4096);
+    poll->layer = layer;
+    poll->name = arena_copy_bytes(&poll->arena, name);
+    poll->awaits_all = awaits_all;
+    poll->waiter = waiter;
+    poll->awaited = arena_alloc_zero(&poll->arena, CONFIGURATION_MEMBERS_MAX * sizeof(bool));
+    poll->partitions =
+        ARENA_ARRAY(&poll->arena, struct polled_partition, env->options.partitions_count);
+    pending_add(env, &poll->pending, &POLL, env,
+                env->now.ns + env->config->request_timeout_ms * NS_PER_MS);
+    ask(poll);
 }
 
 void cursor_polls_release(struct vnode_layer *layer)
