@@ -94,7 +94,6 @@ STEPS = [
     sim("sim", "The simulator", "", 7),
     sim("sim/changes", "The simulator with a consumer of the change stream", "--aim changes", 2),
     sim("sim/scans", "The simulator with a client that scans keys", "--aim scans", 1),
-    chaos("bad-week", "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs", "bad-week", 10),
     Step(
         "test",
         "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
@@ -103,6 +102,7 @@ STEPS = [
         summary=TOTALS,
         failure=r"^  NOT PASSED: .*",
     ),
+    chaos("bad-week", "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs", "bad-week", 10),
     Step(
         "platform/debian-13",
         "The build, the short suite and the crash tests on Debian 13",
