@@ -162,6 +162,40 @@ static bool may_have_effect(const struct txn_program *program)
     return program->outcome == OUTCOME_DONE || program->outcome == OUTCOME_UNCERTAIN;
 }
 
+static void copy_program(struct txn_job *rest, const struct txn_job *job,
+                         struct txn_program *program)
+{
+    const struct txn_request request = {.program = program->code,
+                                        .splices = &program->splices,
+                                        .token = program->token,
+                                        .timeout_ms = job->timeout_ms,
+                                        .read_only = job->read_only,
+                                        .has_script = program->has_script,
+                                        .local = true,
+                                        .reports_batch = program->reports_batch};
+
+    txn_job_append(rest, &request, program->waiter);
+}
+
+struct txn_job *txn_job_halve(struct txn_job *job)
+{
+    struct txn_job *rest = txn_job_new();
+    uint32_t kept_count = job->programs_count / 2;
+
+    ASSERT(job->origin.member == QUORUM_MEMBER_NONE);
+    ASSERT(kept_count > 0);
+    for (uint32_t i = kept_count; i < job->programs_count; i++) {
+        copy_program(rest, job, &job->programs[i]);
+        splices_release(&job->programs[i].splices);
+    }
+    for (uint32_t i = 0; i < job->keys_count; i++) {
+        declare_key(rest, job->keys[i].key)->is_plain = job->keys[i].is_plain;
+    }
+    job->programs_count = kept_count;
+    rest->sealed = true;
+    return rest;
+}
+
 struct txn_job *txn_job_split(struct txn_job *job)
 {
     struct txn_job *rest = NULL;
@@ -173,18 +207,11 @@ struct txn_job *txn_job_split(struct txn_job *job)
     }
     for (uint32_t i = first; i < job->programs_count; i++) {
         struct txn_program *program = &job->programs[i];
-        const struct txn_request request = {.program = program->code,
-                                            .splices = &program->splices,
-                                            .token = program->token,
-                                            .timeout_ms = job->timeout_ms,
-                                            .read_only = job->read_only,
-                                            .local = true,
-                                            .reports_batch = program->reports_batch};
         if (!program->has_script) {
             if (rest == NULL) {
                 rest = txn_job_new();
             }
-            txn_job_append(rest, &request, program->waiter);
+            copy_program(rest, job, program);
             program->has_moved = true;
         }
     }

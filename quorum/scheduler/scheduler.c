@@ -129,6 +129,25 @@ static uint64_t first_deadline_ns(const struct env *env, const struct txn_job *j
 
 static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t deadline_ns);
 
+/* Make `rest`, which has taken over programs of `job`, the next job of their stream. */
+static void adopt_rest(struct txn_scheduler *scheduler, struct txn_job *job, struct txn_job *rest,
+                       uint64_t deadline_ns)
+{
+    rest->claim.budget =
+        scheduler->env->options.budget; /* Its execution claims what `job` releases. */
+    rest->started_ms = job->started_ms;
+    rest->suspects_until_ns = job->suspects_until_ns;
+    rest->cutoff_ns = job->cutoff_ns;
+    rest->stream = job->stream;
+    rest->next_in_stream = job->next_in_stream;
+    job->next_in_stream = rest;
+    if (rest->next_in_stream == NULL) {
+        map_set(&scheduler->streams, rest->stream, rest);
+    }
+    adopt(scheduler, rest, MIN(deadline_ns, rest->cutoff_ns));
+    rest->stopwatch = job->stopwatch;
+}
+
 /* A script may be the reason why the other programs of its job have failed. They become the next
  * job of the stream, and have their whole time again. So have the later jobs without a script, if
  * they have waited for a long one. */
@@ -143,21 +162,27 @@ static void spare_plain_programs(struct txn_scheduler *scheduler, struct txn_job
         }
     }
     struct txn_job *rest = txn_job_split(job);
-    if (rest == NULL) {
+    if (rest != NULL) {
+        adopt_rest(scheduler, job, rest, first_deadline_ns(env, rest));
+    }
+}
+
+/* One key can make every attempt fail, as when the clocks disagree on its expiry. The commands
+ * before it in a pipeline must not time out with it. */
+static void on_stuck(void *context, struct txn_job *job)
+{
+    struct txn_scheduler *scheduler = context;
+
+    ASSERT(job->state == TXN_JOB_QUEUED);
+    if (job->stream == 0 || job->programs_count == 1 || txn_job_is_in_doubt(job)) {
         return;
     }
-    rest->claim.budget = env->options.budget; /* Its execution claims what `job` releases. */
-    rest->started_ms = job->started_ms;
-    rest->suspects_until_ns = job->suspects_until_ns;
-    rest->cutoff_ns = job->cutoff_ns;
-    rest->stream = job->stream;
-    rest->next_in_stream = job->next_in_stream;
-    job->next_in_stream = rest;
-    if (rest->next_in_stream == NULL) {
-        map_set(&scheduler->streams, rest->stream, rest);
-    }
-    adopt(scheduler, rest, MIN(first_deadline_ns(env, rest), rest->cutoff_ns));
-    rest->stopwatch = job->stopwatch;
+    struct txn_job *rest = txn_job_halve(job);
+    uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
+
+    scheduler->programs_count -= rest->programs_count;
+    adopt_rest(scheduler, job, rest, job->deadline_ns);
+    tracer_leave(&scheduler->env->tracer, outer);
 }
 
 /* Remove a job from the scheduler, and let the next job of its stream begin. */
@@ -906,7 +931,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
                     .protocol = protocol,
                     .routes = &scheduler->routes,
                     .reservations = &scheduler->reservations,
-                    .hooks = {on_batch_finish, submit, on_long, wake, scheduler}},
+                    .hooks = {on_batch_finish, submit, on_long, on_stuck, wake, scheduler}},
         .turn = {.fire = on_turn, .context = scheduler},
     };
     txn_routes_init(&scheduler->routes, vnodes);
