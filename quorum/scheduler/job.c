@@ -186,13 +186,25 @@ struct txn_job *txn_job_halve(struct txn_job *job)
     ASSERT(kept_count > 0);
     for (uint32_t i = kept_count; i < job->programs_count; i++) {
         copy_program(rest, job, &job->programs[i]);
-        splices_release(&job->programs[i].splices);
     }
     for (uint32_t i = 0; i < job->keys_count; i++) {
         declare_key(rest, job->keys[i].key)->is_plain = job->keys[i].is_plain;
     }
-    job->programs_count = kept_count;
+    rest->claim.budget = job->claim.budget;
+    if (txn_job_claim(rest, 0) != OUTCOME_DONE) {
+        txn_job_free(rest);
+        return NULL;
+    }
     rest->sealed = true;
+    rest->allowed_ns = job->allowed_ns;
+    rest->has_fixed_deadline = job->has_fixed_deadline;
+    while (job->programs_count > kept_count) {
+        splices_release(&job->programs[--job->programs_count].splices);
+    }
+    job->has_script = false;
+    for (uint32_t i = 0; i < kept_count; i++) {
+        job->has_script |= job->programs[i].has_script;
+    }
     return rest;
 }
 

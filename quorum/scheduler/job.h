@@ -137,7 +137,8 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
  * have taken effect, because it could not run again in its place. */
 struct txn_job *txn_job_split(struct txn_job *job);
 /* Move the later half of the programs to a new job with the same keys, which the caller owns. `job`
- * is of this node, has several programs, and is neither running nor in doubt. */
+ * is of this node, has several programs, and is neither running nor in doubt. Return NULL, and
+ * change nothing, if the new job gets no memory. */
 struct txn_job *txn_job_halve(struct txn_job *job);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);

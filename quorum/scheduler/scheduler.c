@@ -133,8 +133,6 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
 static void adopt_rest(struct txn_scheduler *scheduler, struct txn_job *job, struct txn_job *rest,
                        uint64_t deadline_ns)
 {
-    rest->claim.budget =
-        scheduler->env->options.budget; /* Its execution claims what `job` releases. */
     rest->started_ms = job->started_ms;
     rest->suspects_until_ns = job->suspects_until_ns;
     rest->cutoff_ns = job->cutoff_ns;
@@ -146,6 +144,9 @@ static void adopt_rest(struct txn_scheduler *scheduler, struct txn_job *job, str
     }
     adopt(scheduler, rest, MIN(deadline_ns, rest->cutoff_ns));
     rest->stopwatch = job->stopwatch;
+    rest->received_ns = job->received_ns; /* The list of all jobs is in this order. */
+    list_remove(&rest->all);
+    list_insert_before(job->all.next, &rest->all);
 }
 
 /* A script may be the reason why the other programs of its job have failed. They become the next
@@ -163,6 +164,7 @@ static void spare_plain_programs(struct txn_scheduler *scheduler, struct txn_job
     }
     struct txn_job *rest = txn_job_split(job);
     if (rest != NULL) {
+        rest->claim.budget = env->options.budget; /* Its execution claims what `job` releases. */
         adopt_rest(scheduler, job, rest, first_deadline_ns(env, rest));
     }
 }
@@ -178,10 +180,14 @@ static void on_stuck(void *context, struct txn_job *job)
         return;
     }
     struct txn_job *rest = txn_job_halve(job);
+    if (rest == NULL) {
+        return;
+    }
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
 
     scheduler->programs_count -= rest->programs_count;
     adopt_rest(scheduler, job, rest, job->deadline_ns);
+    txn_job_move(rest, TXN_JOB_HELD, scheduler->env->now.ns);
     tracer_leave(&scheduler->env->tracer, outer);
 }
 
