@@ -21,7 +21,9 @@ VALUE_SIZE = 100_000
 KEYS = 300  # More than a cache holds.
 CONNECTIONS = 80
 GETS = 40  # GETs per connection before it reads any reply: 320 MB in total.
-PEAK_MB_MAX = 56
+# The shares of the clients, the cache and the disk reads (docs/operating/sizing.md). How much of them is in use at once
+# depends on how fast the replies are read. A node without these limits needs more than 90 MB.
+PEAK_MB_MAX = 128 // 3 + 128 // 8 + 128 // 8
 GROUPS = {  # /proc/self/cgroup, and the limits below /sys/fs/cgroup.
     "version 1": ("4:memory:/docker/abc\n0::/\n", {"memory/memory.limit_in_bytes": 128 * MB}),
     "version 2": ("0::/a.slice/b.service\n", {"a.slice/memory.max": 128 * MB, "a.slice/b.service/memory.max": "max"}),
