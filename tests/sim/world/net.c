@@ -742,6 +742,18 @@ enum {
     NOTICE_MAX_NS = 1000 * 1000 * 1000 /* Time to notice a lost connection after the faults end. */
 };
 
+/* Return how long `end` takes to notice that the other machine is off. A client must notice before
+ * it reports a missing reply, because a node that has left may be switched off in any run. */
+static uint64_t silence_timeout_ns(struct sim *sim, const struct sim_end *end)
+{
+    if (sim->faults_ended) {
+        return prng_below(&sim->prng, NOTICE_MAX_NS);
+    }
+    uint64_t timeout_ns = around(&sim->prng, 2 * sim->swarm.outage_ns);
+
+    return end->is_client ? MIN(timeout_ns, CLIENT_WAIT_MAX_MS * NS_PER_MS / 2) : timeout_ns;
+}
+
 void net_node_gone(struct sim *sim, unsigned node, bool silent)
 {
     LIST_FOR (item, &sim->net.conns) {
@@ -761,9 +773,7 @@ void net_node_gone(struct sim *sim, unsigned node, bool silent)
             conn->silent = silent;
             coverage_count("silent_stop_after_faults", silent && sim->faults_ended);
             if (silent) { /* The other end notices only through its own timeout. */
-                end_notice(sim, conn, 1 - i,
-                           sim->faults_ended ? prng_below(&sim->prng, NOTICE_MAX_NS)
-                                             : around(&sim->prng, 2 * sim->swarm.outage_ns));
+                end_notice(sim, conn, 1 - i, silence_timeout_ns(sim, other));
             } else {
                 conn->streams[i].end = true;
                 stream_depart(sim, conn, i, 0);
