@@ -37,6 +37,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
             .stored = heartbeat->topology->stored,
             .actor_gc = actor_gc_state(heartbeat->actor_gc),
             .transfer_eta_s = quorum_transfers_eta_s(heartbeat->env->quorum),
+            .cleanups = progress_own_cleanups(heartbeat->progress),
         };
         progress.reports = progress_own_reports(heartbeat->progress, &progress.reports_count);
         ping.progress = &progress;
@@ -238,6 +239,7 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
                             ping->progress->reports_count);
         actor_gc_on_state(heartbeat->actor_gc, member, ping->progress->actor_gc);
         progress_on_eta(heartbeat->progress, member, ping->progress->transfer_eta_s);
+        progress_on_cleanups(heartbeat->progress, member, ping->progress->cleanups);
     }
     capacity_on_report(heartbeat->capacity, member, ping->capacity);
 }
@@ -285,6 +287,7 @@ void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member)
 {
     ASSERT(member_table_is_peer(heartbeat->members, member));
     actor_gc_on_state(heartbeat->actor_gc, member, 0);
+    progress_on_cleanups(heartbeat->progress, member, (struct bytes){NULL, 0});
     capacity_forget_member(heartbeat->capacity, member);
     heartbeat->peers[member].named_master = 0;
     clock_skew_forget_member(heartbeat->clock_skew, member);

@@ -8,7 +8,7 @@
 #include <string.h>
 
 enum {
-    RECHECK_MS = 500,   /* The interval at which moves that wait for disk space are considered. */
+    RECHECK_MS = 500,   /* The interval at which moves that have to wait are considered. */
     RECOUNT_MS = 10000, /* Counting the partitions that will move here computes a placement. */
 };
 
@@ -25,6 +25,9 @@ void progress_release(struct progress_tracker *progress)
 {
     mem_free(progress->reports);
     buf_release(&progress->own_reports);
+    for (size_t i = 0; i < ARRAY_COUNT(progress->cleanups); i++) {
+        mem_free((void *)progress->cleanups[i].data);
+    }
 }
 
 void progress_on_configuration(struct progress_tracker *progress,
@@ -223,6 +226,48 @@ bool progress_is_reporting(const struct progress_tracker *progress)
     return progress->own_reports.size > 0 || progress->ends_ns[progress->members->self] != 0;
 }
 
+void progress_on_cleanups(struct progress_tracker *progress, uint16_t member, struct bytes bitmap)
+{
+    struct bytes *known = &progress->cleanups[member];
+
+    ASSERT(member < progress->members->count);
+    if (bytes_equal(*known, bitmap)) {
+        return;
+    }
+    mem_free((void *)known->data);
+    *known = (struct bytes){NULL, bitmap.size};
+    if (bitmap.size > 0) {
+        known->data = memcpy(mem_alloc(bitmap.size), bitmap.data, bitmap.size);
+    } else {
+        node_env_mark(progress->env, DIRTY_PROPOSAL);
+    }
+}
+
+struct bytes progress_own_cleanups(const struct progress_tracker *progress)
+{
+    return progress->cleanups[progress->members->self];
+}
+
+/* A cleanup begins before its handoff is reported, so the PING that ends a move also names the
+ * cleanup. A quiet link has no regular PINGs, so the end of the last one is announced. */
+static void refresh_own_cleanups(struct progress_tracker *progress)
+{
+    const struct configuration *latest = &progress->topology->latest;
+    uint8_t bits[SLOTS_COUNT / 8] = {0};
+    struct bytes bitmap = {bits, 0};
+
+    for (uint32_t p = 0; p < latest->partitions_count && latest->number > 1; p++) {
+        if (quorum_transfer_reason(progress->env->quorum, (uint16_t)p) == TRANSFER_DROPPING) {
+            bits[p / 8] |= (uint8_t)(1U << p % 8);
+            bitmap.size = p / 8 + 1;
+        }
+    }
+    if (bitmap.size == 0 && progress_own_cleanups(progress).size > 0) {
+        node_env_mark(progress->env, DIRTY_HEARTBEAT);
+    }
+    progress_on_cleanups(progress, progress->members->self, bitmap);
+}
+
 /* Tell the quorum layer how many partitions will move here after those that it knows of. */
 static void count_expected(struct progress_tracker *progress)
 {
@@ -254,6 +299,7 @@ void progress_on_tick(struct progress_tracker *progress)
     ASSERT(env->state == NODE_BOOTSTRAPPING || env->state == NODE_SERVING);
     check_effective(progress);
     count_common_members(progress);
+    refresh_own_cleanups(progress);
     buf_init(&reports, SIZE_MAX);
     put_own_reports(progress, &reports);
     if (!bytes_equal(buf_bytes(&reports), buf_bytes(&progress->own_reports))) {

@@ -23,6 +23,8 @@ struct progress_tracker {
     uint64_t stored[CONFIGURATION_MEMBERS_MAX]; /* Each peer's stored configuration number. */
     struct change_report *reports;              /* The members' reports, per partition. */
     struct buf own_reports;                     /* An array of struct control_report. */
+    /* Owned: the bitmap of each member for struct change_facts, which is usually empty. */
+    struct bytes cleanups[CONFIGURATION_MEMBERS_MAX];
     /* When each member's incoming transfers should end. 0: it has none; UINT64_MAX: unknown. */
     uint64_t ends_ns[CONFIGURATION_MEMBERS_MAX];
     uint64_t recount_ns;   /* When the partitions that will move here are next counted. */
@@ -53,6 +55,10 @@ const struct control_report *progress_own_reports(const struct progress_tracker 
                                                   uint32_t *count);
 /* Return whether this node had handoff reports or incoming transfers at the last tick. */
 bool progress_is_reporting(const struct progress_tracker *progress);
+/* Record a copy of the bitmap of the partitions whose former copies a member is deleting. */
+void progress_on_cleanups(struct progress_tracker *progress, uint16_t member, struct bytes bitmap);
+/* Return that bitmap for this node. It is valid until the next tick. */
+struct bytes progress_own_cleanups(const struct progress_tracker *progress);
 /* Record whether this node's last plan has left out moves for lack of disk space. If so, they are
  * considered again periodically, even after the change has ended. */
 void progress_on_planned(struct progress_tracker *progress, bool lacks_space);

@@ -167,6 +167,7 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         .live = live,
         .epochs = epochs,
         .reports = proposer->progress->reports,
+        .cleanups = proposer->progress->cleanups,
         .dead = dead,
         .full = full,
         .partitions_fit = limits,

@@ -10,6 +10,7 @@
 #include "quorum/record/key.h"
 #include "redis/host/cluster_view.h"
 #include "ring/membership/paxos.h"
+#include "ring/slot.h"
 
 enum { HELLO_NONCE_SIZE = 16 };
 

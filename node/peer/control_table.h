@@ -76,7 +76,9 @@ STRUCT(control_progress, true,
     /* The configuration for which actor GC is confirmed: 0 not yet, 1 ready, 2^64 - 1 abort. */
     FIELD_NUMBER(3, uint64_t, actor_gc)
     /* The estimated seconds until its incoming transfers end; 2^32 - 1: unknown. */
-    FIELD_NUMBER(4, uint64_t, transfer_eta_s))
+    FIELD_NUMBER(4, uint64_t, transfer_eta_s)
+    /* The partitions whose former copies it is deleting, as in struct change_facts. */
+    FIELD_BYTES(5, cleanups, .max = SLOTS_COUNT / 8))
 
 /* A process that was seen alive in the last 1.5 seconds. */
 STRUCT(control_run, true,

@@ -526,6 +526,27 @@ static bool has_room(const struct configured_set *now, const struct place *targe
     return found;
 }
 
+/* Return whether a new replica of `p` is still deleting its former copy. It would refuse all
+ * requests until then, and so count as a failed replica from the start of the move. The report of a
+ * member that is down is outdated, and a running move shows the operator that it is awaited. */
+static bool awaits_cleanup(const struct change_facts *facts, const struct configured_set *now,
+                           const struct place *target, uint32_t p)
+{
+    const uint16_t *wanted = place_replicas(target, p);
+
+    for (unsigned i = 0; facts->cleanups != NULL && i < place_replicas_count(target); i++) {
+        if (wanted[i] >= facts->members_count || !facts->live[wanted[i]] ||
+            configured_set_has(now, wanted[i])) {
+            continue;
+        }
+        struct bytes bitmap = facts->cleanups[wanted[i]];
+        if (p / 8 < bitmap.size && (bitmap.data[p / 8] >> p % 8 & 1) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Add to counts[m] the partitions that member m is currently handing off. */
 static void count_outgoing(const struct configuration *configuration, uint32_t *counts)
 {
@@ -594,9 +615,9 @@ static bool within_handoff_limit(const struct configured_set *now, const struct 
 
 /* Start up to *budget moves, with at most `most` handoffs per member. Return whether any
  * started. */
-static bool begin_moves_limited(struct configuration *next, const uint32_t *room,
-                                const struct place *target, uint32_t most, uint32_t *budget,
-                                uint32_t *incoming)
+static bool begin_moves_limited(struct configuration *next, const struct change_facts *facts,
+                                const uint32_t *room, const struct place *target, uint32_t most,
+                                uint32_t *budget, uint32_t *incoming)
 {
     uint32_t outgoing[CONFIGURATION_MEMBERS_MAX] = {0};
     bool begun = false;
@@ -606,7 +627,8 @@ static bool begin_moves_limited(struct configuration *next, const uint32_t *room
         const struct configured_partition *partition = &next->partitions[p];
         struct configured_set before = partition->new;
         if (within_handoff_limit(&before, target, p, outgoing, most) &&
-            has_room(&before, target, p, room, incoming) && begin_move(next, target, p)) {
+            has_room(&before, target, p, room, incoming) &&
+            !awaits_cleanup(facts, &before, target, p) && begin_move(next, target, p)) {
             *budget -= partition->old.count > 0;
             count_newcomers(&before, partition->new.members, partition->new.count, incoming);
             count_newcomers(&partition->new, before.members, before.count, outgoing);
@@ -631,8 +653,8 @@ static bool begin_moves(const struct configuration *now, struct configuration *n
     const uint32_t most[] = {fair, fair + 1, UINT32_MAX};
     if (!next->paused) {
         for (unsigned i = 0; i < ARRAY_COUNT(most); i++) {
-            changed =
-                begin_moves_limited(next, room, target, most[i], &budget, incoming) || changed;
+            changed = begin_moves_limited(next, facts, room, target, most[i], &budget, incoming) ||
+                      changed;
         }
     }
     return changed;

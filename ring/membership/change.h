@@ -46,6 +46,9 @@ struct change_facts {
     const bool *live;       /* Per member: connected, and serving or ready to serve. */
     const uint32_t *epochs; /* Per member: the store epoch known to this node. */
     const struct change_report *reports; /* Per partition. */
+    /* Per member: bit p % 8 of byte p / 8 is set while it deletes its former copy of partition p.
+     * Trailing zero bytes may be omitted. NULL: no member deletes one. */
+    const struct bytes *cleanups;
     const bool *dead; /* Per member: declared dead for long enough. NULL: none is. */
     const bool *full; /* Per member: its disk is full. NULL: none is. */
     /* Per member: how many more partitions fit on its disk, including those now moving to it. NULL:

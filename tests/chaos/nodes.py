@@ -375,7 +375,7 @@ class Cluster:
                 status is None
                 or not status["serving"]
                 or status["partitions_reachable"] != status["partitions"]
-                or status["partitions_moving"] > 0
+                or status["partitions_moving"] + status["copies_left"] > 0
                 or names != sorted(member["name"] for member in status["members"])
                 or not all(member["live"] and member["partitions"] > 0 for member in status["members"])
             ):

@@ -322,7 +322,7 @@ def wait_members(nodes):
         return all(
             info.get("serving") == "1"
             and info.get("members") == info.get("members_live") == str(len(nodes))
-            and info.get("partitions_moving") == "0"
+            and info.get("partitions_moving") == info.get("copies_left") == "0"
             and info.get("partitions") != "0"
             for info in infos
         )

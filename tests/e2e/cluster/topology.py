@@ -42,7 +42,7 @@ def reported_load(cluster, doing):
 def owned(node):
     """Return this node's view of the partition count per member, or None during handoff."""
     output = status(node)
-    if output is None or output["partitions_moving"] > 0 or output["partitions_syncing"] > 0:
+    if output is None or output["partitions_moving"] + output["copies_left"] > 0 or output["partitions_syncing"] > 0:
         return None
     return {member["name"]: member["partitions"] for member in output["members"]}
 

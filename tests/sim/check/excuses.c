@@ -12,6 +12,7 @@
 #include "quorum/membership.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
+#include "tests/sim/faults/replica_moves.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
@@ -233,11 +234,11 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                            is_uncertain_bulk_write, "internals/replication.md",
                            "acknowledges the batch only if every key then holds nothing but its "
                            "new version."},
-    /* Writes need all replicas, and one of them is deleting the copy that it had before. */
-    [EXCUSE_CLEANUP] = {"cleanup", ANOMALY_ERROR, SCOPE_PARTITION, false, NULL,
-                        "operating/scale.md",
-                        "A node that gets a partition back refuses its writes until it has deleted "
-                        "its former copy. That matters only if W equals N."},
+    /* The simulator, and not the cluster, has moved a partition to a node that is deleting its
+     * former copy, and writes need all replicas. */
+    [EXCUSE_CLEANUP] =
+        {"cleanup", ANOMALY_ERROR, SCOPE_PARTITION, false, NULL, "operating/scale.md",
+         "A node cannot serve a partition again until it has deleted its former copy."},
     /* The fault of a region has just begun or ended (faults/regions.c). */
     [EXCUSE_FAULT_UNNOTICED] = {"fault_unnoticed", ANOMALY_SLOW, SCOPE_CLUSTER, false,
                                 is_linearizable, GUARANTEES,
@@ -500,8 +501,7 @@ static bool awaits_cleanup(const struct sim *sim, unsigned node, uint16_t partit
 {
     const struct env *env = state_env(sim, node);
 
-    if (env == NULL || !members_replicas_change(sim) ||
-        partition >= env->options.partitions_count) {
+    if (env == NULL || !replica_moves_enabled(sim) || partition >= env->options.partitions_count) {
         return false;
     }
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);

@@ -124,6 +124,45 @@ TEST(the_estimate_follows_a_changing_rate)
     check_estimates(64, 15, 15 + 11);
 }
 
+/* Let only the hosts that are deleting a former copy scan slowly. Return their number. */
+static unsigned slow_down_cleanups(struct cluster *cluster)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < 3; i++) {
+        struct host *host = &cluster->hosts[i];
+        bool is_deleting = progress_own_cleanups(&host->core->progress).size > 0;
+        host->scan_ns = (is_deleting ? 500 : 20) * NS_PER_MS;
+        count += is_deleting;
+    }
+    return count;
+}
+
+/* The former replicas delete their copies slowly, and the leave gives them the same partitions. */
+TEST(a_leave_just_after_a_join_keeps_all_replicas_available)
+{
+    struct cluster cluster;
+
+    start(&cluster, 4, 4);
+    fill(&cluster, "key", 3000, 8000);
+    join_last(&cluster);
+    for (unsigned step = 0; step < 100 || is_moving(&cluster); step++) {
+        ck_assert_uint_lt(step, 100 * SECONDS_MAX);
+        (void)slow_down_cleanups(&cluster);
+        cluster_run(&cluster, 10 * NS_PER_MS);
+    }
+    ck_assert_uint_gt(slow_down_cleanups(&cluster), 0);
+    ck_assert_int_ne(cluster_call(&cluster, 0, 0, "RF.LEAVE n4").type, RESP_ERROR);
+    for (unsigned step = 0; step < 20 || is_moving(&cluster); step++) {
+        ck_assert_uint_lt(step, 20 * SECONDS_MAX);
+        struct resp_value reply = cluster_call(&cluster, 0, 0, "RF.WITH R 3 GET key%u", step % 100);
+        ck_assert_msg(reply.type == RESP_BULK, "%.*s", (int)reply.text.size, reply.text.data);
+        cluster_run(&cluster, 50 * NS_PER_MS);
+    }
+    ck_assert(member_table_has_left(&cluster.hosts[0].core->members, 3));
+    cluster_release(&cluster);
+}
+
 TEST(a_slow_join_takes_one_configuration_per_second)
 {
     enum { RUN_S = 5 };
@@ -311,5 +350,7 @@ UNIT_MAIN(a_light_load_does_not_double_the_time_of_a_join,
           a_join_has_few_configurations_and_digests,
           a_join_ends_although_all_old_members_become_full,
           the_estimate_includes_large_partitions_that_have_not_begun,
-          the_estimate_follows_a_changing_rate, a_slow_join_takes_one_configuration_per_second,
+          the_estimate_follows_a_changing_rate,
+          a_leave_just_after_a_join_keeps_all_replicas_available,
+          a_slow_join_takes_one_configuration_per_second,
           a_join_yields_to_the_clients_of_another_node_and_still_ends)
