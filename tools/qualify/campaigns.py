@@ -101,6 +101,14 @@ STEPS = [
         10,
     ),
     Step(
+        "test",
+        "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
+        "./dev test --all",
+        40,
+        summary=TOTALS,
+        failure=r"^  NOT PASSED: .*",
+    ),
+    Step(
         "upgrade",
         "A rolling upgrade from the last release, its downgrade and its finalization, under load",
         "./dev upgrade",
@@ -193,14 +201,6 @@ STEPS = [
         counts=PLATFORM_TESTS,
     ),
     Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 15, counts=PLATFORM_TESTS),
-    Step(
-        "test",
-        "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
-        "./dev test --all",
-        40,
-        summary=TOTALS,
-        failure=r"^  NOT PASSED: .*",
-    ),
     Step(
         "tsan",
         "The tests with threads, under ThreadSanitizer",
