@@ -171,6 +171,16 @@ static bool is_alive_for(const struct member_health *health, uint16_t member, ui
     return verdict.is_known && verdict.state == RUMOR_ALIVE && verdict.since_ms >= ms;
 }
 
+/* Return true if gossip has no news of a member yet, as just after this node's start, or only
+ * suspects it, which a cut link can cause. */
+static bool may_be_alive(const struct member_health *health, uint16_t member)
+{
+    struct verdict verdict;
+
+    liveness_describe(health->liveness, member, &verdict);
+    return !verdict.is_known || verdict.state == RUMOR_SUSPECT;
+}
+
 /* Return true if a member that this node cannot reach has long been alive for the others. */
 static bool is_loss_lasting(const struct member_health *health, uint16_t member)
 {
@@ -207,7 +217,8 @@ static void update_heard(struct member_health *health, const struct health_repor
 bool member_health_update(struct member_health *health)
 {
     uint16_t all[CONFIGURATION_MEMBERS_MAX], lost[CONFIGURATION_MEMBERS_MAX];
-    bool hangs = disk_hangs(health), lists_other_member = false;
+    uint16_t other = MEMBER_NONE;
+    bool hangs = disk_hangs(health);
     struct health_report own = {
         .disk_is_slow = disk_is_slow(health), .disk_hangs = hangs, .unreached = all};
     struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
@@ -223,10 +234,13 @@ bool member_health_update(struct member_health *health)
             if (is_loss_lasting(health, i)) {
                 lost[lasting.unreached_count++] = i;
             }
-        } else if (!lists_other_member && is_alive_for(health, i, 0)) {
-            all[own.unreached_count++] = i;
-            lists_other_member = true;
+        } else if (is_alive_for(health, i, 0) ||
+                   (other == MEMBER_NONE && may_be_alive(health, i))) {
+            other = i;
         }
+    }
+    if (other != MEMBER_NONE) {
+        all[own.unreached_count++] = other;
     }
     update_heard(health, &own);
     if (store(&health->reports[health->members->self], own)) {

@@ -16,8 +16,8 @@
  * It does so only while a partner has a better disk, so some node always keeps the clients.
  *
  * A report lists all partners that its sender cannot reach. Of the other such members, it lists one
- * that is alive according to gossip. That suffices to hold back a restart, and keeps the size of a
- * report independent of the size of the cluster.
+ * that is alive according to gossip, or else one that may be. That suffices to hold back a restart,
+ * and keeps the size of a report independent of the size of the cluster.
  *
  * Partners get every change within a second. The other members get only what lasts: a hung disk, a
  * corrupt file, and the loss of a partner that is alive according to gossip. The death of a member

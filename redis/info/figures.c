@@ -5,6 +5,7 @@
 #include "redis/pubsub/pubsub.h"
 #include "redis/session/admission.h"
 #include "redis/session/session.h"
+#include "ring/membership/feature_level.h"
 #include "ring/membership/redundancy.h"
 
 #include <string.h>
@@ -199,6 +200,11 @@ static const char *disk_problem(const struct view_member *member)
 static const char *why_replica_may_fail(struct clients *clients, const struct cluster_view *view,
                                         const struct view_member *replica, const bool *remains)
 {
+    /* A member is live from its handshake, and its first report follows. */
+    if (!replica->has_health && replica->feature_level >= FEATURE_LEVEL_2_2) {
+        return arena_printf(&clients->arena,
+                            "%s has just connected, and has not reported its state", replica->name);
+    }
     if (replica->has_health && !view_member_can_store(replica)) {
         return arena_printf(&clients->arena, "%s cannot store, because its disk %s", replica->name,
                             disk_problem(replica));

@@ -3,6 +3,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
+#include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -185,6 +186,37 @@ START_TEST(a_cut_between_members_without_a_common_partition_holds_back_a_restart
     run_ms(6000);
     ck_assert(status_has(partner, " is down, and perhaps the other direction"));
     cluster_release(&cluster);
+}
+END_TEST
+
+/* In a rolling restart, the next node may be the first to which the previous one connects. */
+START_TEST(a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all)
+{
+    for (unsigned variant = 0; variant < 6 * 6; variant++) {
+        unsigned next = variant / 6, late = variant % 6;
+        start(6, FEATURE_LEVEL_2_2);
+        const struct configured_set replicas = core(0)->topology.latest.partitions[0].new;
+        uint16_t restarted = replicas.members[1];
+        if (configured_set_has(&replicas, (uint16_t)next) && next != restarted &&
+            late != restarted && late != next) {
+            cluster.network_ns = 5 * NS_PER_MS;
+            cluster_kill(&cluster, restarted, false /* power */);
+            run_ms(500);
+            sides[0] = 1ULL << restarted;
+            sides[1] = 1ULL << late;
+            cluster_start(&cluster, restarted);
+            for (unsigned ms = 0; ms < 1500; ms += 2) {
+                ck_assert_msg(status_has(next, "safe_to_restart:no"),
+                              "variant %u is safe after %u ms", variant, ms);
+                run_ms(2);
+            }
+            sides[0] = sides[1] = 0;
+            cluster_heal(&cluster, restarted, late);
+            run_ms(5000);
+            ck_assert(status_has(next, "safe_to_restart:yes"));
+        }
+        cluster_release(&cluster);
+    }
 }
 END_TEST
 
@@ -387,6 +419,7 @@ UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
           a_new_member_is_not_suspected_before_it_has_started,
           all_members_learn_of_a_cut_between_partners_and_of_its_end,
           a_cut_between_members_without_a_common_partition_holds_back_a_restart,
+          a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all,
           a_corrupt_file_is_known_everywhere_and_holds_back_a_restart,
           a_probe_does_not_make_a_new_member_wait_for_a_dead_one,
           a_dead_partner_is_reported_only_to_partners, a_report_cannot_name_an_unknown_member,
