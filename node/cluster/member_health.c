@@ -257,9 +257,11 @@ struct control_health member_health_report_to(const struct member_health *health
     uint16_t *unreached = ARENA_ARRAY(&health->env->step, uint16_t, report->unreached_count);
     uint32_t count = 0;
 
-    /* A link may have come up since the last tick, as has that of a connection's first PING. */
+    /* A link may have come up since the last tick, as has that of a connection's first PING. A
+     * member that is no partner stays listed, because it may stand for others. */
     for (unsigned i = 0; i < report->unreached_count; i++) {
-        if (!link_is_up(health->links, report->unreached[i])) {
+        if (!link_is_up(health->links, report->unreached[i]) ||
+            !is_partner(health, report->unreached[i])) {
             unreached[count++] = report->unreached[i];
         }
     }
