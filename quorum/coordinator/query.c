@@ -73,15 +73,16 @@ bool expiry_needs_restart(const struct coordinator *coordinator, struct request 
  * The write also lists the remaining siblings, so that other replicas can detect their own loss.
  * model/sibling_model.py is the specification. */
 
-/* Return true if the read would be answered from this node alone, which holds nothing. */
+/* Return true if the read would be answered from this node alone, whose record is in doubt: it
+ * holds nothing, or the caller wants records compared, as a transaction does after a conflict. */
 static bool needs_confirmation(struct coordinator *coordinator, const struct request *request,
                                const struct object *local)
 {
     const struct round *round = &request->round;
 
-    return local->versions_count == 0 && tally_is_met(round->r, round_self_bit(round)) &&
-           request_wants_payloads(request) && !key_is_range_tombstone(request->op.key) &&
-           !request_queries_all(request) &&
+    return (local->versions_count == 0 || request->op.no_digest) &&
+           tally_is_met(round->r, round_self_bit(round)) && request_wants_payloads(request) &&
+           !key_is_range_tombstone(request->op.key) && !request_queries_all(request) &&
            !health_is_unverified(coordinator->health, request->partition) &&
            !MUTANT(not_found_unconfirmed);
 }
