@@ -213,6 +213,27 @@ static void stream_cut(struct sim *sim, struct sim_stream *stream)
     stream->swallow = true;
 }
 
+/* Free the link between two nodes of the bytes that no stream holds any more. */
+static void link_release_dropped(struct sim *sim, unsigned from, unsigned to)
+{
+    uint64_t *busy_ns = &sim->net.busy_until_ns[from][to], needed_ns = sim->now_ns;
+
+    if (*busy_ns <= sim->now_ns) {
+        return;
+    }
+    LIST_FOR (item, &sim->net.conns) {
+        const struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
+        for (unsigned i = 0; i < 2 && !conn->ends[0].is_client; i++) {
+            size_t count;
+            const struct arrival *arrivals = stream_arrivals(&conn->streams[i], &count);
+            if (count > 0 && conn->ends[i].index == from && conn->ends[1 - i].index == to) {
+                needed_ns = MAX(needed_ns, arrivals[count - 1].at_ns);
+            }
+        }
+    }
+    *busy_ns = MIN(*busy_ns, needed_ns);
+}
+
 /* Close one end without notifying either side. */
 static void end_close(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
@@ -224,6 +245,9 @@ static void end_close(struct sim *sim, struct sim_conn *conn, unsigned end)
     sim_cancel(sim, &at->gone);
     sim_cancel(sim, &at->unblock);
     stream_drop(&conn->streams[1 - end]); /* The incoming stream has no reader now. */
+    if (!conn->ends[0].is_client) {
+        link_release_dropped(sim, conn->ends[1 - end].index, at->index);
+    }
     sim_cancel(sim, &conn->streams[1 - end].deliver);
     sim_cancel(sim, &conn->streams[1 - end].give_up);
 }
