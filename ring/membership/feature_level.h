@@ -1,9 +1,9 @@
 /* ring/membership/feature_level.h - the feature level, which decides the formats that a cluster may
  * use.
  *
- * Level 0 has the formats of release 2.0, level 1 those of 2.1, and level 2 those of 2.2. A release
- * that adds a format which an earlier one cannot read supports the next level. The cluster adopts
- * that level in two configurations (model/feature_level_model.py):
+ * Level 0 has the formats of release 2.0, level 1 those of 2.1, and so on up to level 3 for 2.3. A
+ * release that adds a format which an earlier one cannot read supports the next level. The cluster
+ * adopts that level in two configurations (model/feature_level_model.py):
  *
  *     required   An operator asks for it, and all members announce that they support it. A member
  *         |      that stores this configuration refuses older programs, and they refuse its store.
@@ -17,6 +17,7 @@
 enum {
     FEATURE_LEVEL_2_1 = 1,
     FEATURE_LEVEL_2_2 = 2,
+    FEATURE_LEVEL_2_3 = 3,
     FEATURE_LEVEL_MAX = 200, /* No program may support a higher one. */
 };
 

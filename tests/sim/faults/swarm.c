@@ -29,8 +29,11 @@ uint8_t swarm_feature_level(const struct swarm *swarm)
         return feature_level_supported(); /* The links of earlier levels have no window. */
     }
     /* Three seeds in eight run a cluster whose upgrade has not been finalized. */
-    if (swarm->seed % 4 == 0 || swarm->reshapes) {
+    if (swarm->seed % 8 == 0 || swarm->reshapes) {
         return 0;
+    }
+    if (swarm->seed % 8 == 4) {
+        return FEATURE_LEVEL_2_2;
     }
     return swarm->seed % 8 == 1 ? FEATURE_LEVEL_2_1 : feature_level_supported();
 }
