@@ -18,8 +18,9 @@ struct quorum_options {
     const struct place *place; /* The initial placement; read only during initialization. */
     struct budget *budget;     /* Borrowed. The memory of transactions; NULL: no limit. */
     struct timers *timers;     /* The node's, borrowed. NULL: the quorum has a heap of its own. */
-    /* The times of traces, which the protocol never reads. The default of `clock_ns` is `now`, the
-     * time of the node's step, and the default of that is the time of the last call. */
+    /* The times of traces and the duration of programs, on which safety never depends. The default
+     * of `clock_ns` is `now`, the time of the node's step, and the default of that is the time of
+     * the last call. */
     uint64_t (*clock_ns)(void);
     const struct now *now;
     struct quorum_io io;

@@ -44,6 +44,8 @@ struct txn_request {
     /* The program runs code from a client. If that runs long and its node is lost, no other node
      * runs it. Unless it has committed, the outcome is OUTCOME_SCRIPT_LOST. */
     bool has_script;
+    /* The client's user may not write one of `keys`. See txn_view_fix_deadline. */
+    bool has_fixed_deadline;
     /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
      * A request that the waiter then starts for one of the keys can join the same batch. */
     bool reports_batch;

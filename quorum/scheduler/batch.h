@@ -59,8 +59,9 @@ void txn_batches_add(struct txn_batches *batches, struct txn_job *job);
 /* Begin a turn of the event loop: a few of the batches that have yielded become ready. */
 void txn_batches_begin_turn(struct txn_batches *batches);
 /* Advance the batch that has been ready for the longest time. Return false if none is ready.
- * `*yields` is incremented if the batch has used up its share of the turn. */
-bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields);
+ * The turn ends at `end_ns`, by txn_clock_ns. `*yields` is incremented if the batch has used up its
+ * share of the turn. */
+bool txn_batches_run_next(struct txn_batches *batches, uint64_t end_ns, unsigned *yields);
 /* Return true if a batch is ready or has yielded. */
 bool txn_batches_have_work(const struct txn_batches *batches);
 /* Make the batches that wait for a reservation check it again. */

@@ -84,6 +84,7 @@ enum {
 
 /* -- The work of one turn of the event loop, for which the other clients wait. */
 enum {
+    TURN_MS = 10,           /* No further program runs after this time, whatever the counts. */
     STEPS_PER_TURN = 4096,  /* Jobs that are routed, and batches that advance. */
     YIELDS_PER_TURN = 4,    /* Batches that use up their share. */
     RESUMED_PER_TURN = 2,   /* Fewer than that, so that long programs leave room for new ones. */

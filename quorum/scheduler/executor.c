@@ -13,6 +13,11 @@
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/vnodes.h"
 
+uint64_t txn_clock_ns(const struct env *env)
+{
+    return env->options.clock_ns != NULL ? env->options.clock_ns() : env->now.ns;
+}
+
 uint64_t txn_allowance_ns(size_t keys_count)
 {
     return keys_count > 1 ? (uint64_t)(keys_count - 1) * ALLOWANCE_PER_KEY_NS : 0;
@@ -72,7 +77,7 @@ static void begin_load(struct txn_executor *executor)
 {
     if (executor->loads_in_flight++ == 0) {
         stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
-        executor->loading_since_ns = executor->env->now.ns;
+        executor->loading_since_ns = MAX(executor->loading_since_ns, executor->env->now.ns);
     }
 }
 
@@ -95,8 +100,10 @@ static void supply(struct txn_executor *executor, uint32_t index,
                                ? claim_memory(executor, result->record.value.size)
                                : result->outcome;
     if (outcome == OUTCOME_DONE) {
-        executor->loads_ns += executor->env->now.ns - executor->loading_since_ns;
-        executor->loading_since_ns = executor->env->now.ns;
+        if (executor->env->now.ns > executor->loading_since_ns) {
+            executor->loads_ns += executor->env->now.ns - executor->loading_since_ns;
+            executor->loading_since_ns = executor->env->now.ns;
+        }
         if (!is_range) {
             txn_view_supply(executor->view, &result->record);
             txn_view_set_certainty(executor->view, index, certainty);
@@ -253,8 +260,8 @@ static void allow_for_loads(const struct txn_executor *executor, struct txn_job 
     uint64_t count = txn_view_count(executor->view) - executor->declared;
     uint64_t allowed_ns = MAX(count * ALLOWANCE_PER_KEY_NS, executor->loads_ns);
 
-    if (allowed_ns > job->allowed_ns && !job->has_fixed_deadline) {
-        txn_job_set_deadline(job, executor->env, job->deadline_ns + (allowed_ns - job->allowed_ns));
+    if (allowed_ns > job->allowed_ns) {
+        txn_job_allow(job, executor->env, allowed_ns - job->allowed_ns);
         job->allowed_ns = allowed_ns;
     }
 }
@@ -266,21 +273,9 @@ static bool is_late(const struct txn_executor *executor, struct txn_job *job)
     return job->deadline_ns <= executor->env->now.ns;
 }
 
-/* Take back the time of the job's declared keys and of the earlier jobs in its view, and leave it
- * at most txn-max-time-ms. It could otherwise gain minutes before it is known to deserve none. */
-static void fix_deadline(const struct txn_executor *executor, struct txn_job *job)
+static bool has_passed_fixed_deadline(const struct txn_job *job, uint64_t now_ns)
 {
-    struct env *env = executor->env;
-
-    if (job->has_fixed_deadline) {
-        return;
-    }
-    uint64_t gained_ns =
-        MIN(txn_allowance_ns(job->keys_count) + executor->inherited_ns, job->deadline_ns);
-    uint64_t latest_ns = env->now.ns + env->config->txn_time_max_ms * NS_PER_MS;
-
-    job->has_fixed_deadline = true;
-    txn_job_set_deadline(job, env, MIN(MAX(job->deadline_ns - gained_ns, env->now.ns), latest_ns));
+    return job->has_fixed_deadline && job->deadline_ns <= now_ns;
 }
 
 static enum outcome on_wait(void *context, enum txn_wait_event event)
@@ -296,7 +291,7 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
         return OUTCOME_DONE;
     }
     if (event == TXN_WAIT_FIXED_DEADLINE) {
-        fix_deadline(executor, job);
+        txn_job_fix_deadline(job, executor->env);
         return OUTCOME_DONE;
     }
     if (event == TXN_WAIT_UNTIL_APPLIED) {
@@ -591,13 +586,11 @@ static bool execute(struct txn_executor *executor)
             return true;
         }
     }
-    if (is_late(executor, job) || (is_new_job && executor->cursor != executor->jobs->next &&
-                                   txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
+    if (is_late(executor, job) || executor->has_dropped_loads ||
+        (is_new_job && executor->cursor != executor->jobs->next &&
+         txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
         evict_job(executor);
         return true;
-    }
-    if (is_new_job) {
-        executor->inherited_ns = job->allowed_ns;
     }
     if (job->route == TXN_ROUTE_INQUIRY) {
         fail_job(executor, OUTCOME_SCRIPT_LOST, partition_of_key(executor->env, job->id));
@@ -615,6 +608,9 @@ static bool execute(struct txn_executor *executor)
     uint64_t attempt = job->pending.trace.stage;
     uint64_t start_ns = attempt != 0 ? tracer_clock_ns(tracer) : 0;
     enum txn_execution execution = call_program(executor, job, program);
+    job->worked_until_ns = executor->worked_until_ns = txn_clock_ns(executor->env);
+    /* The time of the step is stale, and the program's own work is no wait for its records. */
+    executor->loading_since_ns = MAX(executor->loading_since_ns, job->worked_until_ns);
     if (attempt != 0) {
         bool has_script = job->has_script && txn_view_has_script(executor->view);
         tracer_add(tracer, attempt, has_script ? "run script" : "run commands", start_ns);
@@ -774,13 +770,19 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     }
 }
 
+/* A commit also locks the keys that were only read, so a fixed deadline covers it too. */
 static bool may_propose(void *context)
 {
     const struct txn_executor *executor = context;
+    uint64_t now_ns = executor->env->now.ns;
 
     LIST_FOR (item, executor->jobs) {
-        if (CONTAINER_OF(item, struct txn_job, link)->cutoff_ns <= executor->env->now.ns) {
+        const struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        if (job->cutoff_ns <= now_ns) {
             return MUTANT(commit_ignores_cutoff);
+        }
+        if (has_passed_fixed_deadline(job, now_ns) && txn_job_has_written(job)) {
+            return false;
         }
     }
     return true;
@@ -1034,18 +1036,30 @@ struct txn_lead txn_executor_lead_needed(const struct txn_executor *executor)
         .preparation_ns = LEAD_MIN_NS + MIN(preparation_ns, executor->commit_timeout_ns / 2)};
 }
 
-static enum txn_executor_progress run(struct txn_executor *executor)
+/* Start the queued loads, and run programs until one must wait or the share of the turn is used. */
+static void run_programs(struct txn_executor *executor, uint64_t end_ns)
+{
+    executor->awaits_others = false;
+    executor->loads_budget = LOADS_PER_RUN;
+    if (executor->wanted_count > 0 && executor->cursor != executor->jobs &&
+        has_passed_fixed_deadline(current_job(executor), executor->env->now.ns)) {
+        executor->load_failure = OUTCOME_TIME_LIMIT;
+        executor->has_dropped_loads = true;
+    }
+    start_wanted_loads(executor);
+    for (unsigned left = PROGRAMS_PER_RUN;
+         left > 0 && !is_loading(executor) && executor->cursor != executor->jobs; left--) {
+        if (!execute(executor) || executor->worked_until_ns >= end_ns) {
+            return;
+        }
+    }
+}
+
+static enum txn_executor_progress run(struct txn_executor *executor, uint64_t end_ns)
 {
     if (executor->phase == TXN_EXECUTOR_EXECUTING) {
-        bool proceeds = true, had_programs = executor->cursor != executor->jobs;
-        executor->awaits_others = false;
-        executor->loads_budget = LOADS_PER_RUN;
-        start_wanted_loads(executor);
-        for (unsigned left = PROGRAMS_PER_RUN;
-             left > 0 && proceeds && !is_loading(executor) && executor->cursor != executor->jobs;
-             left--) {
-            proceeds = execute(executor);
-        }
+        bool had_programs = executor->cursor != executor->jobs;
+        run_programs(executor, end_ns);
         if (executor->loads_in_flight > 0) {
             return TXN_EXECUTOR_WAITING;
         }
@@ -1074,11 +1088,11 @@ static enum txn_executor_progress run(struct txn_executor *executor)
     return executor->phase == TXN_EXECUTOR_DECIDED ? TXN_EXECUTOR_ENDED : TXN_EXECUTOR_WAITING;
 }
 
-enum txn_executor_progress txn_executor_run(struct txn_executor *executor)
+enum txn_executor_progress txn_executor_run(struct txn_executor *executor, uint64_t end_ns)
 {
     ASSERT(!executor->running);
     executor->running = true;
-    enum txn_executor_progress progress = run(executor);
+    enum txn_executor_progress progress = run(executor, end_ns);
     executor->running = false;
     return progress;
 }

@@ -80,13 +80,13 @@ struct txn_executor {
     struct txn_lead lead;
     uint64_t began_ns, executed_ns; /* The second is 0 until all programs have ended. */
     uint64_t preempted_ns;          /* When the running program first used up a time slice, or 0. */
+    uint64_t worked_until_ns;       /* By txn_clock_ns, when a program last ended or yielded. */
     uint64_t commit_from_ns;        /* An earlier commit would hold its locks while it waits. */
     uint64_t commit_timeout_ns;
     /* The accesses of the commit are those of `accessed`, and then `ids`. */
     struct txn_access *ids;
     struct txn_access access;        /* The one that was last made from an entry. */
     uint32_t access_index;           /* Its index, or UINT32_MAX. */
-    uint64_t inherited_ns;           /* The `allowed_ns` of the current job when it began. */
     bool awaits_applied;             /* A program has called txn_view_await_applied. */
     uint64_t written_size;           /* Of the keys and values that the commit writes. */
     struct txn_job *first_publisher; /* Has the commit's first publication. May be NULL. */
@@ -99,6 +99,7 @@ struct txn_executor {
     uint64_t loads_ns;         /* How long the attempt has waited for records that have arrived. */
     uint64_t loading_since_ns; /* The start of the wait that this sum does not include yet. */
     enum outcome load_failure; /* Of the last failed read; else OUTCOME_DONE. */
+    bool has_dropped_loads;    /* For a late job. The jobs after it must run in another attempt. */
 
     /* The position of the execution. */
     struct list *cursor; /* The current job, or `jobs` at the end. */
@@ -129,8 +130,9 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
                        struct txn_executor_hooks hooks);
 /* Free an attempt that has ended, or whose protocol will call no more waiters. */
 void txn_executor_release(struct txn_executor *executor);
-/* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
-enum txn_executor_progress txn_executor_run(struct txn_executor *executor);
+/* Continue the attempt. After the first program, none runs once txn_clock_ns has reached `end_ns`.
+ * A job whose deadline has passed before its execution ends is evicted. */
+enum txn_executor_progress txn_executor_run(struct txn_executor *executor, uint64_t end_ns);
 /* Return the deadline of the job whose program has yielded. */
 uint64_t txn_executor_deadline_ns(const struct txn_executor *executor);
 /* Return true if the attempt is large (txn_is_bulk) by its keys so far, and by the bytes of its
@@ -140,5 +142,7 @@ bool txn_executor_is_bulk(const struct txn_executor *executor);
 bool txn_executor_has_met_expiry(const struct txn_executor *executor);
 /* Return a lead that would have been enough for an attempt that has just ended with a conflict. */
 struct txn_lead txn_executor_lead_needed(const struct txn_executor *executor);
+/* Return the monotonic time in ns. Unlike env->now, it advances during a step on a real node. */
+uint64_t txn_clock_ns(const struct env *env);
 /* Return the extra time in ns that a transaction of `keys_count` keys is given. */
 uint64_t txn_allowance_ns(size_t keys_count);

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/record/replicas.h"
 #include "quorum/scheduler/token.h"
@@ -197,6 +198,7 @@ struct txn_job *txn_job_halve(struct txn_job *job)
     }
     rest->sealed = true;
     rest->allowed_ns = job->allowed_ns;
+    rest->slow_conflicts = job->slow_conflicts;
     rest->has_fixed_deadline = job->has_fixed_deadline;
     while (job->programs_count > kept_count) {
         splices_release(&job->programs[--job->programs_count].splices);
@@ -228,6 +230,7 @@ struct txn_job *txn_job_split(struct txn_job *job)
         }
     }
     if (rest != NULL) {
+        rest->has_fixed_deadline = job->has_fixed_deadline;
         for (uint32_t i = 0; i < job->keys_count; i++) {
             if (job->keys[i].is_plain) {
                 (void)declare_key(rest, job->keys[i].key);
@@ -298,6 +301,22 @@ void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadlin
     job->deadline_ns = MIN(deadline_ns, MIN(job->cutoff_ns, env->drain_ns));
     if (job->pending.id != 0) {
         pending_set_deadline(env, &job->pending, job->deadline_ns);
+    }
+}
+
+void txn_job_allow(struct txn_job *job, struct env *env, uint64_t ns)
+{
+    if (!job->has_fixed_deadline) {
+        txn_job_set_deadline(job, env, job->deadline_ns + ns);
+    }
+}
+
+void txn_job_fix_deadline(struct txn_job *job, struct env *env)
+{
+    if (!job->has_fixed_deadline) {
+        uint64_t latest_ns = env->now.ns + env->config->txn_time_max_ms * NS_PER_MS;
+        job->has_fixed_deadline = true;
+        txn_job_set_deadline(job, env, MIN(job->deadline_ns, latest_ns));
     }
 }
 

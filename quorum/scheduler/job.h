@@ -117,10 +117,12 @@ struct txn_job {
     bool runs_first;     /* The job reads stamps, so it must precede the writes of a batch. */
     uint8_t requeues;    /* How often the job left a batch because of an undeclared key. */
     uint64_t allowed_ns; /* The time that loads and undeclared keys have added to the deadline. */
-    bool has_fixed_deadline; /* They add no time: see txn_view_fix_deadline. */
-    bool has_large_claim;    /* The job has had a large claim, or has waited for memory. */
-    bool has_awaited_memory; /* The job has had its turn after such a wait. */
-    struct forward forward;  /* Valid in state TXN_JOB_FORWARDED. */
+    uint64_t worked_until_ns; /* By the clock, when one of its programs last ended or yielded. */
+    uint8_t slow_conflicts;   /* The slow attempts whose time it has got back. */
+    bool has_fixed_deadline;  /* Only waiting for others adds time: see txn_view_fix_deadline. */
+    bool has_large_claim;     /* The job has had a large claim, or has waited for memory. */
+    bool has_awaited_memory;  /* The job has had its turn after such a wait. */
+    struct forward forward;   /* Valid in state TXN_JOB_FORWARDED. */
     uint64_t forwarded_ns;
     struct list open; /* In the list of the jobs to which this node has given an id. */
 };
@@ -161,6 +163,12 @@ void txn_job_take_receipt(struct txn_job *job, struct bytes receipt);
 /* Move the deadline of a job that the scheduler has admitted, even if it has passed. The cut-off
  * and the deadline of a shutdown limit it. */
 void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadline_ns);
+/* Add `ns` to the deadline for the job's own keys, or for an attempt of its own that was lost. Do
+ * nothing if the deadline is fixed. */
+void txn_job_allow(struct txn_job *job, struct env *env, uint64_t ns);
+/* Leave an admitted job at most txn-max-time-ms from now, and let txn_job_allow add nothing more.
+ * Further calls have no effect. */
+void txn_job_fix_deadline(struct txn_job *job, struct env *env);
 /* Keep an admitted job from being applied after `at_ns`. Do nothing if the job only reads. */
 void txn_job_cut_off(struct txn_job *job, struct env *env, uint64_t at_ns);
 /* Return true if the job has a cut-off, which need not have passed. */

@@ -124,7 +124,7 @@ static void resume_awaiting_memory(struct txn_scheduler *scheduler)
 static uint64_t first_deadline_ns(const struct env *env, const struct txn_job *job)
 {
     return env->now.ns + env->config->txn_time_max_ms * NS_PER_MS +
-           txn_allowance_ns(job->keys_count);
+           (job->has_fixed_deadline ? 0 : txn_allowance_ns(job->keys_count));
 }
 
 static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t deadline_ns);
@@ -536,6 +536,12 @@ static void on_result(struct forward *forward, uint16_t from, const struct messa
         return;
     }
     stopwatch_charge_parts(&job->stopwatch, scheduler->env->now.ns, &reply.waits, WAIT_REPLICA);
+    if (job->has_fixed_deadline) { /* It does not get back the time of the peer's attempts. */
+        const uint32_t *us = reply.waits.us;
+        uint64_t attempts_us = (uint64_t)us[WAIT_EXECUTION] + us[WAIT_DISK] + us[WAIT_REPLICA];
+        job->forwarded_ns =
+            MIN(job->forwarded_ns + attempts_us * NS_PER_US, scheduler->env->now.ns);
+    }
     if (reply.declined || was_unable) {
         take_back(scheduler, job);
         return;
@@ -607,6 +613,7 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
 static void on_turn(void *context, struct timer *timer)
 {
     struct txn_scheduler *scheduler = context;
+    uint64_t end_ns = txn_clock_ns(scheduler->env) + TURN_MS * NS_PER_MS;
     unsigned yields = 0;
 
     ASSERT(!scheduler->in_turn);
@@ -622,7 +629,8 @@ static void on_turn(void *context, struct timer *timer)
             if (has_many_keys) {
                 break;
             }
-        } else if (!txn_batches_run_next(&scheduler->batches, &yields)) {
+        } else if (!txn_batches_run_next(&scheduler->batches, end_ns, &yields) ||
+                   txn_clock_ns(scheduler->env) >= end_ns) {
             break;
         }
     }
@@ -675,6 +683,9 @@ static void on_job_member(struct pending_request *request, struct member_change 
     }
 }
 
+/* A step that takes very long looks like a pause of the process. If a program of the job ran in
+ * that step, it may be the cause, so the job gets back only the time since the program last
+ * stopped. */
 static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
 {
     struct env *env = ((struct txn_scheduler *)request->context)->env;
@@ -682,7 +693,7 @@ static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
     uint64_t deadline_ns = job->deadline_ns;
 
     if (job->origin.member == QUORUM_MEMBER_NONE) { /* The time of a sender has run on. */
-        deadline_ns += paused_ns;
+        deadline_ns += MIN(paused_ns, env->now.ns - MIN(env->now.ns, job->worked_until_ns));
         job->suspects_until_ns += paused_ns;
     }
     if (job->state == TXN_JOB_SUSPENDED && !txn_job_is_in_doubt(job)) {
@@ -802,6 +813,9 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     if (last != NULL && can_append(last, request) &&
         txn_job_claim(last, txn_request_size(request)) == OUTCOME_DONE) {
         txn_job_append(last, request, waiter);
+        if (request->has_fixed_deadline) {
+            txn_job_fix_deadline(last, env);
+        }
         pending_join_trace(env, &last->pending);
         scheduler->programs_count++;
         return;
@@ -817,6 +831,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     job->started_ms = env->now.wall_ms;
     job->suspects_until_ns = env->now.ns + job->timeout_ms * NS_PER_MS;
     job->stream = stream;
+    job->has_fixed_deadline = request->has_fixed_deadline;
     adopt(scheduler, job, first_deadline_ns(env, job));
     if (stream != 0) {
         map_set(&scheduler->streams, stream, job);

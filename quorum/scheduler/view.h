@@ -152,8 +152,9 @@ void txn_view_end_wait(struct txn_view *view);
  * must end with TXN_EXECUTION_YIELD at once, and need not be called until one of those has ended.
  */
 void txn_view_await_others(struct txn_view *view);
-/* Keep undeclared keys and the wait for records from adding time to the job of the running program,
- * which is not trusted to keep other transactions waiting. */
+/* Report that the running program holds a key that its user may not write, and must therefore not
+ * keep that key's writers waiting for long. Its job has at most txn-max-time-ms left, for all its
+ * attempts and their commits. Its keys, its loads and its lost attempts add no time. */
 void txn_view_fix_deadline(struct txn_view *view);
 /* Have a large commit of the view end only when the voters have applied it, and have therefore
  * reported its changes to the feeds (notify/feeds.h). */

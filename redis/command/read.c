@@ -101,6 +101,13 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
         call_finish(call);
         return;
     }
+    /* A command on a collection can be expensive, and only a transaction runs in time slices. */
+    if (call->path == PATH_COLLECTION_READ && result->found &&
+        options_has_transactions(call->clients->options, call->database) &&
+        clients_event_is_long(call->clients)) {
+        on_turn(call);
+        return;
+    }
     const struct applied applied = apply(call, result, &reply);
     if (applied.is_done) {
         call_finish(call);

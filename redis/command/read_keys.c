@@ -3,6 +3,7 @@
 #include "redis/command/data/fanout.h"
 #include "redis/command/data/large_read.h"
 #include "redis/command/read.h"
+#include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/types/string/lcs.h"
 
@@ -106,9 +107,10 @@ enum run run_mget(struct invocation *in)
     return RUN_STARTED;
 }
 
-static void on_end_lcs(struct call *call)
+static void reply_to_lcs(struct call *call)
 {
-    if (reads_again(call)) {
+    if (clients_event_is_long(call->clients) && !hold_is_draining(call->clients)) {
+        call_sleep(call, call->clients->now.ns + 1, reply_to_lcs);
         return;
     }
     const struct fanout *fanout = call->state;
@@ -126,6 +128,13 @@ static void on_end_lcs(struct call *call)
         }
     }
     call_finish(call);
+}
+
+static void on_end_lcs(struct call *call)
+{
+    if (!reads_again(call)) {
+        reply_to_lcs(call);
+    }
 }
 
 enum run run_lcs(struct invocation *in)

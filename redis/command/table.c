@@ -118,6 +118,7 @@
 #define NO_SLOWLOG .reporting.no_slowlog = true
 #define SCRIPT .transaction.script = true
 #define OTHER_DATABASE .transaction.other_database = true
+#define KEY_PATTERNS .transaction.key_patterns = true
 #define NEVER_JOINS .transaction.never_joins = true
 
 #define NONE .form.container = false

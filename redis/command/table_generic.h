@@ -111,14 +111,14 @@
      "Lists the keys in pages. Start with cursor 0 and stop when 0 is returned.",
      "cursor:integer [MATCH=pattern:pattern] [COUNT=count:integer] [TYPE=type:string@6.0.0]",
      PATH_HANDLER, run_scan, 0},
-    {"sort", -2, {GROW}, "write movablekeys",
+    {"sort", -2, {GROW, KEY_PATTERNS}, "write movablekeys",
      "write set sortedset list slow dangerous", 1, 1, 1, "RO access", "", "1.0.0", "generic",
      "Sorts a list, set or sorted set, and returns or stores the result.",
      "key:key [BY=pattern:pattern1] [LIMIT=offset_count(offset:integer count:integer)] "
      "[GET=pattern:pattern1+++] [order<=asc:ASC|=desc:DESC>] [=sorting:ALPHA] "
      "[STORE=destination:key2]",
      PATH_TRANSACTION, NULL, 0, apply_sort, "OW update", .keys = KEYS_SORT},
-    {"sort_ro", -2, {ACCESS}, "readonly movablekeys",
+    {"sort_ro", -2, {ACCESS, KEY_PATTERNS}, "readonly movablekeys",
      "read set sortedset list slow dangerous", 1, 1, 1, "RO access", "", "7.0.0", "generic",
      "Sorts like SORT, without the option STORE.",
      "key:key [BY=pattern:pattern1] [LIMIT=offset_count(offset:integer count:integer)] "

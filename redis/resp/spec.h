@@ -68,6 +68,7 @@ struct command_traits {
          * each command that it calls. Such a command also reads or writes. */
         bool script;
         bool other_database; /* MOVE, SWAPDB: uses keys of another database. */
+        bool key_patterns; /* SORT: may read undeclared keys, whose names it makes from patterns. */
         /* A plain read that knows more than it would in a transaction, and therefore does not join
          * the transactions of a pipeline. */
         bool never_joins;

@@ -1,5 +1,7 @@
 #include "redis/session/env.h"
 
+#include "base/time_units.h"
+
 const struct cluster_view *clients_view(const struct clients *clients)
 {
     return clients->io.view(clients->io.context);
@@ -17,6 +19,13 @@ const struct dataset_totals *clients_dataset(const struct clients *clients)
     struct quorum *quorum = clients_quorum(clients);
 
     return quorum != NULL ? quorum_dataset(quorum) : &EMPTY;
+}
+
+bool clients_event_is_long(struct clients *clients)
+{
+    const uint64_t long_ns = 50 * NS_PER_MS; /* Mere load ends an event after a fifth of this. */
+
+    return clients_read_clock(clients) >= clients->now.ns + long_ns;
 }
 
 uint64_t clients_read_clock(struct clients *clients)

@@ -197,6 +197,9 @@ const struct dataset_totals *clients_dataset(const struct clients *clients);
 /* Return the monotonic time in ns and store it in clients->clock_ns. Unlike clients->now, this
  * clock advances during an event. */
 uint64_t clients_read_clock(struct clients *clients);
+/* Return true if the current event has already kept other clients waiting for long. One event can
+ * complete thousands of reads, so work that may be expensive must then be left to a later one. */
+bool clients_event_is_long(struct clients *clients);
 /* Write one line to the node's log. */
 void clients_log(const struct clients *clients, enum log_level level, const char *text);
 /* Return the data that binds a causal token to this cluster and to the encoded key `key`. The

@@ -1,5 +1,6 @@
 #include "redis/types/data.h"
 
+#include "base/time_units.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/record/page.h"
@@ -10,8 +11,10 @@
 
 #include <setjmp.h>
 
-enum { SLICE_WORK = 32 * 1024 }; /* The units of data_charge in about 2 ms. */
-enum { WORK_PER_US = SLICE_WORK / 2000 };
+enum { SLICE_US = 2000 };
+enum { SLICE_WORK = 32 * 1024 }; /* The units of data_charge in about that time. */
+enum { WORK_PER_US = SLICE_WORK / SLICE_US };
+enum { WORK_PER_CLOCK_READ = 64 };      /* Reading the clock costs less than one unit. */
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 enum {
     CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
@@ -311,6 +314,7 @@ void data_execute(struct data_call *call)
             cache_effects_report_reads(call);
         }
     }
+    context->clock_work = 0; /* The command may have done work that it has not charged. */
     data_charge(call, 8);
 }
 
@@ -341,6 +345,33 @@ bool data_has_failed(const struct data_context *context)
 {
     return context->abort_error.size > 0 ||
            (context->view != NULL && txn_view_outcome(context->view) != OUTCOME_DONE);
+}
+
+uint64_t data_begin_slice(struct data_context *context, uint32_t turn_us)
+{
+    uint64_t now_ns = context->host.clock_ns != NULL ? context->host.clock_ns() : 0;
+    uint32_t slice_us = turn_us != 0 ? MIN(turn_us, (uint32_t)SLICE_US) : SLICE_US;
+
+    context->host.turn_us = turn_us;
+    context->slice_end_ns = now_ns + slice_us * NS_PER_US;
+    context->clock_work = WORK_PER_CLOCK_READ;
+    return now_ns;
+}
+
+/* The units of work are estimates, and are all that the simulator has. On a real node the clock
+ * also ends the slice, so a command that charges too little cannot make it much longer. */
+static bool has_used_up_slice(struct data_context *context)
+{
+    uint32_t turn_us = context->host.turn_us;
+
+    if (context->work >= SLICE_WORK || (turn_us != 0 && context->work >= turn_us * WORK_PER_US)) {
+        return true;
+    }
+    if (context->host.clock_ns == NULL || context->work < context->clock_work) {
+        return false;
+    }
+    context->clock_work = context->work + WORK_PER_CLOCK_READ;
+    return context->host.clock_ns() >= context->slice_end_ns;
 }
 
 void data_suspend(struct data_context *context)
@@ -409,8 +440,7 @@ void data_charge(struct data_call *call, uint32_t units)
     check_arena_size(call, 0);
     data_claim_memory(call, 0);
     context->work += MIN(units, (uint32_t)SLICE_WORK);
-    if (context->work >= SLICE_WORK || data_has_failed(context) ||
-        (context->host.turn_us != 0 && context->work >= context->host.turn_us * WORK_PER_US)) {
+    if (has_used_up_slice(context) || data_has_failed(context)) {
         data_suspend(context);
     }
 }

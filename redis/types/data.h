@@ -40,7 +40,7 @@ struct data_type;
 struct data_host {
     const struct options *options;
     const struct command_index *index;
-    const struct acl *acl;
+    const struct acl *acl;   /* NULL for a convergent collection, which holds no key. */
     struct scripts *scripts; /* The state of redis/script/. */
     struct runners *runners; /* The fibers on which programs run. */
     /* data_type_of (generic/type_table.h), for the code below the data types. A program needs it.
@@ -49,8 +49,10 @@ struct data_host {
     /* Return the number of subscribers of a channel: in cluster mode, those of this node. */
     uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel,
                                   bool cluster_mode);
-    uint32_t turn_us; /* If not 0: users are competing, so a time slice is at most this long. */
-    uint64_t (*clock_ns)(void);   /* If not NULL, a program reports its time with EFFECT_TIME. */
+    /* If not 0: users are competing, so a time slice is at most this long, and a program that has a
+     * clock reports its time with EFFECT_TIME. */
+    uint32_t turn_us;
+    uint64_t (*clock_ns)(void);   /* Monotonic. If NULL, only units of work end a time slice. */
     struct step_profile *profile; /* May be NULL. */
     bool has_users;               /* The cluster has several users. */
     bool orders_messages;         /* As clients_io.orders_messages. */
@@ -126,6 +128,8 @@ struct data_context {
     uint64_t claimed;         /* The memory of the execution is counted again above this size. */
     uint64_t expected_size;   /* Of the last data_expect_output. */
     uint32_t work;            /* Units of data_charge since the last suspension. */
+    uint32_t clock_work;      /* The value of `work` at which the clock is read next. */
+    uint64_t slice_end_ns;    /* By host.clock_ns. */
     struct data_written *written; /* NULL unless the command edits a convergent collection. */
     struct data_suspender suspender;
     /* If set: `release` is called if the execution ends while the running command is suspended. */
@@ -172,6 +176,9 @@ MUST_CHECK bool data_check_feature_level(struct data_call *call, uint8_t needed,
 bool data_has_space(struct data_context *context, struct bytes name, enum disk_space fullest);
 /* Return true if the commands that add data to the current database must fail with ERROR_OOM. */
 bool data_is_out_of_memory(const struct data_context *context);
+/* Begin a time slice, with a new value of host.turn_us. Return the time in ns by host.clock_ns, or
+ * 0 if there is no clock. */
+uint64_t data_begin_slice(struct data_context *context, uint32_t turn_us);
 /* Return true if the transaction has failed, so that its suspended command must not be resumed. */
 bool data_has_failed(const struct data_context *context);
 
@@ -269,7 +276,8 @@ void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
 uint64_t data_random(struct data_call *call);
 /* Count `units` of work, each about one element. Yield to other clients after each time slice, and
  * abort the transaction if the reply or data_arena has outgrown its limit. The functions of
- * collection.h do so themselves; any other loop that a client can make long must call this one. */
+ * collection.h do so themselves; any other loop that a client can make long must call this one.
+ * The slice also ends by the clock, which is read every few units and after each command. */
 void data_charge(struct data_call *call, uint32_t units);
 /* Count one pass over `size` bytes, like data_charge. A short string costs nothing. */
 void data_charge_bytes(struct data_call *call, size_t size);

@@ -390,6 +390,8 @@ static struct member_list scan_large(struct data_call *call, struct collection *
     return list;
 }
 
+enum { GLOB_STEPS_PER_WORK = 32 }; /* For one unit of data_charge. */
+
 /* Keep the members that match. Return false after replying with an error. */
 static bool filter_members(struct data_call *call, struct bytes pattern, struct member_list *list)
 {
@@ -397,6 +399,7 @@ static bool filter_members(struct data_call *call, struct bytes pattern, struct 
     size_t kept = 0;
 
     for (size_t i = 0; i < list->count; i++) {
+        uint64_t budget_before = budget;
         enum glob_result result = glob_match(pattern, list->items[i].key, &budget);
         if (result == GLOB_OVER_BUDGET) {
             reply_error(call->reply, ERROR_PATTERN_COST);
@@ -405,7 +408,7 @@ static bool filter_members(struct data_call *call, struct bytes pattern, struct 
         if (result == GLOB_MATCH) {
             list->items[kept++] = list->items[i];
         }
-        data_charge(call, 1);
+        data_charge(call, 1 + (uint32_t)((budget_before - budget) / GLOB_STEPS_PER_WORK));
     }
     list->count = kept;
     return true;

@@ -294,7 +294,8 @@ static void end_command(struct execution *execution)
     if (context->is_tracked && reader_done(&execution->commands)) {
         cache_effects_report_writes(context);
     }
-    if (context->host.clock_ns != NULL && reader_done(&execution->commands)) {
+    if (context->host.turn_us != 0 && context->host.clock_ns != NULL &&
+        reader_done(&execution->commands)) {
         uint64_t used_ns = execution->used_ns + read_clock(execution) - execution->resumed_ns;
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_TIME, .number = used_ns / NS_PER_US});
@@ -347,26 +348,49 @@ static bool is_read_only_for(const struct acl_user *user, struct bytes key)
            !acl_may_write_key(user, parts.user);
 }
 
-/* Other writers wait for a script, and its keys can give it minutes. Only a user that could write
- * all those keys itself may keep them waiting for so long. The whole view is checked, because the
- * keys of the other commands in a MULTI are held for just as long. */
-static void check_read_only_keys(struct execution *execution)
+/* Return true if `user` may only read a key of the view that has not been checked yet. The keys of
+ * the other programs count too, because they are held for as long as this one runs. */
+static bool holds_read_only_key(struct execution *execution, const struct acl_user *user)
+{
+    const struct txn_view *view = execution->context.view;
+
+    for (; execution->checked_count < txn_view_count(view); execution->checked_count++) {
+        if (is_read_only_for(user, txn_view_entry(view, execution->checked_count)->key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if `user` may only read a key that the running program has used. */
+static bool has_used_read_only_key(const struct txn_view *view, const struct acl_user *user)
+{
+    uint32_t count;
+    const uint32_t *used = txn_view_used(view, &count);
+
+    for (uint32_t i = 0; i < count; i++) {
+        if (is_read_only_for(user, txn_view_entry(view, used[i])->key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Other writers wait for a transaction, and its keys can give it minutes. Only a user that could
+ * write all those keys itself may keep them waiting for so long. A program that has ended in its
+ * first slice has delayed nobody yet, so a batch of such programs checks each key only once. */
+static void check_read_only_keys(struct execution *execution, bool has_ended)
 {
     const struct data_context *context = &execution->context;
     const struct acl_user *user = acl_find(context->host.acl, context->user);
 
-    if (user == NULL) {
+    if (user != NULL && !acl_has_read_only_keys(user)) {
+        return;
+    }
+    if (user == NULL ||
+        (has_ended && execution->checked_count == 0 ? has_used_read_only_key(context->view, user)
+                                                    : holds_read_only_key(execution, user))) {
         txn_view_fix_deadline(context->view);
-        return;
-    }
-    if (!acl_has_read_only_keys(user)) {
-        return;
-    }
-    for (; execution->checked_count < txn_view_count(context->view); execution->checked_count++) {
-        if (is_read_only_for(user, txn_view_entry(context->view, execution->checked_count)->key)) {
-            txn_view_fix_deadline(context->view);
-            return;
-        }
     }
 }
 
@@ -399,17 +423,16 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
         context->suspender = (struct data_suspender){runner_suspend, execution->runner};
     }
     execution->reply.buf = output;
-    context->host.turn_us = host->turn_us;
     if (execution->call.command != NULL) {
         step_profile_enter(host->profile, "command", execution->call.command->name);
     }
-    execution->resumed_ns = read_clock(execution);
+    execution->resumed_ns = data_begin_slice(context, host->turn_us);
     bool has_ended = data_has_failed(context) || runner_resume(execution->runner);
-    execution->used_ns += read_clock(execution) - execution->resumed_ns;
+    if (context->restricted && host->acl != NULL) {
+        check_read_only_keys(execution, has_ended);
+    }
     if (!has_ended && !data_has_failed(context)) {
-        if (context->restricted && txn_view_has_script(view)) {
-            check_read_only_keys(execution);
-        }
+        execution->used_ns += read_clock(execution) - execution->resumed_ns;
         /* Until here the program could still fail, which would free the state of the handler. */
         if (context->awaits_handler && txn_view_begin_wait(view)) {
             context->awaits_handler = false;

@@ -8,6 +8,7 @@ struct lcs_options {
 };
 
 enum { LCS_CELLS_MAX = 16 * 1024 * 1024 };
+enum { CELLS_PER_WORK = 32 }; /* For one unit of data_charge. */
 
 /* Return the table of lengths, which the caller frees. Entry i * (b.size + 1) + j is the length of
  * the LCS of the first i bytes of `a` and the first j of `b`. LCS_CELLS_MAX keeps it within 16
@@ -177,4 +178,7 @@ void apply_lcs(struct data_call *call)
         right_bytes = string_value_bytes(&right, right.size);
     }
     lcs_reply(call->reply, call->argv, call->argc, left_bytes, right_bytes);
+    if (fits(left.size, right.size)) {
+        data_charge(call, (uint32_t)(left.size * right.size / CELLS_PER_WORK));
+    }
 }

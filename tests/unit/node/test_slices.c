@@ -5,6 +5,8 @@
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
 
+#include <inttypes.h>
+
 enum { NODES = 3, KEYS = 3000, TICK_NS = 100000 };
 
 static struct cluster cluster;
@@ -251,7 +253,81 @@ TEST(the_scripts_of_readers_give_each_other_no_time)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(the_scripts_of_readers_give_each_other_no_time,
+enum { BOUND_MS = 1000 }; /* The value of txn-max-time-ms in the next test. */
+
+/* Return `head`, followed by `count` numbers that are each between `before` and `after`. A MULTI
+ * also gets its EXEC. */
+static const char *repeated(struct arena *arena, const char *head, const char *before,
+                            const char *after, unsigned count)
+{
+    struct buf text = arena_buf(arena, 1 << 20);
+
+    buf_printf(&text, "%s", head);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&text, "%s%u%s", before, i, after);
+    }
+    buf_printf(&text, "%s%c", strncmp(head, "MULTI", 5) == 0 ? "EXEC" : "", 0);
+    return (const char *)text.data;
+}
+
+/* Write `victim` through `node` every 50 ms for eight seconds, and return the longest wait. */
+static uint64_t longest_write_ms(unsigned node, const char *command)
+{
+    uint64_t end_ns = cluster.now_ns + 8 * NS_PER_SECOND, longest_ns = 0;
+
+    while (cluster.now_ns < end_ns) {
+        cluster_run(&cluster, 50 * NS_PER_MS);
+        uint64_t asked_ns = cluster.now_ns;
+        (void)cluster_call(&cluster, node, 0, "%s", command);
+        longest_ns = MAX(longest_ns, cluster.now_ns - asked_ns);
+    }
+    return longest_ns / NS_PER_MS;
+}
+
+/* Each request is slow by its own keys. A writer waits for it at a reservation or in the queue. */
+TEST(no_transaction_holds_a_read_only_key_beyond_the_limit)
+{
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    const struct {
+        const char *request;
+        unsigned read_ms, sync_ms;
+    } rows[] = {
+        /* The second attempt, after a first one that has rightly gained time. */
+        {"EVAL \"local now = redis.call('TIME')[1] for i = 1, 300 do redis.call('GET', 'own:' .. "
+         "now .. ':' .. i) end redis.call('GET', 'victim') redis.call('GET', 'own:' .. now) "
+         "redis.call('SET', 'own:done', 1)\" 0",
+         10, 1},
+        {repeated(&arena, "MULTI\r\nEXISTS victim\r\n", "GET own:", "\r\n", 4000), 200, 1},
+        {repeated(&arena, "SUNIONSTORE own:all victim", " own:", "", 4000), 200, 1},
+        /* The commit has many parts. */
+        {repeated(&arena, "MULTI\r\nEXISTS victim\r\n", "SET own:", " v\r\n", 17000), 0, 300},
+    };
+    for (unsigned i = 0; i < 2 * ARRAY_COUNT(rows); i++) {
+        start(4);
+        (void)cluster_call(&cluster, 0, 0, "ACL SETUSER app on nopass +@all ~own:* %%R~victim");
+        (void)cluster_call(&cluster, 0, 0, "CONFIG SET txn-max-time-ms %d", BOUND_MS);
+        (void)cluster_call(&cluster, 0, 0, "SADD victim a");
+        cluster_run(&cluster, 1000 * NS_PER_MS);
+        for (unsigned node = 0; node < NODES; node++) {
+            cluster.hosts[node].read_ns = TICK_NS + rows[i / 2].read_ms * NS_PER_MS;
+            cluster.hosts[node].sync_ns = rows[i / 2].sync_ms * NS_PER_MS;
+        }
+        cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                     bytes_of(arena_printf(&arena, "AUTH app x\r\n%s\r\n", rows[i / 2].request)));
+        uint64_t waited_ms = i % 2 == 0 ? longest_write_ms(0, "EXPIRE victim 1000")
+                                        : longest_write_ms(1, "SET victim v");
+        ck_assert_msg(waited_ms <=
+                          BOUND_MS + 100 + 2 * rows[i / 2].read_ms + 4 * rows[i / 2].sync_ms,
+                      "row %u: %" PRIu64 " ms", i, waited_ms);
+        cluster_release(&cluster);
+    }
+    arena_release(&arena);
+}
+
+UNIT_MAIN(no_transaction_holds_a_read_only_key_beyond_the_limit,
+          the_scripts_of_readers_give_each_other_no_time,
           a_script_gains_time_unless_its_transaction_has_a_read_only_key,
           declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,
           reads_and_scans_wait_for_a_long_commit,

@@ -94,6 +94,8 @@ static struct {
     struct bytes letter_keys[256];
     bool slow_reads, loses_results, lacks_fibers;
     unsigned read_ms;     /* What a slow read takes beyond one tick. */
+    unsigned work_ms;     /* What each call of a program adds to the clock. */
+    uint64_t clock_ns;    /* When the last such call ended. */
     enum outcome failure; /* Of every commit that touches `failing_key`. */
     char failing_key;
     void (*on_result)(unsigned node);
@@ -297,6 +299,11 @@ static inline bool read_in_turn(struct txn_view *view)
     return *next == world.wide_keys;
 }
 
+static inline uint64_t read_clock(void)
+{
+    return MAX(world.now_ns, world.clock_ns);
+}
+
 static inline enum txn_execution execute(void *context, struct bytes program, struct txn_view *view,
                                          struct buf *output)
 {
@@ -305,6 +312,7 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
 
     (void)context;
     world.executions++;
+    world.clock_ns = read_clock() + world.work_ms * NS_PER_MS;
     if (verb == 'o' && world.lacks_fibers) {
         txn_view_await_others(view);
         return TXN_EXECUTION_YIELD;
@@ -400,6 +408,7 @@ static inline void world_init(uint8_t n)
             .partitions_count = 1024,
             .hash_seed = i,
             .place = &world.place,
+            .clock_ns = read_clock,
             .io = {.context = node, .send = on_send, .txn_execute = execute},
         };
         env_init(&node->env, &node->config, &options, (struct dispatcher){0});
@@ -427,7 +436,7 @@ static inline void world_release(void)
 
 static inline void tick(void)
 {
-    set_time(world.now_ns + TICK_NS);
+    set_time(read_clock() + TICK_NS);
     LIST_FOR_SAFE (item, after, &world.events) {
         struct event *event = CONTAINER_OF(item, struct event, link);
         if (event->at_ns > world.now_ns) {

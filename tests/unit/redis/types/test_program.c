@@ -151,7 +151,55 @@ TEST(a_reply_must_be_exactly_one_value)
 }
 END_TEST
 
-UNIT_MAIN(commands_give_their_replies_and_events,
+/* Return how many time slices the commands in `line` take. */
+static unsigned count_slices(struct world *world, const char *line)
+{
+    unsigned count = 1;
+
+    world_compile(world, line);
+    (void)txn_view_begin(world->view);
+    buf_clear(&world->output);
+    while (program_execute(&world->host, buf_bytes(&world->program), world->view, &world->output) ==
+           TXN_EXECUTION_YIELD) {
+        count++;
+    }
+    return count;
+}
+
+/* A clock by which everything between two readings has taken a second. */
+static uint64_t racing_clock_ns(void)
+{
+    static uint64_t ns;
+
+    return ns += 1000000000;
+}
+
+TEST(the_clock_ends_a_slice_whatever_a_command_has_charged)
+{
+    struct world *world = world_new();
+
+    world_run(world, "SADD s a");
+    ck_assert_uint_eq(count_slices(world, "EXISTS a;EXISTS a;EXISTS a"), 1);
+    ck_assert_uint_eq(count_slices(world, "SRANDMEMBER s -1000"), 1);
+    world->host.clock_ns = racing_clock_ns;
+    ck_assert_uint_ge(count_slices(world, "EXISTS a;EXISTS a;EXISTS a"), 3);
+    ck_assert_uint_ge(count_slices(world, "SRANDMEMBER s -1000"), 10);
+    world_free(world);
+}
+END_TEST
+
+TEST(lcs_charges_its_cells)
+{
+    struct world *world = world_new();
+
+    world_run(world, "SETRANGE a 1100 x");
+    ck_assert_uint_ge(count_slices(world, "LCS a a LEN;LCS a a LEN;LCS a a LEN"), 3);
+    world_free(world);
+}
+END_TEST
+
+UNIT_MAIN(the_clock_ends_a_slice_whatever_a_command_has_charged, lcs_charges_its_cells,
+          commands_give_their_replies_and_events,
           only_replacing_a_whole_value_publishes_the_classes_o_and_c,
           a_call_from_a_script_is_checked, damaged_programs_and_outputs_are_rejected_or_harmless,
           a_reply_must_be_exactly_one_value)
