@@ -58,6 +58,12 @@ def meets(sets, names, size):
     return all(len(s.names.intersection(names)) >= getattr(s, size) for s in sets)
 
 
+def meets_every_quorum(sets, names):
+    """Return whether every Q members of each replica set include one of `names`."""
+    spare = 0 if unless("refusal_counts_too_early") else 1
+    return all(len(s.names.difference(names)) < s.Q + spare for s in sets)
+
+
 def agreeing(answers):
     return [name for name, answer in answers.items() if answer]
 
@@ -359,10 +365,18 @@ class Store(Records):
     def replicate(self, v):
         p = partition(v.key)
         v, answers = v._replace(dot=self.new_dot(p)), {}
+        first, stores, acknowledged, is_unskippable = self.sets(p), self.disk.stores.copy(), set(), False
         self.insert(v)
         while self.is_ready(p) and all(answers.values()) and self.tick() <= v.rank[0] + 4 * H:
+            sets = self.sets(p)
             answers, is_met = yield from self.quorum("write", v.key, "W", v)
             if is_met:
+                return "stored"
+            acknowledged.update(agreeing(answers))
+            if sets[:1] == first and unless("refusal_never_counts"):
+                is_unskippable |= meets_every_quorum(sets, acknowledged)
+            if is_unskippable and (sets, stores) == (self.sets(p), self.disk.stores) and meets(sets, answers, "W"):
+                self.count("writes that counted a refusal")
                 return "stored"
         return None
 

@@ -19,6 +19,16 @@ struct tally tally_of_majority(struct tally tally)
     return tally;
 }
 
+struct tally tally_blocking(struct tally tally)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        if (tally.sets[i] != 0) {
+            tally.needed[i] = (uint8_t)(replica_count(tally.sets[i]) - tally.needed[i] + 1);
+        }
+    }
+    return tally;
+}
+
 struct tally tally_in_region(struct tally global, uint32_t region, unsigned count)
 {
     for (unsigned i = 0; i < 2; i++) {

@@ -618,6 +618,7 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     round->sent = round->counted = round->failed = round->excluded = 0;
     round->hedge_ns = round->preferred_until_ns = UINT64_MAX;
     round->timed_ns = 0;
+    round->move = NULL;
     trace_round(round);
 }
 
@@ -773,11 +774,26 @@ static void restart(struct round *round)
     round->options.owner->on_restart(round);
 }
 
+/* Return true if the replicas of a write have changed, and no transaction can skip it. Once the
+ * move has ended, further acknowledgements say nothing about the transactions of the former
+ * replicas. */
+static bool is_unskippable(const struct round *round)
+{
+    const struct round_move *move = round->move;
+
+    return move != NULL && round->write.message->type == MESSAGE_WRITE &&
+           (move->is_unskippable || MUTANT(txn_late_counts_after_move) ||
+            (move->has_first_set && tally_is_met(move->blocking, round->counted)));
+}
+
 static void on_write_refused(struct round *round, unsigned replica, enum refuse_reason reason)
 {
     if (reason == REFUSE_VALUE) {
         send_message(round->rounds->env, round->replicas[replica], round->write.message);
     } else if (reason == REFUSE_LATE && !round->write.ordered) {
+        count(round, replica);
+    } else if (reason == REFUSE_LATE && is_unskippable(round)) {
+        round->move->late |= 1U << replica;
         count(round, replica);
     } else if (reason == REFUSE_LATE && round->write.message->type == MESSAGE_REPAIR) {
         restart(round);
@@ -1114,6 +1130,26 @@ static void on_member(struct pending_request *pending, struct member_change chan
     }
 }
 
+/* Update `round->move` for the placement that has replaced `before`, to which the masks refer. */
+static void note_move(struct round *round, const struct replica_list *before)
+{
+    const struct env *env = round->rounds->env;
+    const struct replica_list *now = &env->replicas[round->options.partition];
+    const struct round_move move = {
+        .has_first_set = round->move == NULL && before->old == 0 &&
+                         replica_count(before->new) == replica_count(now->old) &&
+                         tally_translate(before->new, before, now) == now->old,
+        .blocking =
+            tally_blocking(tally_of_r_and_w(now, &env->replica_sets[round->options.partition])),
+        .late = round->move != NULL ? tally_translate(round->move->late, before, now) : 0,
+        .is_unskippable = is_unskippable(round)};
+
+    if (round->move == NULL) {
+        round->move = ARENA_ARRAY(round->options.arena, struct round_move, 1);
+    }
+    *round->move = move;
+}
+
 /* A write cannot start again, because it would be applied twice. It is sent to the new replicas,
  * and earlier acknowledgements still count (model/move_model.py). */
 static void on_epoch(struct pending_request *pending, uint16_t partition,
@@ -1129,6 +1165,7 @@ static void on_epoch(struct pending_request *pending, uint16_t partition,
         restart(round);
         return;
     }
+    note_move(round, before);
     take_placement(round);
     round->need = round->w;
     round->counted = tally_translate(round->counted, before, now);
@@ -1149,6 +1186,10 @@ static void on_member_data_loss(struct round *round, uint16_t member)
         restart(round);
     } else if (round->kind == ROUND_WRITE) {
         round->counted &= ~bit;
+        if (round->move != NULL) { /* The late replies may have relied on that member. */
+            round->counted &= ~round->move->late;
+            round->move->is_unskippable = false;
+        }
         mark_failed(round, bit);
         if (round->sloppy != NULL) {
             sloppy_forget(round->sloppy, member, true /* lost_data */);

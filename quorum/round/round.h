@@ -115,8 +115,23 @@ struct round_write {
     uint64_t sequence;          /* This node counts once this group commit is durable. */
     bool small;                 /* The write adds no value, so it needs less free disk space. */
     bool sloppy;                /* Hints count in place of unreachable replicas (sloppy.h). */
-    /* REFUSE_LATE is no acknowledgement (vnode/settling.h). It restarts a read repair. */
+    /* REFUSE_LATE is no acknowledgement (vnode/settling.h), but see struct round_move. It restarts
+     * a read repair. */
     bool ordered;
+};
+
+/* What a write keeps once its replicas have changed. A new replica may get a large value seconds
+ * after its rank was chosen, and then stores it but replies REFUSE_LATE. That reply counts toward W
+ * if no transaction can have skipped the write (rule 22 of model/txn_model.py).
+ *
+ * For example, N and W are raised from 3 and 2 to 4 and 4 while n1 writes. n1 and n2 acknowledge
+ * the write. Every transaction before and after the change needs one of them, so the late n4
+ * counts. */
+struct round_move {
+    bool has_first_set;    /* The old replica set is the one in which the write began. */
+    struct tally blocking; /* So many replicas of each set include a voter of every transaction. */
+    bool is_unskippable;   /* In an earlier epoch, the acknowledgements have met `blocking`. */
+    uint32_t late;         /* The replicas whose REFUSE_LATE has been counted. */
 };
 
 /* The owner reads the fields, and charges the stopwatch. Masks are replica masks (tally.h). */
@@ -155,7 +170,8 @@ struct round {
     uint16_t blocking_partition; /* Of the last REFUSE_BLOCKED. */
 
     struct round_write write;
-    struct sloppy *sloppy; /* NULL until a hint is needed. */
+    struct sloppy *sloppy;   /* NULL until a hint is needed. */
+    struct round_move *move; /* NULL until the epoch changes during a write. */
 };
 
 /* -- All rounds. */

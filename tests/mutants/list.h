@@ -471,6 +471,7 @@
     X(txn_set_in_gap, 3, "a replica does not acknowledge a SET that a transaction has skipped")    \
     X(txn_flush_in_gap, 3, "a replica acknowledges no flush below its horizon")                    \
     X(txn_repair_in_gap, 3, "a read does not return a value that a transaction has skipped")       \
+    X(txn_late_counts_after_move, 3, "a move does not make the refusal of a skipped SET count")    \
     X(txn_gap_ignores_lock, 3, "a replica refuses a late write to a locked key")                   \
     X(txn_gap_ignores_gc, 3, "a replica refuses a late value that it does not hold")
 

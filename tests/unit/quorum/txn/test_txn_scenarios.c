@@ -965,6 +965,18 @@ static void a_set_is_skipped(void)
     release(late);
 }
 
+static void a_set_is_skipped_before_a_move(void)
+{
+    cast_one_set(4);
+    run(A, "set x");
+    struct rule *late = hold(M(WRITE), "C", "ABD");
+    run(C, "set x");
+    pass(RANK_GAP_MS + 100);
+    run(A, "swap x");
+    begin_move("BCD", ALL);
+    release(late);
+}
+
 static void a_flush_is_skipped(void)
 {
     struct rule *late = delay_a_write("flush x");
@@ -1082,6 +1094,7 @@ static const struct scenario {
     ROW(txn_write_passes_shared_lock, a_set_overtakes_a_read),
     ROW(txn_vouches_beside_lock, a_get_sees_a_set_that_overtakes_a_read),
     ROW(txn_set_in_gap, a_set_is_skipped),
+    ROW(txn_late_counts_after_move, a_set_is_skipped_before_a_move),
     ROW(txn_flush_in_gap, a_flush_is_skipped),
     ROW(txn_repair_in_gap, a_skipped_set_is_read),
     ROW(txn_gap_ignores_lock, a_skipped_delete_meets_the_lock),
