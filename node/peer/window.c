@@ -5,8 +5,9 @@
 enum {
     DELAY_DIVISOR = 16, /* Of request-timeout-ms. A small request can meet several windows. */
     DELAY_MIN_MS = 50,  /* A busy process causes shorter delays on any link. */
-    ROOM_WINDOWS = 4,
-    UNMEASURED_ROOM_MAX = 256 * 1024, /* A quarter of a second at 8 Mbit/s. */
+    /* A value that is not uploaded may cross two links in a row, within one timeout. */
+    ROOM_WINDOWS = 2,
+    UNMEASURED_ROOM_MAX = 128 * 1024, /* A tenth of a second at 10 Mbit/s. */
     /* The window begins at large-value-bytes, and stays between these multiples of that size. The
      * upper one limits the delay on a link that suddenly becomes slow, but admits a value of 1 MB.
      */

@@ -212,6 +212,7 @@ static bool admission_of_copy(struct coordinator *coordinator, struct request *r
 }
 
 static void begin(struct coordinator *coordinator, struct request *request);
+static void prepare_restart(struct coordinator *coordinator, struct request *request);
 static bool check_links(struct coordinator *coordinator, struct request *request);
 static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err,
                       struct local_record *local);
@@ -271,7 +272,8 @@ static bool needs_upload(const struct coordinator *coordinator, const struct req
     if ((slow & tally_members(round->w)) == 0 || key_is_range_tombstone(request->op.key)) {
         return false;
     }
-    return !rounds_can_run(coordinator->rounds, request->partition) ||
+    return request->state == REQUEST_FORWARDED ||
+           !rounds_can_run(coordinator->rounds, request->partition) ||
            (request_stores_value(request) && !tally_is_met(round->w, round_ready(round) & ~slow));
 }
 
@@ -288,11 +290,41 @@ static bool needs_upload_by_origin(const struct coordinator *coordinator,
            !tally_is_met(round->w, round_ready(round) & ~congested);
 }
 
-static void await_upload(struct coordinator *coordinator, struct request *request)
+static void on_uploaded(void *context, uint64_t token, const void *answer);
+
+/* Upload the value, or extend its upload. Return false, and do nothing, if the upload has no
+ * replica left to wait for. Otherwise the request begins again when the upload has ended. */
+static bool await_upload(struct coordinator *coordinator, struct request *request)
 {
+    struct env *env = coordinator->env;
+    const struct upload_options options = {.partition = request->partition,
+                                           .value = request->op.value,
+                                           .need = request->round.w,
+                                           .timeout_ms = request->op.timeout_ms,
+                                           .parent = request->op.parent,
+                                           .waiter = {on_uploaded, request, 0}};
+
+    if (request->upload == NULL) {
+        request->upload = ARENA_ARRAY(&request->arena, struct upload, 1);
+        upload_start(env, request->upload, &options);
+        request->upload_name =
+            (struct message_upload_name){env->options.self, request->upload->pending.id};
+    } else if (request->may_be_issued || /* Its rank is final, and would become too old. */
+               !upload_extend(env, request->upload, &options, options.value.size)) {
+        return false;
+    }
+    prepare_restart(coordinator, request);
     request_move(coordinator, request, REQUEST_UPLOADING);
     list_push_back(&coordinator->uploading, &request->link);
     round_leave(&request->round);
+    return true;
+}
+
+/* Return true if the request now waits for an upload. The links and the replicas can change at any
+ * time, so the client's node asks this whenever the write begins, and again before its rank. */
+static bool upload_if_needed(struct coordinator *coordinator, struct request *request)
+{
+    return needs_upload(coordinator, request) && await_upload(coordinator, request);
 }
 
 static void on_uploaded(void *context, uint64_t token, const void *answer)
@@ -308,28 +340,9 @@ static void on_uploaded(void *context, uint64_t token, const void *answer)
     round_return(&request->round, env->now.ns + request->op.timeout_ms * NS_PER_MS);
     if (env->now.ns >= env->drain_ns) {
         request_finish(coordinator, request, OUTCOME_BUSY);
-    } else if (needs_upload(coordinator, request) &&
-               upload_extend(env, request->upload, request->op.value, request->op.value.size)) {
-        await_upload(coordinator, request);
-    } else {
+    } else if (!upload_if_needed(coordinator, request)) {
         begin(coordinator, request);
     }
-}
-
-static void start_upload(struct coordinator *coordinator, struct request *request)
-{
-    const struct upload_options options = {.partition = request->partition,
-                                           .value = request->op.value,
-                                           .need = request->round.w,
-                                           .timeout_ms = request->op.timeout_ms,
-                                           .parent = request->op.parent,
-                                           .waiter = {on_uploaded, request, 0}};
-
-    request->upload = ARENA_ARRAY(&request->arena, struct upload, 1);
-    upload_start(coordinator->env, request->upload, &options);
-    request->upload_name =
-        (struct message_upload_name){coordinator->env->options.self, request->upload->pending.id};
-    await_upload(coordinator, request);
 }
 
 /* -- The main path. */
@@ -359,9 +372,7 @@ static void start(struct coordinator *coordinator, const struct op *op, struct c
     struct request *request = request_new(coordinator, op, env->options.self);
     request->waiter = waiter;
     request->repeat = is_of_client ? repeat_read : NULL;
-    if (needs_upload(coordinator, request)) {
-        start_upload(coordinator, request);
-    } else {
+    if (!upload_if_needed(coordinator, request)) {
         begin(coordinator, request);
     }
 }
@@ -508,19 +519,17 @@ void coordinator_restart(struct coordinator *coordinator, struct request *reques
     begin(coordinator, request);
 }
 
-/* Return false if the write begins again with an upload, because the links are full. */
+/* Return false if the write begins again with an upload, because its value would be late. */
 static bool check_links(struct coordinator *coordinator, struct request *request)
 {
-    if (!needs_upload_by_origin(coordinator, request)) {
-        return true;
+    if (request->origin.member == QUORUM_MEMBER_NONE) {
+        return !upload_if_needed(coordinator, request);
     }
-    if (request->origin.member != QUORUM_MEMBER_NONE) {
+    if (needs_upload_by_origin(coordinator, request)) {
         coordinator_forward_or_refuse(coordinator, request, REFUSE_VALUE);
-    } else {
-        prepare_restart(coordinator, request);
-        start_upload(coordinator, request);
+        return false;
     }
-    return false;
+    return true;
 }
 
 /* R responses could miss every replica that has refused, so the query asks max(R, W). */
@@ -594,8 +603,12 @@ static void on_queried(struct coordinator *coordinator, struct request *request,
 {
     struct env *env = coordinator->env;
     struct op *op = &request->op;
-    struct op_result *queried = arena_copy(&request->arena, result, sizeof(*result));
 
+    round_reset(&request->round); /* The replicas may have changed during the query. */
+    if (upload_if_needed(coordinator, request)) {
+        return;
+    }
+    struct op_result *queried = arena_copy(&request->arena, result, sizeof(*result));
     queried->value = arena_copy_bytes(&request->arena, result->value);
     request->queried = queried;
     op->step = OP_STEP_WRITE;
@@ -609,7 +622,12 @@ static void on_queried(struct coordinator *coordinator, struct request *request,
     if (key_is_range_tombstone(op->key)) {
         op->value = queried->value;
     }
-    start_forward(coordinator, request, from, request->forward.pending.deadline_ns);
+    uint64_t deadline_ns = request->forward.pending.deadline_ns;
+    if (message_size_is_large(op->value.size, env->config->large_value_bytes)) {
+        /* The value may have two links to cross, and no queue reports its progress. */
+        deadline_ns = MAX(deadline_ns, env->now.ns + op->timeout_ms * NS_PER_MS);
+    }
+    start_forward(coordinator, request, from, deadline_ns);
 }
 
 /* The restart of a member can make the clocks leap. If no replica has the version, a new query
@@ -674,10 +692,8 @@ static void restart_forwarded(struct coordinator *coordinator, struct request *r
 {
     prepare_restart(coordinator, request);
     bool has_receiver = (round_ready(&request->round) & ~round_self_bit(&request->round)) != 0;
-    if (request->upload == NULL && has_receiver &&
-        (is_congested || needs_upload(coordinator, request))) {
-        start_upload(coordinator, request);
-    } else {
+    bool wants_upload = is_congested ? has_receiver : needs_upload(coordinator, request);
+    if (!wants_upload || !await_upload(coordinator, request)) {
         begin(coordinator, request);
     }
 }

@@ -178,103 +178,98 @@ static void send_to_replicas(struct env *env, const struct upload *upload, uint3
     }
 }
 
-/* Send the value to the members in `mask`, and wait for them. */
-static void send_value(struct env *env, struct upload *upload, uint32_t mask, struct bytes value)
+/* Make the masks refer to the current replicas of `partition`. A former one forgets the value. */
+static void follow_replicas(struct env *env, struct upload *upload, uint16_t partition)
 {
-    upload->awaited |= mask;
-    trace_scope_stage(&upload->pending.trace, "upload");
-    wake_at(upload, env->now.ns + upload->timeout_ms * NS_PER_MS);
-    send_to_replicas(env, upload, mask,
-                     &(struct message){.type = MESSAGE_UPLOAD, .upload.value = value});
-    check_answers(upload);
-}
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint32_t *const masks[] = {&upload->sent, &upload->awaited, &upload->held, &upload->refused,
+                               &upload->extended};
+    uint32_t bits[QUORUM_REPLICAS_MAX], staying = 0;
 
-/* Send the value to the live members that neither hold nor await it, and wait as `options` say. */
-static void send_missing(struct env *env, struct upload *upload,
-                         const struct upload_options *options)
-{
-    uint32_t missing = 0;
-
-    for (unsigned i = 0; i < upload->members_count; i++) {
-        if (member_is_live(env, upload->members[i])) {
-            missing |= 1U << i;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        bits[i] = bit_of(upload, replicas->members[i]);
+        staying |= bits[i];
+    }
+    send_to_replicas(env, upload, upload->sent & ~staying,
+                     &(struct message){.type = MESSAGE_UPLOAD_END});
+    for (unsigned k = 0; k < ARRAY_COUNT(masks); k++) {
+        uint32_t before = *masks[k];
+        *masks[k] = 0;
+        for (unsigned i = 0; i < replicas->count; i++) {
+            *masks[k] |= (uint32_t)((before & bits[i]) != 0) << i;
         }
     }
-    missing &= ~(upload->held | upload->awaited);
-    upload->sent |= missing;
-    upload->refused = 0;
-    upload->extended = 0;
+    upload->members_count = replicas->count;
+    memcpy(upload->members, replicas->members, replicas->count * sizeof(uint16_t));
+    upload->held |= bit_of(upload, env->options.self);
+}
+
+static uint32_t live_members(const struct env *env, const struct upload *upload)
+{
+    uint32_t live = 0;
+
+    for (unsigned i = 0; i < upload->members_count; i++) {
+        live |= (uint32_t)member_is_live(env, upload->members[i]) << i;
+    }
+    return live;
+}
+
+/* Send the value to the members in `mask`, and wait as `options` say. */
+static void send_value(struct env *env, struct upload *upload, uint32_t mask,
+                       const struct upload_options *options)
+{
+    upload->sent |= mask;
+    upload->awaited |= mask;
     upload->need = options->need;
-    upload->partition = options->partition;
-    upload->timeout_ms = options->timeout_ms;
     upload->start_ns = env->now.ns;
     upload->parent = options->parent;
     upload->waiter = options->waiter;
     upload->has_called = false;
-    if ((missing | upload->awaited) == 0) {
+    if (upload->awaited == 0) {
         wake_at(upload, env->now.ns + 1);
-    } else {
-        send_value(env, upload, missing, options->value);
+        return;
     }
+    trace_scope_stage(&upload->pending.trace, "upload");
+    wake_at(upload, env->now.ns + options->timeout_ms * NS_PER_MS);
+    send_to_replicas(env, upload, mask,
+                     &(struct message){.type = MESSAGE_UPLOAD, .upload.value = options->value});
+    check_answers(upload);
+}
+
+void upload_resume(struct env *env, struct upload *upload, const struct upload_options *options)
+{
+    ASSERT(upload->has_called);
+    follow_replicas(env, upload, options->partition);
+    upload->refused = upload->extended = 0;
+    send_value(env, upload, live_members(env, upload) & ~(upload->held | upload->awaited), options);
 }
 
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options)
 {
-    const struct replica_list *replicas = &env->replicas[options->partition];
-
-    *upload = (struct upload){.members_count = replicas->count};
-    for (unsigned i = 0; i < replicas->count; i++) {
-        upload->members[i] = replicas->members[i];
-    }
-    upload->held = bit_of(upload, env->options.self);
+    *upload = (struct upload){.has_called = true};
     pending_add(env, &upload->pending, &SENT, env, UINT64_MAX);
-    send_missing(env, upload, options);
+    upload_resume(env, upload, options);
     ASSERT(upload->sent != 0);
 }
 
-bool upload_resume(struct env *env, struct upload *upload, const struct upload_options *options)
+/* For example, n1 has uploaded a value to n2, while the copy for n3 is still in the queue of their
+ * link. N and W are now raised to 4. n1 sends the value to n4, and waits for both n3 and n4. */
+bool upload_extend(struct env *env, struct upload *upload, const struct upload_options *options,
+                   uint64_t size)
 {
-    const struct replica_list *replicas = &env->replicas[options->partition];
-
     ASSERT(upload->has_called);
-    if (replicas->count != upload->members_count ||
-        memcmp(replicas->members, upload->members, replicas->count * sizeof(uint16_t)) != 0) {
+    follow_replicas(env, upload, options->partition);
+    uint32_t lacking = upload_slow_replicas(env, options->partition, size) & ~upload->held;
+    uint32_t wanted = lacking & ~(upload->refused | upload->extended);
+
+    if (tally_is_met(options->need, live_members(env, upload) & ~lacking)) {
+        wanted &= ~upload->awaited;
+    }
+    if (wanted == 0) {
         return false;
     }
-    send_missing(env, upload, options);
-    return true;
-}
-
-bool upload_extend(struct env *env, struct upload *upload, struct bytes value, uint64_t size)
-{
-    const struct replica_list *replicas = &env->replicas[upload->partition];
-    uint32_t slow = upload_slow_replicas(env, upload->partition, size), added = 0;
-    unsigned known_count = upload->members_count;
-
-    ASSERT(upload->has_called);
-    for (unsigned i = 0; i < replicas->count && upload->members_count < QUORUM_REPLICAS_MAX; i++) {
-        if ((slow >> i & 1) == 0) {
-            continue;
-        }
-        if (bit_of(upload, replicas->members[i]) == 0) {
-            upload->members[upload->members_count++] = replicas->members[i];
-        }
-        added |= bit_of(upload, replicas->members[i]);
-    }
-    added &= ~(upload->held | upload->awaited | upload->refused | upload->extended);
-    if (added == 0) {
-        return false;
-    }
-    upload->sent |= added;
-    upload->extended |= added;
-    upload->start_ns = env->now.ns;
-    /* If the replicas are the same and a quorum has the value, the others get only a short wait. */
-    if (upload->members_count > known_count || !tally_is_met(upload->need, upload->held)) {
-        upload->need =
-            (struct tally){.sets = {(uint16_t)added}, .needed = {(uint8_t)replica_count(added)}};
-    }
-    upload->has_called = false;
-    send_value(env, upload, added, value);
+    upload->extended |= wanted;
+    send_value(env, upload, wanted & ~upload->awaited, options);
     return true;
 }
 

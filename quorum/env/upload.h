@@ -19,13 +19,11 @@
 /* An upload of this node. The owner provides the memory. All zero is one that has not begun. */
 struct upload {
     struct pending_request pending;
-    uint16_t members[QUORUM_REPLICAS_MAX]; /* The replicas so far, for the masks below. */
+    uint16_t members[QUORUM_REPLICAS_MAX]; /* The replicas when the last wait began. */
     unsigned members_count;
-    uint32_t sent, awaited, held, refused;
-    uint32_t extended; /* upload_extend sends the value to each member at most once. */
+    uint32_t sent, awaited, held, refused; /* Bit i stands for members[i]. */
+    uint32_t extended;                     /* upload_extend waits for each member at most once. */
     struct tally need;
-    uint16_t partition;
-    uint32_t timeout_ms;
     uint64_t start_ns;
     uint64_t parent;
     struct callback waiter;
@@ -53,13 +51,15 @@ uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, ui
  * moved for the timeout. In each case the write may begin. */
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options);
 /* After the waiter has been called, do as upload_start for another write of the same value, but
- * send it only to the replicas that lack it. Return false, and do nothing, if that write has
- * other replicas. */
-bool upload_resume(struct env *env, struct upload *upload, const struct upload_options *options);
-/* After the waiter has been called, send the same `value` to the slow replicas that have been added
- * or have connected meanwhile. Return true if there are any. The waiter is then called once more.
- * `size` is that of the message which would otherwise carry the value, in bytes. */
-bool upload_extend(struct env *env, struct upload *upload, struct bytes value, uint64_t size);
+ * send it only to the replicas that lack it. */
+void upload_resume(struct env *env, struct upload *upload, const struct upload_options *options);
+/* Call this just before the write gets its rank, because the replicas may have changed since the
+ * waiter was called. Send the same value to the slow replicas that have been added or have
+ * connected meanwhile. Return true if there are any, or if the write now needs a replica to which
+ * the value is still on its way. The waiter is then called once more. `size` is that of the message
+ * which would otherwise carry the value, in bytes. */
+MUST_CHECK bool upload_extend(struct env *env, struct upload *upload,
+                              const struct upload_options *options, uint64_t size);
 /* Return true if `member` has confirmed that it holds the value. */
 bool upload_is_held(const struct upload *upload, uint16_t member);
 /* Return true if the value is still on its way to `member`. */

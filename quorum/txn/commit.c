@@ -340,54 +340,67 @@ static bool lacks_replica(const struct transaction *txn)
     return false;
 }
 
-/* Upload a value if a part of `part_size` bytes would delay the link to one of its replicas. */
-static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t part_size)
+static struct upload_options upload_options_of(struct transaction *txn, uint32_t index)
 {
-    struct env *env = txn->protocol->env;
-    const struct bytes value = access_at(txn, index)->write.value;
+    const struct env *env = txn->protocol->env;
     uint16_t partition = partition_of_key(env, access_at(txn, index)->read.key);
     const struct replica_list *list = &env->replicas[partition];
     const struct replica_sets *sets = &env->replica_sets[partition];
     struct upload_options options = {
         .partition = partition,
-        .value = value,
+        .value = access_at(txn, index)->write.value,
         .need = {.sets = {list->new, list->old}, .needed = {MAX(sets->new.r, sets->new.w)}},
         .timeout_ms = env->config->request_timeout_ms,
         .parent = txn->pending.id,
         .waiter = {on_uploaded, txn, index}};
-    bool is_slow = upload_slow_replicas(env, partition, MAX(part_size, value.size)) != 0;
 
-    if (!is_slow && txn_uploads_find(txn->waiter.uploads, index) == NULL) {
-        return;
-    }
     if (list->old != 0) {
         options.need.needed[1] = MAX(sets->old.r, sets->old.w);
-    }
-    if (!txn->has_uploads) {
-        txn->has_uploads = true;
-        txn->needs_all_voters = lacks_replica(txn);
     }
     /* A voter that lacks this value votes on no key, and the quorum of another key may need it. */
     if (txn->needs_all_voters) {
         options.need = tally_of_count(options.need, list->count);
     }
+    return options;
+}
+
+/* Upload a value if a part of `part_size` bytes would delay the link to one of its replicas. */
+static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t part_size)
+{
+    struct env *env = txn->protocol->env;
+    uint64_t size = access_at(txn, index)->write.value.size;
+    uint16_t partition = partition_of_key(env, access_at(txn, index)->read.key);
+    bool is_slow = upload_slow_replicas(env, partition, MAX(part_size, size)) != 0;
+
+    if (!is_slow && txn_uploads_find(txn->waiter.uploads, index) == NULL) {
+        return;
+    }
+    if (!txn->has_uploads) {
+        txn->has_uploads = true;
+        txn->needs_all_voters = lacks_replica(txn);
+    }
+    const struct upload_options options = upload_options_of(txn, index);
     if (txn_uploads_resume(env, txn->waiter.uploads, index, &options)) {
-        txn->uploading_size += value.size;
+        txn->uploading_size += size;
     } else if (is_slow) {
         txn_uploads_start(env, txn->waiter.uploads, index, &options);
-        txn->uploading_size += value.size;
+        txn->uploading_size += size;
     }
 }
 
 /* A new replica would otherwise get its values in a part, which no other message can overtake. */
 static void extend_uploads(struct transaction *txn, uint64_t part_size)
 {
+    txn->needs_all_voters = lacks_replica(txn);
     for (uint32_t i = 0; i < txn->accesses.count; i++) {
-        const struct bytes value = access_at(txn, i)->write.value;
         struct upload *upload = txn_uploads_find(txn->waiter.uploads, i);
-        if (upload != NULL &&
-            upload_extend(txn->protocol->env, upload, value, MAX(part_size, value.size))) {
-            txn->uploading_size += value.size;
+        if (upload == NULL) {
+            continue;
+        }
+        const struct upload_options options = upload_options_of(txn, i);
+        if (upload_extend(txn->protocol->env, upload, &options,
+                          MAX(part_size, options.value.size))) {
+            txn->uploading_size += options.value.size;
             return;
         }
     }

@@ -26,8 +26,8 @@ bool txn_uploads_resume(struct env *env, struct txn_uploads *uploads, uint32_t i
     uint8_t digest[sizeof(kept->digest)];
 
     hash_sha256(options->value, digest);
-    if (memcmp(digest, kept->digest, sizeof(digest)) == 0 &&
-        upload_resume(env, &kept->upload, options)) {
+    if (memcmp(digest, kept->digest, sizeof(digest)) == 0) {
+        upload_resume(env, &kept->upload, options);
         return true;
     }
     txn_uploads_end(env, uploads, index);

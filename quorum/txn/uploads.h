@@ -15,8 +15,8 @@ struct txn_uploads {
 
 /* Return the upload of access `index`, or NULL. The set owns it. */
 struct upload *txn_uploads_find(const struct txn_uploads *uploads, uint32_t index);
-/* If access `index` has an upload of this value to the current replicas, do as upload_resume and
- * return true. Otherwise end any upload that it has, and return false. */
+/* If access `index` has an upload of this value, do as upload_resume and return true.
+ * Otherwise end any upload that it has, and return false. */
 bool txn_uploads_resume(struct env *env, struct txn_uploads *uploads, uint32_t index,
                         const struct upload_options *options);
 /* Do as upload_start for access `index`, which must have no upload. */

@@ -1,7 +1,7 @@
 /* tests/unit/node/test_thin_links.c - large values take as long as their links need, and small
  * requests pass them.
  *
- * Four nodes with default options have links of 8 Mbit/s, so a megabyte takes a whole timeout.
+ * Four nodes with default options have links of 10 Mbit/s, the least that is supported.
  * While large commands run, each node gets small writes and transactions. No client may get an
  * error, and no small request may be late. */
 #include "base/time_units.h"
@@ -13,12 +13,15 @@
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
 
+#include <stdio.h>
+
 enum {
-    NODES_COUNT = 4, /* One of them is no replica of a given key. */
+    NODES_COUNT = 4,               /* One of them is no replica of a given key. */
+    HOSTS_COUNT = NODES_COUNT + 1, /* The last one can join. */
     CONNECTIONS_MAX = 20000,
     WORDS_MAX = 64,
     PACKET_SIZE = 16 * 1024,
-    THIN_BYTES_PER_S = 1000 * 1000,
+    THIN_BYTES_PER_S = 1250 * 1000,
     FAST_BYTES_PER_S = 1000 * 1000 * 1000,
     SMALL_INTERVAL_MS = 100,
     SMALL_MAX_MS = 1500, /* A forwarded request crosses four links twice. */
@@ -36,7 +39,7 @@ struct world {
     struct cluster cluster;
     uint64_t bytes_per_s, one_way_ns;
     unsigned thin_host; /* Only its links are thin, unless it is HOST_NONE. */
-    uint64_t busy_until_ns[NODES_COUNT][NODES_COUNT];
+    uint64_t busy_until_ns[HOSTS_COUNT][HOSTS_COUNT];
     uint64_t packet_delay_ns;  /* Of the packet that is being sent. */
     uint64_t longest_delay_ns; /* Of any packet. */
     uint64_t sent_size;        /* On all links. */
@@ -270,7 +273,7 @@ static struct world *world_new(enum variant variant)
     world->bytes_per_s = THIN_BYTES_PER_S;
     world->one_way_ns = NS_PER_MS;
     world->thin_host = HOST_NONE;
-    cluster_init(cluster, NODES_COUNT);
+    cluster_init(cluster, HOSTS_COUNT);
     cluster_set_members(cluster, NODES_COUNT);
     cluster->options->partitions = 16;
     if (variant == QUORUM_DATABASE || variant == SLOPPY_QUORUM) {
@@ -487,6 +490,52 @@ TEST(a_new_link_is_not_assumed_to_be_fast)
     world_free(world);
 }
 
+/* Return the host that is no replica of the key k in a new world, whose links stay unmeasured. */
+static unsigned find_outsider(void)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, 0, "SET k ~100000");
+    unsigned outsider = host_without_key(world);
+    world_free(world);
+    return outsider;
+}
+
+/* Each size lies just below or above a threshold: that of a large message, of a separate value, of
+ * the room on a link before and after it is measured, of the first window, and of pages. All the
+ * writes of a burst find the links idle when they begin. */
+TEST(forwarded_writes_of_every_size_succeed)
+{
+    static const unsigned SIZES[] = {16383,  16384,  65535,  65536,  131072,  131073, 150000,
+                                     170000, 250000, 262144, 262145, 4194304, 4194305};
+    unsigned outsider = find_outsider();
+    char pattern[32];
+
+    for (size_t i = 0; i < ARRAY_COUNT(SIZES); i++) {
+        struct world *world = world_new(LINEARIZABLE);
+        unsigned count = SIZES[i] < 1000000 ? 12 : 1;
+        (void)snprintf(pattern, sizeof(pattern), "SET k ~%u", SIZES[i]);
+        run_on_one(world, outsider, 300, "SET {k}# 1"); /* Admission control now allows a burst. */
+        run_on_one(world, outsider, count, pattern);
+        run_on_one(world, outsider, count, pattern);
+        world_free(world);
+    }
+}
+
+/* Four round trips take more than half of the timeout. */
+TEST(forwarded_writes_succeed_on_a_long_link)
+{
+    unsigned outsider = find_outsider();
+    struct world *world = world_new(LINEARIZABLE);
+
+    world->one_way_ns = 70 * NS_PER_MS;
+    cluster_run(&world->cluster, 2 * NS_PER_SECOND);
+    run_on_one(world, outsider, 300, "SET {k}# 1");
+    run_on_one(world, outsider, 4, "SET {k}# ~155000");
+    run_on_one(world, outsider, 4, "SET {k}# ~155000");
+    world_free(world);
+}
+
 TEST(forwarded_transactions_do_not_fill_a_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -500,7 +549,6 @@ TEST(receipts_do_not_fill_a_link)
 {
     struct world *world = world_new(LINEARIZABLE);
 
-    world->bytes_per_s = THIN_BYTES_PER_S / 2;
     run_together(world, 12, "SET other# ~900000"); /* The links have now been measured. */
     run_command(world, 0, "SET k ~100000");
     unsigned outsider = host_without_key(world);
@@ -516,7 +564,6 @@ TEST(a_page_of_keys_waits_for_its_reads)
 {
     struct world *world = world_new(LINEARIZABLE);
 
-    world->bytes_per_s = THIN_BYTES_PER_S / 2;
     for (unsigned host = 0; host < NODES_COUNT; host++) {
         miss_write(world, host, "RF.SET {k}# ~4000000");
         run_command(world, host, "KEYS {k}*");
@@ -568,7 +615,6 @@ TEST(a_forwarded_transaction_outlasts_its_term)
 
     run_command(world, 0, "SET k ~100000");
     unsigned host = host_without_key(world);
-    world->bytes_per_s = 400 * 1000;
     run_command(world, 0, "SET k ~4000000");
     run_command(world, host, "COPY k j#");
     run_command(world, host, "RENAME k j");
@@ -684,25 +730,132 @@ TEST(a_transaction_waits_for_a_thin_node_that_it_needs)
     world_free(world);
 }
 
-/* Make the fourth node a replica that every write needs, while the value of `pattern` travels. */
-static void add_replica_during(const char *pattern)
-{
-    struct world *world = world_new(LINEARIZABLE);
+enum change { JOIN, LEAVE, REPLACEMENT, HIGHER_N };
 
-    run_command(world, 0, "SET k ~100000");
-    (void)send_command(world, (host_without_key(world) + 1) % NODES_COUNT, pattern);
-    run_command(world, 0, "RF.SETN 4 1 4");
+static void admit(struct world *world, unsigned via, const char *replaced)
+{
+    struct host *host = &world->cluster.hosts[NODES_COUNT];
+    /* With this weight, a node that replaces none becomes a replica of every key. */
+    unsigned weight = replaced == NULL ? 8 : 1;
+    struct resp_value reply;
+
+    do { /* The reply is null until the members have agreed. */
+        cluster_run(&world->cluster, 10 * NS_PER_MS);
+        reply = cluster_call(&world->cluster, via, 0, "RF.JOIN %s %s \"\" %u %s %s LEVEL %u",
+                             host->name, host->address, weight, replaced != NULL ? "REPLACE" : "",
+                             replaced != NULL ? replaced : "", host->feature_level);
+        ck_assert_int_ne(reply.type, RESP_ERROR);
+    } while (reply.type != RESP_BULK);
+    buf_put_bytes(&host->admission, reply.text);
+    host->is_initial = false;
+    cluster_start(&world->cluster, NODES_COUNT);
+}
+
+/* Return a world that is ready for `change`. Except in a replacement, the writes of k will need the
+ * replica that it adds. */
+static struct world *world_before(enum change change, unsigned replica)
+{
+    struct world *world =
+        world_new(change == JOIN || change == LEAVE ? READ_ONE_WRITE_ALL : LINEARIZABLE);
+
+    world->one_way_ns = 20 * NS_PER_MS;
+    if (change == REPLACEMENT) {
+        cluster_kill(&world->cluster, replica, false /* power */);
+        cluster_run(&world->cluster, 15 * NS_PER_SECOND);
+    }
+    cluster_run(&world->cluster, 2 * NS_PER_SECOND);
+    return world;
+}
+
+/* Begin `change`. If it takes a node away, that is `replica`. */
+static void begin_change(struct world *world, enum change change, unsigned replica)
+{
+    struct cluster *cluster = &world->cluster;
+    const char *name = cluster->hosts[replica].name;
+    unsigned via = (replica + 1) % NODES_COUNT;
+
+    if (change == LEAVE) {
+        ck_assert_int_ne(cluster_call(cluster, via, 0, "RF.LEAVE %s", name).type, RESP_ERROR);
+    } else if (change == HIGHER_N) {
+        ck_assert_int_ne(cluster_call(cluster, via, 0, "RF.SETN 4 1 4").type, RESP_ERROR);
+    } else {
+        admit(world, via, change == REPLACEMENT ? name : NULL);
+    }
+}
+
+/* Send `pattern` to `host`, and begin `change` after `delay_ms`. Small writes of k follow, because
+ * a replica refuses a write that arrives seconds after a newer one. */
+static void write_during(enum change change, unsigned outsider, unsigned host, const char *pattern,
+                         unsigned delay_ms)
+{
+    unsigned replica = (outsider + 3) % NODES_COUNT;
+    struct world *world = world_before(change, replica);
+    const struct sent_command *write = send_command(world, host, pattern);
+
+    cluster_run(&world->cluster, delay_ms * NS_PER_MS);
+    begin_change(world, change, replica);
+    while (world->waiting_count > 0) {
+        ck_assert_msg(world->cluster.now_ns <= write->due_ns, "a reply is missing");
+        cluster_run(&world->cluster, 500 * NS_PER_MS);
+        if (write->pattern != NULL) {
+            (void)send_command(world, (outsider + 2) % NODES_COUNT, "SET k 1");
+        }
+    }
     world_free(world);
 }
 
-TEST(a_new_replica_gets_the_upload_of_a_transaction)
+TEST(large_writes_succeed_while_their_replicas_change)
 {
-    add_replica_during("MSET k ~4000000 {k}2 1");
+    static const char *const PATTERNS[] = {"SET k ~250000", "SET k ~3000000", "SET k ~5000000",
+                                           "MSET k ~3000000 {k}2 1"};
+    unsigned outsider = find_outsider();
+
+    for (enum change change = JOIN; change <= HIGHER_N; change++) {
+        for (unsigned i = 0; i < ARRAY_COUNT(PATTERNS); i++) {
+            unsigned host = (outsider + (i + change) % 2) % NODES_COUNT;
+            write_during(change, outsider, host, PATTERNS[i], 0 /* delay_ms */);
+        }
+    }
 }
 
-TEST(a_new_replica_gets_the_value_of_a_write)
+/* The change takes effect at the end of the upload, during the query, or during the write phase. */
+static void raise_n_at_each_phase(unsigned outsider, unsigned host)
 {
-    add_replica_during("SET k ~4000000");
+    struct world *world = world_before(HIGHER_N, HOST_NONE);
+    const struct sent_command *write = send_command(world, host, "SET k ~3000000");
+    unsigned duration_ms = 0;
+
+    for (; write->pattern != NULL; duration_ms++) {
+        cluster_run(&world->cluster, NS_PER_MS);
+    }
+    world_free(world);
+    for (unsigned before_ms = 120; before_ms <= 440; before_ms += 40) {
+        write_during(HIGHER_N, outsider, host, "SET k ~3000000", duration_ms - before_ms);
+    }
+}
+
+TEST(a_write_may_need_a_new_replica_in_any_phase)
+{
+    unsigned outsider = find_outsider();
+
+    raise_n_at_each_phase(outsider, (outsider + 1) % NODES_COUNT);
+}
+
+TEST(a_forwarded_write_may_need_a_new_replica_in_any_phase)
+{
+    unsigned outsider = find_outsider();
+
+    raise_n_at_each_phase(outsider, outsider);
+}
+
+/* The small requests would wait behind a value that travelled in the part. */
+TEST(a_new_replica_gets_the_upload_of_a_transaction)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    (void)send_command(world, (find_outsider() + 1) % NODES_COUNT, "MSET k ~4000000 {k}2 1");
+    run_command(world, 0, "RF.SETN 4 1 4");
+    world_free(world);
 }
 
 TEST(a_returning_replica_gets_the_upload_of_a_transaction)
@@ -884,6 +1037,9 @@ UNIT_MAIN(receipts_do_not_fill_a_link, a_page_of_keys_waits_for_its_reads,
           pages_of_changes_share_the_window, a_page_of_changes_waits_for_its_reads,
           pages_of_snapshots_share_the_window, published_messages_share_the_window,
           a_transaction_waits_for_a_thin_node_that_it_needs,
-          a_new_replica_gets_the_upload_of_a_transaction, a_new_replica_gets_the_value_of_a_write,
+          a_new_replica_gets_the_upload_of_a_transaction, forwarded_writes_of_every_size_succeed,
+          forwarded_writes_succeed_on_a_long_link, large_writes_succeed_while_their_replicas_change,
+          a_write_may_need_a_new_replica_in_any_phase,
+          a_forwarded_write_may_need_a_new_replica_in_any_phase,
           a_returning_replica_gets_the_upload_of_a_transaction, the_window_follows_the_link,
           a_write_is_invisible_until_its_value_has_arrived, a_cluster_of_release_2_1_uses_pages)
