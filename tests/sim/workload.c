@@ -15,8 +15,8 @@
 enum {
     ARGS_MAX = 16,
     VALUE_BIG_MAX = 20000,
-    VALUE_LARGE_MAX = 500000,
-    VALUE_MAX = 1 << 20,
+    VALUE_LARGE_MAX = 4000000,
+    VALUE_MAX = 4 << 20,
     EXPIRY_MAX_MS = 1500,
 };
 
@@ -54,6 +54,10 @@ uint64_t workload_new_value(struct sim *sim, unsigned key)
     if (prng_chance(&sim->prng, sim->swarm.value_big_one_in)) {
         size = (size_t)prng_below(&sim->prng,
                                   sim->swarm.has_large_values ? VALUE_LARGE_MAX : VALUE_BIG_MAX);
+        if (sim->swarm.has_large_values) {
+            /* Without this, few values would be small enough to travel without an upload. */
+            size >>= prng_below(&sim->prng, 5);
+        }
         if (sim->swarm.has_large_values && workload->keys[key].class == KEY_CAUSAL) {
             /* Siblings add up, and their reads would exceed the capacity of the links. */
             size /= 4;

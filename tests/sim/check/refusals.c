@@ -173,6 +173,10 @@ static bool find_failed(const struct sim *sim, struct request request, unsigned 
 static bool has_quorums(const struct sim *sim, struct request request, uint32_t *failed)
 {
     *failed = 0;
+    /* Excuse: On links below 10 Mbit/s, any request may be refused until convergence. */
+    if (sim->swarm.has_unsupported_links && !sim->converged) {
+        return false;
+    }
     if (!sim->swarm.faults_any) {
         return true;
     }

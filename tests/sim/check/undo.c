@@ -429,7 +429,7 @@ void undo_begin(struct sim *sim)
     undo->step.run = run_step;
     undo->database = FIRST_DATABASE;
     arena_init(&undo->arena, 1024);
-    resp_client_init(&undo->parser, 1 << 20);
+    resp_client_init(&undo->parser, 64 << 20);
     sim_after(sim, &undo->step, 200 * NS_PER_MS);
 }
 

@@ -331,6 +331,14 @@ static void restore_queues(struct sim *sim)
     }
 }
 
+/* Links below the supported speed are a fault too. */
+static void restore_links(struct sim *sim)
+{
+    if (sim->swarm.has_unsupported_links) {
+        sim->swarm.link_bytes_per_s = SIM_SUPPORTED_BYTES_PER_S;
+    }
+}
+
 void faults_end(struct sim *sim)
 {
     trace_line(&sim->trace, sim->now_ns, "all faults end");
@@ -348,6 +356,7 @@ void faults_end(struct sim *sim)
     net_settle(sim);
     set_clocks(sim);
     restore_queues(sim);
+    restore_links(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         disk_end_faults(sim, i);
         if (!node_is_up(sim, i) && member_may_run(sim, i)) {

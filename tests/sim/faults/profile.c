@@ -1161,7 +1161,7 @@ static void profile_large_values(struct swarm *swarm, struct prng *prng, bool an
     profile_sparse(swarm, prng, any_shape);
     swarm->has_large_values = true;
     swarm->value_big_one_in = 10;
-    swarm->link_bytes_per_s = 250 * 1000;
+    swarm->link_bytes_per_s = SIM_SUPPORTED_BYTES_PER_S;
 }
 
 /* Plain writes may be lost, but no transaction is, and the cluster must serve again by itself. */

@@ -522,10 +522,15 @@ static void draw_hardware(struct swarm *swarm)
         swarm->disk_sync.high = MAX(swarm->disk_sync.high, sync_ns);
         swarm->disk_sync.low = MAX(swarm->disk_sync.low, sync_ns / 2);
     }
-    /* So many big values and pages would exceed the capacity of 2 or 10 Mbit/s. */
+    /* So many big values and pages would exceed the capacity of 10 Mbit/s. */
     if (prng_chance(&prng, 6) && swarm->collection_percent == 0 && !swarm->has_large_values) {
-        swarm->link_bytes_per_s = PICK(&prng, 250, 1250) * 1000;
+        swarm->link_bytes_per_s = SIM_SUPPORTED_BYTES_PER_S;
         swarm->value_big_one_in = 0;
+    }
+    /* The writers of a hot key go on until the other requests have succeeded. */
+    if (swarm->link_bytes_per_s > 0 && prng_chance(&prng, 5) && !swarm->has_hot_keys) {
+        swarm->has_unsupported_links = true;
+        swarm->link_bytes_per_s /= PICK(&prng, 2, 5, 20);
     }
     /* A power failure then damages a replica, and a second kind of damage could be too much. */
     bool has_damage = (swarm->leavers > 0 && (swarm->leaver_dies || swarm->leaver_replaced)) ||

@@ -15,6 +15,9 @@
 /* The shortest one-way delay between two regions. */
 #define SIM_WAN_DELAY_MIN_NS ((uint64_t)30 * 1000 * 1000)
 
+/* 10 Mbit/s. On a slower link, the data must be safe, but requests need not succeed. */
+enum { SIM_SUPPORTED_BYTES_PER_S = 1250 * 1000 };
+
 enum { SIM_REGIONS_MAX = 3 };
 enum { SIM_NODES_MAX = 12, SIM_CLIENTS_MAX = 12, SIM_KEYS_MAX = 12, SIM_PARTITIONS_MAX = 16 };
 
@@ -156,8 +159,9 @@ struct swarm {
     bool clocks_set; /* The wall clocks are corrected when the faults end. */
     /* Network, disk and event loop. */
     struct delay net, client_net, disk_read, disk_sync;
-    uint64_t link_bytes_per_s; /* Between two nodes, except within a region; 0 for no limit. */
-    unsigned split_one_in;     /* One delivery in this many is split. */
+    bool has_unsupported_links; /* Until the faults end, they are slower than 10 Mbit/s. */
+    uint64_t link_bytes_per_s;  /* Between two nodes, except within a region; 0 for no limit. */
+    unsigned split_one_in;      /* One delivery in this many is split. */
     unsigned turn_events_max;
     uint64_t turn_ns; /* Longest duration of an event loop iteration. */
     unsigned disk_miss_percent;

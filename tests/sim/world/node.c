@@ -184,10 +184,6 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     if (swarm->has_hot_keys) {
         options->large_value_bytes = HOT_KEYS_LARGE_BYTES;
     }
-    if (swarm->has_large_values) { /* The windows are scaled down like the links and values. */
-        /* A link that has not been measured takes four windows, in a quarter of a second. */
-        options->large_value_bytes = options->separate_value_min_bytes = 16 * 1024;
-    }
     if (swarm->collection_percent > 0) { /* Short strings then have many pages. */
         options->large_value_bytes = swarm->seed % 2 == 0 ? 4 * 1024 : 24 * 1024;
     }
