@@ -196,10 +196,34 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
 
 /* -- The network. */
 
-static void on_client_closed(struct node *node, uint64_t id)
+static void on_client_event(struct node *node, const struct event *event)
 {
-    clients_on_closed(node->clients, node->env.now, id);
-    shutdown_step(node);
+    struct now now = node->env.now;
+
+    switch (event->type) {
+    case EVENT_CLIENT_OPEN:
+        clients_on_open(node->clients, now, event->client_open.id, event->client_open.listener_mode,
+                        event->client_open.address);
+        return;
+    case EVENT_CLIENT_BYTES:
+        clients_on_bytes(node->clients, now, event->client_bytes.id, event->client_bytes.bytes);
+        return;
+    case EVENT_CLIENT_BLOCKED:
+        clients_on_blocked(node->clients, now, event->client_blocked.id,
+                           event->client_blocked.unsent_bytes);
+        return;
+    case EVENT_CLIENT_HUNG_UP:
+        clients_on_hung_up(node->clients, now, event->client_hung_up.id,
+                           event->client_hung_up.age_ns);
+        return;
+    case EVENT_CLIENT_EOF:
+        clients_on_ended(node->clients, now, event->client_eof.id);
+        return;
+    default:
+        ASSERT(event->type == EVENT_CLIENT_CLOSED);
+        clients_on_closed(node->clients, now, event->client_closed.id);
+        shutdown_step(node);
+    }
 }
 
 static void on_dial_failed(struct node *node, const struct event_peer_failed *event)
@@ -277,21 +301,12 @@ static void dispatch(struct node *node, const struct event *event)
         shutdown_step(node);
         return;
     case EVENT_CLIENT_OPEN:
-        clients_on_open(node->clients, now, event->client_open.id, event->client_open.listener_mode,
-                        event->client_open.address);
-        return;
     case EVENT_CLIENT_BYTES:
-        clients_on_bytes(node->clients, now, event->client_bytes.id, event->client_bytes.bytes);
-        return;
     case EVENT_CLIENT_BLOCKED:
-        clients_on_blocked(node->clients, now, event->client_blocked.id,
-                           event->client_blocked.unsent_bytes);
-        return;
+    case EVENT_CLIENT_HUNG_UP:
     case EVENT_CLIENT_EOF:
-        clients_on_ended(node->clients, now, event->client_eof.id);
-        return;
     case EVENT_CLIENT_CLOSED:
-        on_client_closed(node, event->client_closed.id);
+        on_client_event(node, event);
         return;
     case EVENT_PEER_OPEN:
         link_on_open(&node->links, &event->peer_open);

@@ -79,6 +79,9 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
 /* Return true if the process has been paused for long since the monotonic time `arrived_ns`. A
  * write that arrived then must not be started: its client may have given up and written again. */
 bool quorum_is_overdue(const struct quorum *quorum, uint64_t arrived_ns);
+/* Apply a change of `cutoff` to the transaction that was started with it. Nothing happens if that
+ * has ended. No result is delivered during the call. */
+void quorum_on_cutoff(struct quorum *quorum, struct now now, const struct cutoff *cutoff);
 /* Wake the work that sleeps according to the `old` options, which the node has just replaced. */
 void quorum_on_options_changed(struct quorum *quorum, struct now now, const struct options *old);
 /* Record that a client's small read or write has ended. Large and background work on all members

@@ -4,11 +4,14 @@
 #include "config/replica_port.h"
 #include "node/io/socket.h"
 
+#include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 enum {
     BACKLOG_DIVISOR = 8, /* All backlogs may use this fraction of maxmemory-clients. */
@@ -17,6 +20,7 @@ enum {
     HANDSHAKE_TIMEOUT_MS = 10000,
     HANDSHAKES_MIN = 16, /* TLS handshakes in progress, if file descriptors are scarce. */
     HANDSHAKES_MAX = 1024,
+    HANG_UPS_PER_CALL = 64,
 };
 
 struct client {
@@ -258,6 +262,79 @@ static bool backlog_append_eof(struct client *client)
     return client->is_stuck;
 }
 
+/* --- Clients that leave ----------------------------------------------------------------------- */
+
+/* Tell the core of all closes that have arrived. Each connection is reported once. */
+static void report_hang_ups(struct client_set *set)
+{
+    struct epoll_event ready[HANG_UPS_PER_CALL];
+    int count;
+
+    do {
+        count = epoll_wait(set->hang_ups_fd, ready, HANG_UPS_PER_CALL, 0 /* timeout */);
+        for (int i = 0; i < count; i++) {
+            const struct client *client = map_get(&set->clients, ready[i].data.u64);
+            uv_os_fd_t fd;
+            if (client != NULL && uv_fileno((const uv_handle_t *)&client->stream.tcp, &fd) == 0) {
+                struct event event = {
+                    .type = EVENT_CLIENT_HUNG_UP,
+                    .client_hung_up = {client->id, socket_silent_ns(fd, 0 /* unknown_ns */)}};
+                loop_event(set->loop, &event);
+            }
+        }
+    } while (count == HANG_UPS_PER_CALL);
+}
+
+static void on_hang_ups(uv_poll_t *poll, int status, int events)
+{
+    MAYBE(status == 0);
+    MAYBE(events != 0);
+    report_hang_ups(poll->data);
+}
+
+/* Begin to watch a connection that the core knows. Its client may have left long ago, while the
+ * connection waited to be accepted, so the core learns of that before it gets any request. */
+static void watch_for_hang_up(struct client *client)
+{
+    struct epoll_event event = {.events = EPOLLRDHUP | EPOLLONESHOT, .data.u64 = client->id};
+    uv_os_fd_t fd;
+
+    if (uv_fileno((const uv_handle_t *)&client->stream.tcp, &fd) != 0 ||
+        epoll_ctl(client->set->hang_ups_fd, EPOLL_CTL_ADD, fd, &event) != 0) {
+        client_abort(client,
+                     "the kernel cannot watch more connections (fs.epoll.max_user_watches)");
+        return;
+    }
+    report_hang_ups(client->set);
+}
+
+/* Create the epoll instance. Return 0 or a libuv error. */
+static int hang_ups_start(struct client_set *set)
+{
+    int fd = epoll_create1(EPOLL_CLOEXEC);
+
+    if (fd < 0) {
+        return uv_translate_sys_error(errno);
+    }
+    int result = uv_poll_init(&set->loop->uv, &set->hang_ups, fd);
+    if (result != 0) {
+        (void)close(fd);
+        return result;
+    }
+    set->hang_ups_fd = fd;
+    set->hang_ups.data = set;
+    return uv_poll_start(&set->hang_ups, UV_READABLE, on_hang_ups);
+}
+
+static void hang_ups_stop(struct client_set *set)
+{
+    if (set->hang_ups_fd >= 0) {
+        uv_close((uv_handle_t *)&set->hang_ups, NULL);
+        (void)close(set->hang_ups_fd);
+        set->hang_ups_fd = -1;
+    }
+}
+
 /* --- Connections ------------------------------------------------------------------------------ */
 
 /* Acknowledge a partial request at once. A client without TCP_NODELAY holds back the rest until the
@@ -381,6 +458,9 @@ static void client_open(struct tcp_stream *stream)
 
     (void)map_set(&set->clients, client->id, client);
     loop_event(set->loop, &event);
+    if (map_get(&set->clients, client->id) == client) { /* The core may have refused it. */
+        watch_for_hang_up(client);
+    }
 }
 
 static void on_accept(uv_stream_t *handle, int status)
@@ -436,6 +516,7 @@ void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
     set->options = options;
     set->open_max = open_max;
     set->id_next = 1;
+    set->hang_ups_fd = -1;
     map_init(&set->clients);
     list_init(&set->closing);
     backlog_set_init(set);
@@ -464,6 +545,12 @@ enum err client_set_listen(struct client_set *set, const struct certificate *cer
         set->options->client_listen, set->options->cluster_listen, set->options->sentinel_listen,
         replica_port_is_set(set->options) ? set->options->replica_listen : ""};
 
+    int started = hang_ups_start(set);
+    if (started != 0) {
+        log_line(set->log, LOG_ERROR, "client connections cannot be watched: %s",
+                 uv_strerror(started));
+        return ERR_IO;
+    }
     set->certificate = certificate;
     for (enum listener_mode listener_mode = 0; listener_mode < LISTENERS_COUNT; listener_mode++) {
         if (addresses[listener_mode][0] == '\0') {
@@ -588,6 +675,7 @@ void client_set_close(struct client_set *set)
 {
     client_set_unlisten(set);
     tls_queue_close(&set->handshakes);
+    hang_ups_stop(set);
     uv_close((uv_handle_t *)&set->backlog_timer, NULL);
     MAP_FOR (i, &set->clients) {
         struct client *client = set->clients.slots[i].value;

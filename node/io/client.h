@@ -8,7 +8,11 @@
  * would deadlock. A paused client that reads nothing for 100 ms counts as stuck. Its requests are
  * read into a backlog, which the core receives once the replies have drained. A backlog is limited
  * to half of max-request-bytes, and all backlogs together to an eighth of maxmemory-clients. A
- * client that stays stuck with a full backlog is closed. */
+ * client that stays stuck with a full backlog is closed.
+ *
+ * The end of a stream can lie behind megabytes of unread requests, but the core must learn at once
+ * that a client has left (guarantee 16). An epoll instance of this module therefore watches every
+ * connection for its close, whether it is being read or not. */
 #pragma once
 
 #include "base/map.h"
@@ -26,6 +30,8 @@ struct client_set {
     uint64_t id_next;
     struct list backlogged; /* Clients that are overflowing or still have a backlog. */
     uv_timer_t backlog_timer;
+    int hang_ups_fd;               /* The epoll instance; -1 before client_set_listen. */
+    uv_poll_t hang_ups;            /* Waits for that instance. */
     uint64_t backlog_bytes;        /* Total size of all backlogs. */
     unsigned open_count, open_max; /* Connections, including those that are closing. */
     struct list closing; /* Connections that the core has closed gracefully, oldest first. */

@@ -28,6 +28,8 @@ static const uint64_t SESSION_BIT = 1ULL << 62;
 struct http_connection {
     struct list link; /* In http->connections, until the connection is shut down. */
     int fd;
+    uint64_t present_ns; /* When the client was last known to be there, by uv_hrtime. */
+    bool has_left;
     bool is_suspended;
 };
 
@@ -86,6 +88,34 @@ static void set_reply_bytes(struct request *request, size_t size)
     request->reply_bytes = size;
 }
 
+/* Return true if the client has closed at least its sending side. libmicrohttpd does not watch a
+ * suspended connection. */
+static bool has_client_left(struct http_connection *connection)
+{
+    struct pollfd socket = {.fd = connection->fd, .events = POLLRDHUP};
+    uint64_t now_ns = uv_hrtime();
+
+    if (connection->has_left) {
+        return true;
+    }
+    if (poll(&socket, 1, 0) <= 0) {
+        connection->present_ns = now_ns;
+        return false;
+    }
+    /* The tunnel of https.h is no TCP socket, so its close counts from the last look at it. */
+    uint64_t silent_ns = socket_silent_ns(connection->fd, now_ns - connection->present_ns);
+    connection->present_ns = now_ns - MIN(silent_ns, now_ns);
+    connection->has_left = true;
+    return true;
+}
+
+static struct event hang_up_of(const struct request *request)
+{
+    return (struct event){
+        .type = EVENT_CLIENT_HUNG_UP,
+        .client_hung_up = {request->session, uv_hrtime() - request->connection->present_ns}};
+}
+
 /* Pass the queued commands to the session, which the first call opens. */
 static void send_commands(struct request *request)
 {
@@ -107,6 +137,10 @@ static void send_commands(struct request *request)
                    &(struct event){
                        .type = EVENT_CLIENT_OPEN,
                        .client_open = {request->session, LISTENER_STANDALONE, exchange->address}});
+    }
+    if (has_client_left(request->connection)) {
+        struct event event = hang_up_of(request);
+        loop_event(http->loop, &event);
     }
     loop_event(http->loop,
                &(struct event){.type = EVENT_CLIENT_BYTES,
@@ -435,6 +469,7 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
     }
     *socket_context = it = mem_alloc_zero(1, sizeof(*it));
     it->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    it->present_ns = uv_hrtime();
     list_push_back(&http->connections, &it->link);
     http->connections_count++;
 }
@@ -494,12 +529,15 @@ void http_flush(struct http *http)
     }
 }
 
-/* libmicrohttpd does not watch a suspended connection. */
-static bool has_client_left(const struct request *request)
+static void on_client_left(struct request *request)
 {
-    struct pollfd socket = {.fd = request->connection->fd, .events = POLLRDHUP};
+    struct loop *loop = request->http->loop;
 
-    return poll(&socket, 1, 0) > 0;
+    loop_defer_event(loop, EVENT_CLIENT_HUNG_UP, 1)->event = hang_up_of(request);
+    loop_again(loop);
+    if (request->exchange.runs_any_command) {
+        abandon(request, "the client has left"); /* BLPOP would take an element for nobody. */
+    }
 }
 
 void http_tick(struct http *http)
@@ -508,8 +546,8 @@ void http_tick(struct http *http)
         struct request *request = CONTAINER_OF(item, struct request, link);
         if (request->deadline_ms <= uv_now(&http->loop->uv)) {
             abandon(request, "the command got no reply in time");
-        } else if (request->exchange.runs_any_command && has_client_left(request)) {
-            abandon(request, "the client has left"); /* BLPOP would take an element for nobody. */
+        } else if (has_client_left(request->connection)) {
+            on_client_left(request);
         }
     }
     http->has_work = http->daemon != NULL;

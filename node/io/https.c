@@ -45,6 +45,12 @@ static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
     struct side *side = side_of(stream);
     struct tunnel *tunnel = side->tunnel;
 
+    /* As in client.c, a request is dropped if its client has left during a pause of the process. */
+    if (side == &tunnel->client && loop_was_paused(stream->loop) &&
+        tcp_stream_has_hung_up(stream)) {
+        tunnel_close(tunnel);
+        return;
+    }
     tcp_stream_read(stream, false); /* Until the other side has written these bytes. */
     if (tcp_stream_send(&side->other->stream, bytes) != OK) {
         tunnel_close(tunnel);

@@ -1,8 +1,10 @@
 #include "node/io/socket.h"
 
+#include "base/time_units.h"
 #include "config/address.h"
 
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -121,6 +123,17 @@ int socket_try_listen(const char *address)
         (void)uv_loop_close(&uv);
     }
     return result != 0 ? result : try_bind(&found, SOCK_STREAM);
+}
+
+uint64_t socket_silent_ns(int fd, uint64_t unknown_ns)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof(info);
+
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) {
+        return unknown_ns;
+    }
+    return MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) * NS_PER_MS;
 }
 
 void socket_address_text(const struct sockaddr *address, char text[64])

@@ -18,6 +18,9 @@ int socket_listen_shared(uv_tcp_t *listener, const struct sockaddr_storage *addr
                          uv_connection_cb on_accept);
 /* Check that a TCP listener could have `address` to itself. Return 0 or a libuv error. */
 int socket_try_listen(const char *address);
+/* Return the time since a TCP socket has received its last packet, in ns. If the other side has
+ * closed the connection, that is the age of the close. Return `unknown_ns` for another socket. */
+uint64_t socket_silent_ns(int fd, uint64_t unknown_ns);
 /* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
 void socket_address_text(const struct sockaddr *address, char text[64]);
 /* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */

@@ -313,6 +313,9 @@ static bool await_upload(struct coordinator *coordinator, struct request *reques
                !upload_extend(env, request->upload, &options, options.value.size)) {
         return false;
     }
+    if (request->op.cutoff != NULL) {
+        request->op.cutoff->has_upload = true;
+    }
     prepare_restart(coordinator, request);
     request_move(coordinator, request, REQUEST_UPLOADING);
     list_push_back(&coordinator->uploading, &request->link);
@@ -549,6 +552,20 @@ static struct request *forwarded_request(struct forward *forward)
     return CONTAINER_OF(forward, struct request, forward);
 }
 
+/* Return the time within which a replica must begin a write that is forwarded now with
+ * `timeout_ms`, or 0 if that timeout is limit enough. A query gives the write no rank. */
+static uint32_t term_ms_of(const struct env *env, const struct op *op, uint32_t timeout_ms)
+{
+    if (op->cutoff == NULL || op->step == OP_STEP_QUERY || !op_is_write(op->kind)) {
+        return 0;
+    }
+    uint64_t end_ns =
+        MIN(op->cutoff->at_ns, cutoff_after_ns(env->now.ns, env->config->request_timeout_ms));
+    uint64_t term_ms = 1 + (end_ns - MIN(end_ns, env->now.ns)) / NS_PER_MS;
+
+    return term_ms < timeout_ms ? (uint32_t)term_ms : 0;
+}
+
 static void send_forward(struct forward *forward, uint16_t member)
 {
     struct coordinator *coordinator = forward->owner;
@@ -566,7 +583,7 @@ static void send_forward(struct forward *forward, uint16_t member)
     };
 
     ASSERT(member != env->options.self);
-    if (request->op.step == OP_STEP_WRITE && env_is_overdue(env, request->round.start_ns)) {
+    if (request->op.step == OP_STEP_WRITE && request_is_overdue(coordinator, request)) {
         /* The request ends without the answers of the targets before `member`. */
         request->may_be_issued |= forward->targets_count > 1 || forward->has_lost_target;
     }
@@ -589,6 +606,7 @@ static void send_forward(struct forward *forward, uint16_t member)
         }
     }
     message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / NS_PER_MS, 1U);
+    message.forward.term_ms = term_ms_of(env, &request->op, message.forward.op.timeout_ms);
     env->stats.ops_forwarded++;
     latency_sent(&env->members[member].latencies[LATENCY_RESULT], message.request, env->now.ns);
     send_message(env, member, &message);
@@ -799,6 +817,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
 
     ASSERT(message->type == MESSAGE_FORWARD);
     op.key = message->key;
+    op.cutoff = NULL;
     if (coordinator->env->requests_in_flight >= coordinator->env->config->requests_max) {
         struct message busy = {
             .type = MESSAGE_RESULT,
@@ -814,8 +833,9 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
     request->origin = origin;
     request->upload_name = (struct message_upload_name){from, message->forward.upload};
     if (op_is_write(op.kind)) {
-        request->start_by_ns = forward_start_by_ns(coordinator->env, from, message,
-                                                   message->forward.sent_ms, op.timeout_ms);
+        uint32_t term_ms = message->forward.term_ms != 0 ? message->forward.term_ms : op.timeout_ms;
+        request->start_by_ns =
+            forward_start_by_ns(coordinator->env, from, message, message->forward.sent_ms, term_ms);
     }
     begin(coordinator, request);
 }

@@ -388,15 +388,28 @@ void request_fail_quorum(struct coordinator *coordinator, struct request *reques
     request_fail(coordinator, request, outcome, count.needed, count.got);
 }
 
+static bool is_cut_off(const struct coordinator *coordinator, const struct request *request)
+{
+    return cutoff_has_passed(request->op.cutoff, coordinator->env->now.ns) &&
+           !MUTANT(write_ignores_cutoff);
+}
+
+bool request_is_overdue(const struct coordinator *coordinator, const struct request *request)
+{
+    return (is_cut_off(coordinator, request) ||
+            env_is_overdue(coordinator->env, request->round.start_ns)) &&
+           op_is_write(request->op.kind);
+}
+
 bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state != REQUEST_WRITING);
-    if (!op_is_write(request->op.kind) ||
-        !env_is_overdue(coordinator->env, request->round.start_ns)) {
+    if (!request_is_overdue(coordinator, request)) {
         return false;
     }
     request->result.needed = request->round.w.needed[0];
-    request_finish(coordinator, request, OUTCOME_NO_QUORUM);
+    request_finish(coordinator, request,
+                   is_cut_off(coordinator, request) ? OUTCOME_CLIENT_LEFT : OUTCOME_NO_QUORUM);
     return true;
 }
 

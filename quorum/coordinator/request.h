@@ -113,7 +113,12 @@ void request_move(struct coordinator *coordinator, struct request *request,
                   enum request_state state);
 /* Return a request to state REQUEST_LOADING, with the current replicas and no responses. */
 void request_reset(struct coordinator *coordinator, struct request *request);
-/* Fail a write with OUTCOME_NO_QUORUM if it has met a long pause, and then return true. */
+/* Return true for a write that must not get a rank any more, because its client has left
+ * (record/cutoff.h) or because it has met a long pause. */
+bool request_is_overdue(const struct coordinator *coordinator, const struct request *request);
+/* Fail such a write with OUTCOME_CLIENT_LEFT or OUTCOME_NO_QUORUM, and then return true. Every step
+ * that ranks or forwards a write calls this first, so it does not matter where the write has
+ * waited. */
 bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request);
 /* Count large payloads of which the request keeps copies until it ends. If the requests of this
  * node already hold their share of memory-bytes and the operation has `may_postpone`, end the

@@ -459,7 +459,9 @@ MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
     /* The sender's monotonic clock; 0: unknown. A write older than its timeout is not started. */
     FIELD_NUMBER(2, uint64_t, sent_ms)
     /* If not 0: the sender's upload that has the value. From feature level 2. */
-    FIELD_NUMBER(3, uint64_t, upload))
+    FIELD_NUMBER(3, uint64_t, upload)
+    /* If not 0: a write is not started after this time, which is shorter than its timeout. */
+    FIELD_NUMBER(4, uint32_t, term_ms))
 
 /* The result of a forwarded operation. */
 MESSAGE_OF(26, RESULT, result, op_result, KEY, EPOCH_ANY,

@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/stopwatch.h"
+#include "quorum/record/cutoff.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/key_state.h"
 #include "quorum/record/object.h"
@@ -87,6 +88,8 @@ struct op {
     struct rank rank;
     /* The id of a local request that waits for this one, for pending_on_transit; 0: none. */
     uint64_t parent;
+    /* That of the client, or NULL. It is not copied, and not sent to other members. */
+    struct cutoff *cutoff;
 };
 
 /* The numbers are on the wire (redis/types/key_uses.h). */

@@ -28,6 +28,7 @@ enum outcome {
     OUTCOME_MEMORY_LIMIT, /* The program needs more of that budget than one command gets. */
     OUTCOME_SCRIPT_LOST,  /* The node that ran a long script is lost, and may have failed by it. */
     OUTCOME_SLOW_QUORUM,  /* Enough replicas are reachable, but they did not respond in time. */
+    OUTCOME_CLIENT_LEFT,  /* The cut-off of the client has passed (cutoff.h). Never on the wire. */
     OUTCOME_END,          /* One past the last outcome. */
 };
 

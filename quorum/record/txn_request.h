@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/splices.h"
 #include "base/stopwatch.h"
+#include "quorum/record/cutoff.h"
 #include "quorum/record/outcome.h"
 #include "quorum/record/publication.h"
 
@@ -38,9 +39,10 @@ struct txn_request {
      * which they were started, and share their rounds. Any other requests that are in flight
      * together may be applied in any order. */
     uint64_t stream;
-    uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
-    bool read_only;      /* The program never writes. */
-    bool local;          /* Run on this node. */
+    struct cutoff *cutoff; /* That of the client, or NULL. It is borrowed until the result. */
+    uint32_t timeout_ms;   /* The time that one attempt waits for replicas. */
+    bool read_only;        /* The program never writes. */
+    bool local;            /* Run on this node. */
     /* The program runs code from a client. If that runs long and its node is lost, no other node
      * runs it. Unless it has committed, the outcome is OUTCOME_SCRIPT_LOST. */
     bool has_script;

@@ -1,6 +1,6 @@
 /* quorum/scheduler/constants.h - the numbers that the scheduler's rules use, each with its reason.
  *
- * What counts as large is defined by txn_is_bulk (record/txn_step.h). Only FORWARD_TERM_MS affects
+ * What counts as large is defined by txn_is_bulk (record/txn_step.h). None of these affects
  * a guarantee. */
 #pragma once
 
@@ -8,9 +8,6 @@
 enum {
     /* One hop reaches a replica, and the others follow the routes of contended keys. */
     FORWARD_HOPS_MAX = 3,
-    /* A peer has a job for so long beyond its timeout, and then returns it. Guarantee 16 allows
-     * five seconds, of which the rest covers the differences between clocks. */
-    FORWARD_TERM_MS = 3000,
     /* A script that runs for so long may be what stops its node. Most take a hundredth of it. */
     LONG_SCRIPT_MS = 20,
     /* A repeat that has failed, or a job whose quorum is slow, is tried again after a pause that is

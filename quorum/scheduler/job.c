@@ -28,7 +28,7 @@ struct txn_job *txn_job_new(void)
     list_init(&job->all);
     list_init(&job->open);
     job->origin.member = QUORUM_MEMBER_NONE;
-    job->cutoff_ns = UINT64_MAX;
+    job->cutoff_ns = job->client_cutoff_ns = UINT64_MAX;
     return job;
 }
 
@@ -147,6 +147,7 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     }
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
+    job->programs[job->programs_count - 1].cutoff = request->cutoff;
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
     job->programs[job->programs_count - 1].has_script = request->has_script;
     if (request->splices == NULL) {
@@ -169,6 +170,7 @@ static void copy_program(struct txn_job *rest, const struct txn_job *job,
     const struct txn_request request = {.program = program->code,
                                         .splices = &program->splices,
                                         .token = program->token,
+                                        .cutoff = program->cutoff,
                                         .timeout_ms = job->timeout_ms,
                                         .read_only = job->read_only,
                                         .has_script = program->has_script,
@@ -320,17 +322,36 @@ void txn_job_fix_deadline(struct txn_job *job, struct env *env)
     }
 }
 
-void txn_job_cut_off(struct txn_job *job, struct env *env, uint64_t at_ns)
+static void lower_cutoff(struct txn_job *job, struct env *env, uint64_t at_ns)
 {
-    if (!job->read_only && at_ns < job->cutoff_ns) {
+    if (at_ns < job->cutoff_ns) {
         job->cutoff_ns = at_ns;
         txn_job_set_deadline(job, env, job->deadline_ns);
     }
 }
 
-bool txn_job_has_cutoff(const struct txn_job *job)
+void txn_job_cut_off(struct txn_job *job, struct env *env, uint64_t at_ns)
 {
-    return job->cutoff_ns != UINT64_MAX;
+    if (!job->read_only) {
+        lower_cutoff(job, env, at_ns);
+    }
+}
+
+void txn_job_on_cutoff(struct txn_job *job, struct env *env, const struct cutoff *cutoff)
+{
+    if (MUTANT(job_ignores_cutoff)) {
+        return;
+    }
+    job->client_cutoff_ns = MIN(job->client_cutoff_ns, cutoff->at_ns);
+    if (!job->read_only || job->is_retried || !cutoff->wants_replies) {
+        lower_cutoff(job, env, job->client_cutoff_ns);
+    }
+}
+
+void txn_job_on_retry(struct txn_job *job, struct env *env)
+{
+    job->is_retried = true;
+    lower_cutoff(job, env, job->client_cutoff_ns);
 }
 
 void txn_job_charge(struct txn_job *job, uint64_t now_ns)

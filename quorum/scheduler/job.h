@@ -31,6 +31,7 @@ struct txn_program {
     struct txn_token token;
     struct splices splices; /* Of `code`. */
     struct callback waiter; /* Empty in a job from a peer. */
+    struct cutoff *cutoff;  /* txn_request.cutoff. NULL in a job from a peer. */
     bool reports_batch;     /* txn_request.reports_batch, until the waiter has been told. */
     bool has_script;        /* txn_request.has_script. Known only at the origin. */
     bool has_moved;         /* txn_job_split has given the program to another job. */
@@ -91,6 +92,8 @@ struct txn_job {
     /* No program runs after the deadline, which can be extended up to the cut-off. No commit is
      * proposed after the cut-off, which only moves earlier (guarantee 16). */
     uint64_t deadline_ns, cutoff_ns;
+    /* The earliest cut-off of the clients that have left, or UINT64_MAX. See txn_job_on_cutoff. */
+    uint64_t client_cutoff_ns;
     /* A job stays in the table after its deadline, because later events can still cut it off. */
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job may be suspended until this time. */
@@ -114,6 +117,7 @@ struct txn_job {
     uint64_t stream;                /* txn_request.stream. */
     struct txn_job *next_in_stream; /* It is submitted when this job has finished. */
     bool sealed;         /* The job has run or was forwarded, and takes no more programs. */
+    bool is_retried;     /* txn_job_on_retry has been called. */
     bool runs_first;     /* The job reads stamps, so it must precede the writes of a batch. */
     uint8_t requeues;    /* How often the job left a batch because of an undeclared key. */
     uint64_t allowed_ns; /* The time that loads and undeclared keys have added to the deadline. */
@@ -171,8 +175,13 @@ void txn_job_allow(struct txn_job *job, struct env *env, uint64_t ns);
 void txn_job_fix_deadline(struct txn_job *job, struct env *env);
 /* Keep an admitted job from being applied after `at_ns`. Do nothing if the job only reads. */
 void txn_job_cut_off(struct txn_job *job, struct env *env, uint64_t at_ns);
-/* Return true if the job has a cut-off, which need not have passed. */
-bool txn_job_has_cutoff(const struct txn_job *job);
+/* Take over the cut-off of a client that has a program in an admitted job. A client that has only
+ * half-closed its connection waits for its replies, however long they take. The first attempt of a
+ * job that only reads is therefore not cut off while its client may want them. */
+void txn_job_on_cutoff(struct txn_job *job, struct env *env, const struct cutoff *cutoff);
+/* Record that an attempt of an admitted job has failed at this node. The
+ * cut-off of its client applies to all further attempts. */
+void txn_job_on_retry(struct txn_job *job, struct env *env);
 /* Charge the time up to `now_ns` to what the job waits for in its current state. */
 void txn_job_charge(struct txn_job *job, uint64_t now_ns);
 /* Call txn_job_charge, and change the state. A job that leaves an attempt for another state has no

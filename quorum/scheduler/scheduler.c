@@ -38,6 +38,9 @@ static void submit(void *context, struct txn_job *job)
     if (job->pending.id != 0 && job->pending.wake_ns != UINT64_MAX) {
         pending_wake_at(scheduler->env, &job->pending, UINT64_MAX);
     }
+    if (job->state == TXN_JOB_SUSPENDED) {
+        txn_job_on_retry(job, scheduler->env);
+    }
     txn_job_move(job, TXN_JOB_INCOMING, scheduler->env->now.ns);
     list_push_back(&scheduler->incoming, &job->link);
     wake(scheduler);
@@ -367,6 +370,8 @@ static void expire(struct txn_scheduler *scheduler, struct txn_job *job)
     ASSERT(job->state == TXN_JOB_INCOMING || job->state == TXN_JOB_QUEUED);
     if (job->hops > 0 && job->deadline_ns == job->cutoff_ns) {
         decline(scheduler, job);
+    } else if (job->client_cutoff_ns <= scheduler->env->now.ns) {
+        fail(scheduler, job, OUTCOME_CLIENT_LEFT);
     } else {
         fail(scheduler, job, is_stopping ? OUTCOME_BUSY : OUTCOME_TIME_LIMIT);
     }
@@ -382,9 +387,9 @@ static struct txn_job *job_of(struct forward *forward)
 /* Return the time at which the term of a job ends that is forwarded now. */
 static uint64_t term_end_ns(const struct env *env, const struct txn_job *job)
 {
-    uint64_t timeout_ms = MIN(job->timeout_ms, env->config->request_timeout_ms);
+    uint32_t timeout_ms = MIN(job->timeout_ms, env->config->request_timeout_ms);
 
-    return MIN(job->cutoff_ns, env->now.ns + (FORWARD_TERM_MS + timeout_ms) * NS_PER_MS);
+    return MIN(job->cutoff_ns, cutoff_after_ns(env->now.ns, timeout_ms));
 }
 
 /* Return how long a commit can last that has begun in time. */
@@ -758,6 +763,15 @@ static enum outcome claim_memory(const struct env *env, struct txn_job *job)
     return txn_job_claim(job, 0);
 }
 
+/* Apply the cut-off of a program's client, now and whenever it moves. `cutoff` may be NULL. */
+static void follow_cutoff(struct env *env, struct txn_job *job, struct cutoff *cutoff)
+{
+    if (cutoff != NULL) {
+        cutoff->job_id = job->pending.id;
+        txn_job_on_cutoff(job, env, cutoff);
+    }
+}
+
 static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t deadline_ns)
 {
     ASSERT(job->programs_count > 0);
@@ -768,6 +782,9 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
     job->stopwatch = stopwatch_start(scheduler->env->now.ns);
     list_push_back(&scheduler->jobs, &job->all);
     scheduler->programs_count += job->programs_count;
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        follow_cutoff(scheduler->env, job, job->programs[i].cutoff);
+    }
 }
 
 /* Return OUTCOME_DONE if the request is admitted, and otherwise the reason for refusing it. */
@@ -786,11 +803,15 @@ static enum outcome admit(const struct txn_scheduler *scheduler, const struct tx
     return OUTCOME_DONE;
 }
 
-/* A batch is indexed by the keys of its jobs, so a job that is queued takes no further programs. */
-static bool can_append(const struct txn_job *job, const struct txn_request *request)
+/* A batch is indexed by the keys of its jobs, so a job that is queued takes no further programs. A
+ * program must not get the cut-off of another client or of a pause, nor a read that of a write. */
+static bool can_append(const struct txn_job *job, const struct txn_request *request,
+                       uint64_t now_ns)
 {
+    uint64_t cutoff_ns = request->cutoff != NULL ? request->cutoff->at_ns : UINT64_MAX;
+
     ASSERT(job->next_in_stream == NULL);
-    return !job->sealed && !txn_job_has_cutoff(job) &&
+    return !job->sealed && job->cutoff_ns >= cutoff_ns && job->cutoff_ns > now_ns &&
            (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
            job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.id.size == 0 &&
            !txn_is_bulk(txn_cost((uint64_t)job->keys_count + request->keys_count,
@@ -810,12 +831,13 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     }
     uint64_t stream = request->stream;
     struct txn_job *last = stream != 0 ? map_get(&scheduler->streams, stream) : NULL;
-    if (last != NULL && can_append(last, request) &&
+    if (last != NULL && can_append(last, request, env->now.ns) &&
         txn_job_claim(last, txn_request_size(request)) == OUTCOME_DONE) {
         txn_job_append(last, request, waiter);
         if (request->has_fixed_deadline) {
             txn_job_fix_deadline(last, env);
         }
+        follow_cutoff(env, last, request->cutoff);
         pending_join_trace(env, &last->pending);
         scheduler->programs_count++;
         return;
@@ -874,6 +896,15 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
 }
 
 /* -- Other events. */
+
+void txn_scheduler_on_cutoff(struct txn_scheduler *scheduler, const struct cutoff *cutoff)
+{
+    struct pending_request *pending = pending_find(scheduler->env, &JOB, cutoff->job_id);
+
+    if (pending != NULL) {
+        txn_job_on_cutoff(CONTAINER_OF(pending, struct txn_job, pending), scheduler->env, cutoff);
+    }
+}
 
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected)
 {

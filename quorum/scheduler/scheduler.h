@@ -52,6 +52,8 @@ void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op
 /* Handle MESSAGE_TXN_FORWARD, MESSAGE_TXN_RESULT or MESSAGE_TXN_RESERVE. */
 void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
                               const struct message *message);
+/* Apply a change of `cutoff` to the job that has its transaction, if there still is one. */
+void txn_scheduler_on_cutoff(struct txn_scheduler *scheduler, const struct cutoff *cutoff);
 /* React to a change in the reachability of a member. `reconnected` means a new connection. */
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected);
 /* Return true if no job or delayed write is in flight. */

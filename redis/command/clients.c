@@ -303,6 +303,17 @@ void clients_on_ended(struct clients *clients, struct now now, uint64_t client)
     }
 }
 
+void clients_on_hung_up(struct clients *clients, struct now now, uint64_t client, uint64_t age_ns)
+{
+    struct session *session = sessions_find(clients, client);
+
+    if (session != NULL) {
+        enter(clients, now);
+        lifecycle_on_left(session, now.ns - MIN(age_ns, now.ns), true /* wants_replies */);
+        leave(clients);
+    }
+}
+
 bool clients_is_open(const struct clients *clients, uint64_t client)
 {
     return sessions_find(clients, client) != NULL;

@@ -50,6 +50,9 @@ void clients_on_blocked(struct clients *clients, struct now now, uint64_t client
  * closes.
  */
 void clients_on_ended(struct clients *clients, struct now now, uint64_t client);
+/* Report that the client has closed at least its sending side, `age_ns` ago. Bytes that it has sent
+ * before may still follow. */
+void clients_on_hung_up(struct clients *clients, struct now now, uint64_t client, uint64_t age_ns);
 /* Report that a connection is gone. Its operations in flight continue. */
 void clients_on_closed(struct clients *clients, struct now now, uint64_t client);
 /* Return true if the connection is open. */

@@ -8,6 +8,11 @@
 #include "redis/session/invocation.h"
 #include "redis/session/output.h"
 
+static bool is_large(const struct invocation *in)
+{
+    return in->session->input.request_size >= in->clients->options->large_value_bytes;
+}
+
 /* The order of a stream is the order of submission, and a session that has used weaker consistency
  * may have to read first. A large request runs alone, so that a pipeline holds few of them. */
 bool path_may_stream(const struct invocation *in)
@@ -18,8 +23,7 @@ bool path_may_stream(const struct invocation *in)
                             : in->command->traits.admission.exclusive;
 
     return !in->has_options && !is_exclusive && session->guarantees == NULL &&
-           consistency_is_default(session) &&
-           session->input.request_size < in->clients->options->large_value_bytes;
+           consistency_is_default(session) && !is_large(in);
 }
 
 /* An invalid option counts as no mode here. The request fails when it starts. */
@@ -123,6 +127,8 @@ void path_choose(struct invocation *in)
                             : ORDER_ANY_KEYS;
             in->exclusive = false;
             in->is_streamed = true;
+        } else if (is_large(in)) {
+            in->exclusive = true; /* It takes long, and a later write must not overtake it. */
         }
     } else if (joins_stream(in)) {
         in->path = PATH_TRANSACTION;

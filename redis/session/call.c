@@ -177,6 +177,7 @@ struct call *call_new(struct session *session, const struct command *command)
         .request_size = session->input.request_size,
         .arrived_ns = session->input.arrived_ns,
         .started_ns = clients->now.ns,
+        .cutoff = session->cutoff,
         .timing = call_timing_start(session, session->input.arrived_ns),
         .reply = call->reply,
         .args = call->args,
@@ -497,6 +498,20 @@ void calls_send_held(struct session *session)
     session_update_memory(session);
     if (session->closing && session->calls.count == 0) {
         session->clients->hooks.on_last_reply(session);
+    }
+}
+
+void calls_on_cutoff(struct session *session, uint64_t at_ns)
+{
+    struct quorum *quorum = clients_quorum(session->clients);
+
+    LIST_FOR (item, &session->calls.list) {
+        struct cutoff *cutoff = &CONTAINER_OF(item, struct call, link)->cutoff;
+        cutoff->at_ns = MIN(cutoff->at_ns, at_ns);
+        cutoff->wants_replies = session->cutoff.wants_replies;
+        if (cutoff->job_id != 0) {
+            quorum_on_cutoff(quorum, session->clients->now, cutoff);
+        }
     }
 }
 

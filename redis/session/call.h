@@ -8,6 +8,7 @@
 
 #include "base/list.h"
 #include "base/splices.h"
+#include "quorum/record/cutoff.h"
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/env.h"
@@ -51,6 +52,7 @@ struct call {
     uint64_t request_bytes;     /* See call_count_request. */
     struct budget_claim claim;  /* See call_claim. */
     const char *exceeded_limit; /* The name of a limit that the reply would exceed, or NULL. */
+    struct cutoff cutoff;       /* Begins as that of the session, which it outlives. */
     struct consistency_options consistency;
     struct admission_ticket ticket; /* admission.c */
     struct call_key key;
@@ -133,6 +135,9 @@ void call_await_fetch(struct call *call, uint64_t size, void (*on_fetch)(struct 
 bool calls_are_held(const struct session *session);
 /* Send the large replies that have waited for the client to read, as far as it has. */
 void calls_send_held(struct session *session);
+/* Move the cut-off of the session's calls to `at_ns` if that is earlier, and pass on whether the
+ * client wants replies. No call ends meanwhile. */
+void calls_on_cutoff(struct session *session, uint64_t at_ns);
 /* Detach all calls from a session that is being closed. Running calls continue without a client. */
 void calls_detach(struct session *session);
 /* Free a detached call with nothing in flight, without finishing it. For shutdown. */

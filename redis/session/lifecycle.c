@@ -10,6 +10,8 @@
 #include "redis/session/output.h"
 #include "redis/session/session.h"
 
+static const struct cutoff NO_CUTOFF = {.at_ns = UINT64_MAX, .wants_replies = true};
+
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                     const char *address)
 {
@@ -29,6 +31,7 @@ void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode lis
         lifecycle_close(displaced);
     }
     struct session *session = session_new(clients, id, listener_mode, address);
+    session->cutoff = NO_CUTOFF;
     output_attach(session);
     login_attach(session);
     admission_attach(session);
@@ -43,6 +46,7 @@ void lifecycle_open_nested(struct session *session, struct clients *clients,
 {
     session->clients = clients;
     session->nested = nested;
+    session->cutoff = NO_CUTOFF;
     session->account = accounts_open(clients, acl_default(clients->acl));
     session->listener_mode = listener_mode;
     list_init(&session->calls.list);
@@ -58,6 +62,21 @@ void lifecycle_reset(struct session *session)
     multi_queue_end(session);
     login_reset(session);
     session->clients->hooks.on_reset(session);
+}
+
+void lifecycle_on_left(struct session *session, uint64_t left_ns, bool wants_replies)
+{
+    uint64_t at_ns = cutoff_after_ns(left_ns, session->clients->options->request_timeout_ms);
+
+    session->cutoff.at_ns = MIN(session->cutoff.at_ns, at_ns);
+    session->cutoff.wants_replies = session->cutoff.wants_replies && wants_replies;
+    calls_on_cutoff(session, at_ns);
+}
+
+void lifecycle_on_gave_up(struct session *session)
+{
+    lifecycle_on_left(session, session->clients->now.ns, false /* wants_replies */);
+    session->cutoff.at_ns = MIN(session->cutoff.at_ns, session->clients->now.ns);
 }
 
 void lifecycle_close_after_replies(struct session *session)
@@ -81,6 +100,7 @@ void lifecycle_close(struct session *session)
 void lifecycle_detach(struct session *session)
 {
     ASSERT(!session->closed);
+    lifecycle_on_gave_up(session);
     calls_detach(session);
     if (session->wait.call != NULL) {
         session->clients->hooks.on_blocked_close(session);

@@ -514,6 +514,24 @@ static bool is_overdue(const struct call *call)
     return quorum != NULL && quorum_is_overdue(quorum, call->arrived_ns);
 }
 
+static bool is_cut_off(const struct call *call)
+{
+    return cutoff_has_passed(&call->cutoff, call->clients->now.ns) && !MUTANT(write_ignores_cutoff);
+}
+
+/* The cut-off may stop a write that is uploading. The later writes of its connection must then fail
+ * too, so they do not pass it. Their replies would wait for it in any case. */
+static void send_alone(struct call *call, const struct op *op, uint64_t token)
+{
+    struct clients *clients = call->clients;
+
+    operation_send(call, op, token);
+    if (op->value.size > 0 && inflight_find(clients, token) != NULL && call->cutoff.has_upload &&
+        call->session != NULL) {
+        call_set_exclusive(call);
+    }
+}
+
 static void start(struct call *call, uint32_t part, const struct op *op, struct key_use use)
 {
     struct clients *clients = call->clients;
@@ -522,9 +540,10 @@ static void start(struct call *call, uint32_t part, const struct op *op, struct 
 
     ASSERT(call->on_op != NULL);
     begin_wait(call);
-    if (op_is_write(op->kind) && is_overdue(call)) {
+    sent.cutoff = &call->cutoff;
+    if (op_is_write(op->kind) && (is_cut_off(call) || is_overdue(call))) {
         struct op_result overdue = {
-            .outcome = OUTCOME_NO_QUORUM,
+            .outcome = is_cut_off(call) ? OUTCOME_CLIENT_LEFT : OUTCOME_NO_QUORUM,
             .slot = key_slot(op->key),
             .waited_ms = (uint32_t)((clients->now.ns - call->arrived_ns) / NS_PER_MS),
         };
@@ -548,7 +567,7 @@ static void start(struct call *call, uint32_t part, const struct op *op, struct 
     if (clients->open_group != NULL) {
         coalesce_add(clients, token, &sent);
     } else {
-        operation_send(call, &sent, token);
+        send_alone(call, &sent, token);
     }
 }
 
@@ -665,13 +684,16 @@ void operation_transact(struct call *call, const struct txn_request *request,
                         void (*on_result)(struct call *, const void *))
 {
     static const struct txn_result BUSY = {.outcome = OUTCOME_BUSY};
+    struct txn_request sent = *request;
 
     begin_wait(call);
-    if (!request->read_only && is_overdue(call)) {
-        on_result(call, &(struct txn_result){.outcome = OUTCOME_TIME_LIMIT});
+    sent.cutoff = &call->cutoff;
+    if (!request->read_only && (is_cut_off(call) || is_overdue(call))) {
+        enum outcome outcome = is_cut_off(call) ? OUTCOME_CLIENT_LEFT : OUTCOME_TIME_LIMIT;
+        on_result(call, &(struct txn_result){.outcome = outcome});
         return;
     }
-    operation_query(call, (struct cluster_query){CLUSTER_QUERY_TRANSACTION, .transaction = request},
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_TRANSACTION, .transaction = &sent},
                     on_result, &BUSY);
 }
 

@@ -465,16 +465,21 @@ static uint64_t silent_ns(const struct session *session)
 /* A half-close, as by `printf 'GET k\r\n' | nc -N`, looks the same as a client that has timed out
  * and closed its socket. The first follows the last request at once, and the second comes much
  * later. An overloaded node must not start requests for the second kind. Admission control decides
- * the cases in between, by the state of its queues. */
+ * the cases in between, by the state of its queues. The writes of both kinds have a cut-off. */
 void pipeline_on_end(struct session *session)
 {
     bool gave_up = silent_ns(session) >= GIVE_UP_NS;
 
+    if (gave_up) {
+        lifecycle_on_gave_up(session);
+    } else {
+        lifecycle_on_left(session, session->clients->now.ns, true /* wants_replies */);
+    }
     admission_on_end(session, silent_ns(session));
     /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
      * queue. */
-    if (gave_up || session->wait.call != NULL || session->block == BLOCK_PAUSE ||
-        session->block == BLOCK_LOGIN) {
+    if ((gave_up && session->block == BLOCK_ADMISSION) || session->wait.call != NULL ||
+        session->block == BLOCK_PAUSE || session->block == BLOCK_LOGIN) {
         lifecycle_close_after_replies(session);
         return;
     }

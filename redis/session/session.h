@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/list.h"
+#include "quorum/record/cutoff.h"
 #include "quorum/scheduler/overlay.h"
 #include "redis/session/account.h"
 #include "redis/session/admission.h"
@@ -156,6 +157,7 @@ struct session {
     /* Single fields of other modules. */
     enum session_block block; /* pipeline.c */
     bool closing;             /* lifecycle.c: no more requests are parsed. */
+    struct cutoff cutoff;     /* lifecycle.c: each call has a copy. */
     bool changes_users;       /* users.c: the call in flight changes users. */
     struct acl_user *user;    /* login.c */
     struct account *account;  /* login.c: that of `user`. */

@@ -30,6 +30,8 @@
     X(slow_conflict_moves_cutoff, 16, "a slow conflict extends no job past its cut-off")           \
     X(return_moves_cutoff, 16, "a job that returns from a peer keeps its cut-off")                 \
     X(commit_ignores_cutoff, 16, "a commit is not proposed after the cut-off of a job")            \
+    X(write_ignores_cutoff, 16, "a plain write gets no rank after the cut-off of its client")      \
+    X(job_ignores_cutoff, 16, "a transaction ends at the cut-off of its client")                   \
     X(hlc_stands_still, 16, "a hybrid clock that is ahead of the wall clock keeps advancing")      \
     X(hlc_not_advanced, 2, "the HLC advances past every timestamp that is applied")                \
     X(hlc_reset_on_restart, 2, "a restart restores the HLC")                                       \

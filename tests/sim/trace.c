@@ -13,6 +13,7 @@ static const char *const EVENT_NAMES[] = {
     [EVENT_TIMER] = "timer",
     [EVENT_CLIENT_OPEN] = "client open",
     [EVENT_CLIENT_BYTES] = "client bytes",
+    [EVENT_CLIENT_HUNG_UP] = "client hung up",
     [EVENT_CLIENT_EOF] = "client ended",
     [EVENT_CLIENT_CLOSED] = "client closed",
     [EVENT_CLIENT_BLOCKED] = "client blocked",
@@ -143,6 +144,8 @@ static struct summary event_summary(const struct event *e)
         return (struct summary){.id = e->client_open.id, .number = e->client_open.listener_mode};
     case EVENT_CLIENT_BYTES:
         return (struct summary){.id = e->client_bytes.id, .bytes = e->client_bytes.bytes};
+    case EVENT_CLIENT_HUNG_UP:
+        return (struct summary){.id = e->client_hung_up.id, .number = e->client_hung_up.age_ns};
     case EVENT_CLIENT_EOF:
         return (struct summary){.id = e->client_eof.id};
     case EVENT_CLIENT_CLOSED:

@@ -221,7 +221,7 @@ TEST(a_half_closed_connection_is_answered)
 }
 END_TEST
 
-TEST(nothing_starts_for_a_client_that_has_timed_out)
+TEST(no_write_starts_for_a_client_that_has_timed_out)
 {
     struct fake *fake = fake_new(1);
     fake->options.client_pipeline_max = 1;
@@ -232,7 +232,7 @@ TEST(nothing_starts_for_a_client_that_has_timed_out)
     fake->now.ns += 1000000000;
     clients_on_ended(fake->clients, fake->now, 1);
     fake_answer_all(fake);
-    ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 1), "$-1\r\n-TRYAGAIN the client has closed"));
     ck_assert(fake->of[1].closed);
     ck_assert_uint_eq(fake->started, 1);
     fake_free(fake);
@@ -420,7 +420,7 @@ UNIT_MAIN(a_command_is_answered, replies_are_sent_in_request_order,
           select_waits_for_all_earlier_commands, a_full_pipeline_pauses_reading_until_a_call_ends,
           the_table_of_operations_in_flight_is_bounded, a_new_session_starts_few_commands_at_a_time,
           operations_of_a_closed_client_end_silently, a_half_closed_connection_is_answered,
-          nothing_starts_for_a_client_that_has_timed_out,
+          no_write_starts_for_a_client_that_has_timed_out,
           quit_answers_earlier_requests_and_ignores_later_ones,
           a_protocol_error_is_answered_in_order_and_closes, an_http_request_closes_the_connection,
           a_query_may_outlive_its_client_and_its_node, a_steady_state_allocates_nothing,
