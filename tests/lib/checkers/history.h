@@ -18,7 +18,7 @@ struct history_op {
     uint64_t result;      /* As in struct lin_op. */
     uint64_t invoke, ret; /* Logical times. `ret` is LIN_NEVER while the outcome is unknown. */
     uint64_t invoke_ns, ret_ns;
-    uint64_t abandoned_ns; /* When the client learned that the outcome is unknown; 0: it has not. */
+    uint64_t abandoned_ns; /* When the client got -UNCERTAIN or left; 0: it has done neither. */
     bool is_conditional; /* DEL: the command promises nothing about a key that it does not find. */
     uint64_t expiry_ms;  /* SET, GETSET: the TTL, or 0 for none. */
     uint32_t client;     /* Used only in printed histories. */

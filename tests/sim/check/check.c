@@ -40,7 +40,7 @@ static void check_register(struct sim *sim, const struct sim_key *key,
     arena_release(&arena);
 }
 
-/* Guarantee 16, for the writes that have ended with -UNCERTAIN. */
+/* Guarantee 16, for the writes that have ended with -UNCERTAIN or whose client has left. */
 static void check_settling(struct sim *sim, const struct sim_key *key)
 {
     const uint64_t ms = 1000000, settling_ms = 5000 + (uint64_t)sim->swarm.request_timeout_ms;
@@ -56,7 +56,8 @@ static void check_settling(struct sim *sim, const struct sim_key *key)
         buf_init(&text, TEXT_SIZE_MAX);
         history_print(&key->history, read, &text);
         sim_fail(sim, CHECK_SETTLING,
-                 "key %s: operation %zu shows that an uncertain write has undone a much later one",
+                 "key %s: operation %zu shows that an uncertain or abandoned write has undone a "
+                 "much later one",
                  key->name, read);
         sim_explain(sim, (const char *)text.data, text.size);
         buf_release(&text);

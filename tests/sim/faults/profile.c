@@ -817,6 +817,33 @@ static void profile_settling(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)100);
 }
 
+/* A big value needs up to ten seconds for a link, and its client gives up long before. Each key is
+ * written only every few seconds, so that a late write is read before it is replaced. */
+static void profile_abandoned(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    const unsigned faults = 1U << FAULT_PAUSE | 1U << FAULT_STALL | 1U << FAULT_RESET;
+
+    if (any_shape) {
+        swarm->shape = (struct shape){(unsigned)PICK(prng, 3, 4), 3, 2, 2};
+    }
+    only_keys(swarm, KEY_PLAIN, 6);
+    only_faults(swarm, prng_chance(prng, 2) ? faults : 0);
+    wide_limits(swarm);
+    busy(swarm, 300);
+    swarm_give_capacity(swarm);
+    swarm->patience_ns = PICK(prng, 300, 1500) * NS_PER_MS;
+    swarm->has_large_values = true;
+    swarm->value_big_one_in = 8;
+    swarm->link_bytes_per_s = 50 * 1000;
+    swarm->load_ns = 40 * NS_PER_SECOND;
+    swarm->faults_gap_ns = 5 * NS_PER_SECOND;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->pipeline_max = (unsigned)PICK(prng, 1, 4);
+    swarm->write_percent = 40;
+    swarm->ttl_percent = swarm->flush_percent = 0;
+    swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)100);
+}
+
 static void profile_overload(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     busy_transactions(swarm, prng, any_shape, 0, 20000);
@@ -1222,6 +1249,7 @@ static const struct {
     [PROFILE_ISOLATION] = {"isolation", profile_isolation},
     [PROFILE_BALLOTS] = {"ballots", profile_ballots},
     [PROFILE_OUTAGES] = {"outages", profile_outages},
+    [PROFILE_ABANDONED] = {"abandoned", profile_abandoned},
     [PROFILE_SETTLING] = {"settling", profile_settling},
     [PROFILE_OVERLOAD] = {"overload", profile_overload},
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},

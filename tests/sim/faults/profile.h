@@ -66,6 +66,7 @@ enum profile {
     PROFILE_LARGE_VALUES,    /* Like the next, with values that take seconds on thin links. */
     PROFILE_SPARSE,          /* Faults are so rare that most requests keep their quorums. */
     PROFILE_UNSYNCED,        /* Many machines lose power while `sync` is `interval` or `os`. */
+    PROFILE_ABANDONED,       /* Clients leave while their writes wait for very slow links. */
     PROFILES_COUNT,
 };
 

@@ -181,7 +181,7 @@ bool swarm_is_within_capacity(const struct swarm *swarm)
     return swarm->requests_max >= 1000 && swarm->request_timeout_ms >= 1000 &&
            swarm->peer_queue_max_bytes >= 512 << 10 && longest_ns(&swarm->net) <= 20 * NS_PER_MS &&
            longest_ns(&swarm->disk_sync) <= 20 * NS_PER_MS &&
-           longest_ns(&swarm->disk_read) <= 10 * NS_PER_MS;
+           longest_ns(&swarm->disk_read) <= 10 * NS_PER_MS && swarm->patience_ns == 0;
 }
 
 void swarm_give_capacity(struct swarm *swarm)
@@ -469,10 +469,10 @@ static enum profile draw_profile(const struct swarm_options *options, struct prn
 {
     /* Out of 50 seeds, these many check progress above all. */
     static const enum profile PROGRESS[50] = {
-        PROFILE_HOT_KEYS,    PROFILE_HOT_KEYS, PROFILE_HOT_KEYS,   PROFILE_HOT_KEYS,
-        PROFILE_HOT_KEYS,    PROFILE_SPARSE,   PROFILE_SPARSE,     PROFILE_SPARSE,
-        PROFILE_SPARSE,      PROFILE_SPARSE,   PROFILE_BYSTANDERS, PROFILE_UNSYNCED,
-        PROFILE_LARGE_VALUES};
+        PROFILE_HOT_KEYS,     PROFILE_HOT_KEYS, PROFILE_HOT_KEYS,   PROFILE_HOT_KEYS,
+        PROFILE_HOT_KEYS,     PROFILE_SPARSE,   PROFILE_SPARSE,     PROFILE_SPARSE,
+        PROFILE_SPARSE,       PROFILE_SPARSE,   PROFILE_BYSTANDERS, PROFILE_UNSYNCED,
+        PROFILE_LARGE_VALUES, PROFILE_ABANDONED};
     struct prng own;
 
     if (options->profile != PROFILE_RANDOM) {

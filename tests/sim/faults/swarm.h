@@ -117,6 +117,9 @@ struct swarm {
     unsigned ops_max;
     uint64_t load_ns;  /* Duration of the fault phase. */
     uint64_t think_ns; /* Mean pause between a client's commands. */
+    /* If not 0: a client leaves after about this time without a reply, even if the cluster is
+     * healthy. The links are then too slow for the load until the faults end. */
+    uint64_t patience_ns;
     unsigned write_percent, delete_percent, multi_percent, odd_percent, raised_percent;
     unsigned ttl_percent;        /* TTL commands on plain keys. */
     unsigned flush_percent;      /* Nonzero only if all keys are KEY_PLAIN or KEY_EXPIRY. */

@@ -100,7 +100,9 @@ static void watch(struct sim *sim, struct sim_client *client)
         return;
     }
     uint64_t wait_ns = (uint64_t)CLIENT_WAIT_MAX_MS * NS_PER_MS;
-    if (!sim->faults_ended) {
+    if (!sim->faults_ended && sim->swarm.patience_ns != 0) {
+        wait_ns = around(&sim->prng, sim->swarm.patience_ns);
+    } else if (!sim->faults_ended) {
         wait_ns = around(&sim->prng, 4 * (uint64_t)sim->swarm.request_timeout_ms * NS_PER_MS);
     }
     sim_after(sim, &client->events->give_up, wait_ns);
@@ -284,15 +286,30 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
     }
 }
 
-/* Reset the client after its connection ended. Commands in flight keep an unknown outcome. */
-static void reset_client(struct sim *sim, struct sim_client *client)
+/* Guarantee 16 covers the writes of `command` from `left_ns` on. */
+static void abandon(struct sim *sim, const struct command *command, uint64_t left_ns)
+{
+    excuses_on_abandoned(sim, command);
+    if (command->kind > COMMAND_FLUSH) {
+        return; /* Its keys have no history of a register. */
+    }
+    for (unsigned i = 0; i < command->keys_count; i++) {
+        struct sim_key *key = &sim->workload.keys[command->keys[i]];
+        if (key->class == KEY_PLAIN || key->class == KEY_EXPIRY) {
+            key->history.ops[command->ops[i]].abandoned_ns = left_ns;
+        }
+    }
+}
+
+/* Reset the client after its connection has ended, which its node can know from `left_ns` on.
+ * Commands in flight keep an unknown outcome. */
+static void reset_client(struct sim *sim, struct sim_client *client, uint64_t left_ns)
 {
     if (client->count > 0) {
         latency_check(sim, client, &client->commands[client->first], NULL);
     }
     for (unsigned i = 0; i < client->count; i++) {
-        excuses_on_abandoned(
-            sim, &client->commands[(client->first + i) % ARRAY_COUNT(client->commands)]);
+        abandon(sim, &client->commands[(client->first + i) % COMMANDS_MAX], left_ns);
     }
     client->open = client->connecting = false;
     client->first = client->count = 0;
@@ -338,7 +355,7 @@ void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
     if (client->open) {
         sim_mark(sim, MARK_CLIENT_LOST);
     }
-    reset_client(sim, client);
+    reset_client(sim, client, sim->now_ns);
 }
 
 void client_drop(struct sim *sim, unsigned index)
@@ -348,8 +365,7 @@ void client_drop(struct sim *sim, unsigned index)
         if (client->count > 0) {
             sim_mark(sim, MARK_CLIENT_DROP);
         }
-        net_close(sim, client->conn);
-        reset_client(sim, client);
+        reset_client(sim, client, net_hang_up(sim, client->conn, prng_chance(&sim->prng, 2)));
     }
 }
 

@@ -41,6 +41,10 @@ struct sim_conn {
     bool silent; /* One machine is off, so no reset is sent. */
     struct sim_end ends[2];
     struct sim_stream streams[2];
+    /* After net_hang_up: */
+    struct sim_event hang_up; /* Tells the node. */
+    uint64_t hung_up_ns;      /* When the close reaches its machine; 0 once it has been told. */
+    bool is_orderly;
 };
 
 struct sim_dial {
@@ -52,7 +56,7 @@ struct sim_dial {
     bool fails;
 };
 
-enum { STREAM_BYTES_MAX = 256 << 20 };
+enum { STREAM_BYTES_MAX = 256 << 20, RECOVERED_BYTES_PER_S = 10 * 1000 * 1000 };
 
 /* Delivers the two streams of a connection and closes its ends. */
 
@@ -118,7 +122,11 @@ static uint64_t link_transmit_ns(struct sim *sim, const struct sim_conn *conn, u
     if (*busy_ns > sim->now_ns) {
         sim_mark(sim, MARK_LINK_QUEUED);
     }
-    *busy_ns = MAX(*busy_ns, sim->now_ns) + size * NS_PER_SECOND / sim->swarm.link_bytes_per_s;
+    uint64_t bytes_per_s = sim->swarm.link_bytes_per_s;
+    if (sim->swarm.patience_ns != 0 && sim->faults_ended) {
+        bytes_per_s = RECOVERED_BYTES_PER_S;
+    }
+    *busy_ns = MAX(*busy_ns, sim->now_ns) + size * NS_PER_SECOND / bytes_per_s;
     return *busy_ns;
 }
 
@@ -244,6 +252,7 @@ static void end_close(struct sim *sim, struct sim_conn *conn, unsigned end)
     sim_cancel(sim, &at->open_event);
     sim_cancel(sim, &at->gone);
     sim_cancel(sim, &at->unblock);
+    sim_cancel(sim, &conn->hang_up);
     stream_drop(&conn->streams[1 - end]); /* The incoming stream has no reader now. */
     if (!conn->ends[0].is_client) {
         link_release_dropped(sim, conn->ends[1 - end].index, at->index);
@@ -406,17 +415,56 @@ static bool stream_waits(struct sim *sim, struct sim_conn *conn, unsigned from)
     return false;
 }
 
+/* Tell the node if the close of its client has arrived. The node must be able to take an event. */
+static void report_hang_up(struct sim *sim, struct sim_conn *conn)
+{
+    struct sim_end *to = &conn->ends[1];
+
+    if (conn->hung_up_ns != 0 && conn->hung_up_ns <= sim->now_ns && to->open) {
+        struct event event = {.type = EVENT_CLIENT_HUNG_UP,
+                              .client_hung_up = {to->id, sim->now_ns - conn->hung_up_ns}};
+        conn->hung_up_ns = 0;
+        node_deliver(sim, to->index, &event);
+    }
+}
+
+static void hang_up_run(struct sim *sim, struct sim_event *event)
+{
+    struct sim_conn *conn = CONTAINER_OF(event, struct sim_conn, hang_up);
+
+    if (!end_defer_if_paused(sim, &conn->ends[1], event)) {
+        report_hang_up(sim, conn);
+    }
+}
+
+static void deliver_end(struct sim *sim, struct sim_conn *conn, unsigned from)
+{
+    struct sim_end *to = &conn->ends[1 - from];
+
+    if (!conn->is_orderly) {
+        end_gone(sim, conn, 1 - from);
+        return;
+    }
+    conn->streams[from].end = false;
+    node_deliver(sim, to->index, &(struct event){.type = EVENT_CLIENT_EOF, .client_eof = {to->id}});
+}
+
 static void deliver_run(struct sim *sim, struct sim_conn *conn, unsigned from)
 {
     struct sim_stream *stream = &conn->streams[from];
     if (stream_waits(sim, conn, from)) {
         return;
     }
+    if (conn->hung_up_ns != 0 && conn->hung_up_ns <= sim->now_ns) {
+        stream_kick(sim, conn, from);
+        report_hang_up(sim, conn); /* Before the bytes, which may have waited through a pause. */
+        return;
+    }
     ASSERT(conn->ends[1 - from].open);
     size_t size = stream_arrived(sim, stream);
     if (size == 0) {
         if (stream->end) {
-            end_gone(sim, conn, 1 - from);
+            deliver_end(sim, conn, from);
         }
         return;
     }
@@ -640,6 +688,23 @@ void net_close(struct sim *sim, uint64_t id)
     }
 }
 
+uint64_t net_hang_up(struct sim *sim, uint64_t id, bool is_orderly)
+{
+    unsigned end = 0;
+    struct sim_conn *conn = conn_of(sim, id, &end);
+
+    net_close(sim, id);
+    if (conn == NULL || (!conn->ends[1].open && !conn->ends[1].opening)) {
+        return sim->now_ns;
+    }
+    ASSERT(conn->ends[end].is_client);
+    conn->is_orderly = is_orderly;
+    conn->hung_up_ns = sim->now_ns + conn_latency(sim, conn);
+    conn->hang_up.run = hang_up_run;
+    sim_at(sim, &conn->hang_up, conn->hung_up_ns);
+    return conn->hung_up_ns;
+}
+
 void net_pause(struct sim *sim, uint64_t id, bool on)
 {
     unsigned end = 0;
@@ -675,6 +740,7 @@ void net_release(struct sim *sim)
             sim_cancel(sim, &conn->streams[i].give_up);
             stream_drop(&conn->streams[i]);
         }
+        sim_cancel(sim, &conn->hang_up);
         list_remove(&conn->link);
         mem_free(conn);
     }
