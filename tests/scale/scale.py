@@ -2,11 +2,13 @@
 
 The campaign measures the idle cluster. Under a light load of ordinary and cluster-mode clients, it then pauses a
 member, kills a member and its rack, restarts them, joins a tenth more nodes, and lets as many others leave. It fails
-if a healthy member is declared dead, a client makes no progress, the history is wrong, or the time is up.
+if a healthy member is declared dead or fails a request, a client makes no progress, the history is wrong, or the time
+is up.
 """
 
 import argparse
 import binascii
+import bisect
 import os
 import random
 import time
@@ -15,6 +17,7 @@ from tests.chaos.audit import Audit
 from tests.chaos.client import ERRORS, OK, Link
 from tests.chaos.workload import Load
 from tests.scale.fleet import Fleet
+from tests.scale.outages import Outages
 from tests.support.cases import main
 from tests.support.checks import check, count
 from tests.support.processes import read_text, spawn
@@ -36,12 +39,16 @@ class SlotLink:
     def __init__(self, seed):
         self.seed = (seed.host, seed.cluster_port)
         self.links, self.owners = {}, {}
+        self.mapped_ns = 0  # When the slot map was requested. The connections are younger.
+        self.visits = []  # For each command that was sent: the time, the host, and `mapped_ns`.
 
     def link(self, address):
+        self.visits.append((time.monotonic_ns(), address[0], self.mapped_ns))
         return self.links.setdefault(address, Link(*address, "", TIMEOUT_S))
 
     def connect(self):
         if not self.owners:
+            self.mapped_ns = time.monotonic_ns()
             ranges = self.link(self.seed).call("CLUSTER", "SLOTS")
             check(isinstance(ranges, list), f"CLUSTER SLOTS answers {ranges}")
             for first, last, (host, port, *_), *_ in ranges:
@@ -61,6 +68,10 @@ class SlotLink:
             host, port = reply.split()[2].rsplit(":", 1)
             self.owners[slot] = (host, int(port))
         return [Error("TRYAGAIN too many redirections")]
+
+    def last_visit(self, until_ns):
+        """Return the host that was last asked before `until_ns`, and the time of the slot map that was then in use."""
+        return self.visits[bisect.bisect(self.visits, until_ns, key=lambda visit: visit[0]) - 1][1:]
 
     def close(self):
         for link in self.links.values():
@@ -95,6 +106,7 @@ class Campaign:
         changes = max(1, len(nodes) // 10)
         self.leavers, self.steady = others[:changes], others[changes:]
         self.load = make_load(self.steady, options.seed)
+        self.outages = Outages()
 
     def say(self, text):
         self.printed = time.monotonic()
@@ -152,6 +164,7 @@ class Campaign:
 
     def fail(self, nodes, how):
         self.fleet.failed |= names_of(nodes)
+        self.outages.begin(nodes, is_failure=True)
         for node in nodes:
             how(node)
         self.wait_for_all(self.fleet.healthy(), [node for node in self.fleet.nodes if node.name in self.fleet.failed])
@@ -164,6 +177,7 @@ class Campaign:
             how(node)
         self.wait_for_all(self.fleet.nodes)
         self.fleet.failed.clear()
+        self.outages.end(nodes)
 
     def rest(self):
         until = time.monotonic() + self.options.idle_seconds
@@ -176,11 +190,14 @@ class Campaign:
     def join(self):
         for _ in self.leavers:
             self.fleet.join(self.steady[0])
+            self.outages.begin(self.fleet.nodes[-1:], is_failure=False)
         self.wait_for_all(self.fleet.nodes)
+        self.outages.end(self.fleet.nodes)
 
     def leave(self):
         seed, log = self.steady[0], os.path.join(self.fleet.root, "leave.log")
         self.fleet.failed |= names_of(self.leavers)
+        self.outages.begin(self.leavers, is_failure=False)
         process = spawn(
             [self.fleet.binary, "leave", "-h", seed.host, "-p", str(seed.port), ",".join(sorted(self.fleet.failed))],
             log,
@@ -190,6 +207,24 @@ class Campaign:
         self.wait_for_all(self.fleet.healthy())
         for node in self.leavers:
             node.wait_end()
+
+    def check_failures(self):
+        """Fail if a request has failed although its node was healthy."""
+        for client in self.load.clients:
+            session = client.session
+            for (invoked, answered, node, _, outcome), operation in zip(session.rows, session.operations):
+                if outcome == OK:
+                    continue
+                link = session.links[node]
+                host, mapped = link.last_visit(answered) if isinstance(link, SlotLink) else (link.address[0], invoked)
+                # Excuse: In the scale test, a request without a reply is judged by the outages since its client has read
+                # the slot map, because the client notices a closed connection only with its next request.
+                since = invoked if invoked in ERRORS else min(invoked, mapped)
+                check(
+                    self.outages.allow(host, since, answered, operation.command, operation.reply),
+                    f"a request to the healthy {host} was {outcome} after {(answered - invoked) // 10**6} ms: "
+                    f"{operation.command}: {operation.reply}",
+                )
 
     def audit(self):
         self.load.stop()
@@ -234,13 +269,13 @@ class Campaign:
                 "cluster-mode",
                 self.load.clients[CLIENTS:],
             ):
-                # Excuse: Failed requests are counted, but do not fail the run, even if they had their quorums.
                 failed = [row[4] != OK for client in clients for row in client.session.rows if row[1] > began_ns]
                 text += f"; {sum(failed)} of {len(failed)} {kind} requests failed" if failed else ""
             self.done += weight / sum(weight for _, weight, _ in steps)
             self.say(text)
             for error in [error for invoked, error in list(ERRORS.items()) if invoked > began_ns][:3]:
                 print(f"    {error}")
+            self.check_failures()
 
 
 def parse():
@@ -270,7 +305,7 @@ def body():
     options = parse()
     with Fleet(options.ringfort, options.nodes, dict(options.option)) as fleet:
         Campaign(fleet, options).run()
-    print("passed: no healthy member was declared dead, and the history is correct")
+    print("passed: no healthy member was declared dead or failed a request, and the history is correct")
 
 
 if __name__ == "__main__":

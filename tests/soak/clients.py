@@ -1,8 +1,8 @@
 """The clients of the soak test. They send requests at a fixed rate, and check every reply.
 
-A request is repeated, through the next node, until it succeeds. Each key has one client, so exactly one reply is
-correct, apart from the moment of an expiry. Latency counts from the time when a request was due, and includes
-its repetitions.
+A request may fail only if its own node is down or starting, and is then repeated through the next node. Each key has
+one client, so exactly one reply is correct, apart from the moment of an expiry. Latency counts from the time when a
+request was due, and includes its repetitions.
 """
 
 import collections
@@ -16,8 +16,6 @@ from tests.support.resp import Connection, Error
 
 GIVE_UP_S = 60
 RETRY_S = 0.05
-# Excuse: Temporary errors and broken connections are retried at any time. They fail the run only if one request has not
-# succeeded after GIVE_UP_S.
 RETRIED = ("TRYAGAIN", "UNCERTAIN", "BUSY", "LOADING")
 SESSIONS_DATABASE = 1  # It also holds the queues.
 SESSIONS = 2000  # The sessions that one client remembers and reads.
@@ -33,7 +31,8 @@ class Client(threading.Thread):
         self.number, self.count, self.period_s = number, count, count / rate
         self.nodes, self.dataset, self.samples = nodes, dataset, samples
         self.random = random.Random(f"{seed}/{number}")
-        self.connections, self.turn = {}, number
+        self.connections, self.node = {}, nodes[number % len(nodes)]
+        self.connected_s = {}  # When the connection to each database was opened.
         self.serial = 0  # Makes versions, items and tokens unique.
         self.sessions = collections.deque(maxlen=SESSIONS)
         self.queue, self.is_draining = collections.deque(), False
@@ -43,7 +42,8 @@ class Client(threading.Thread):
 
     def attempt(self, database, command):
         if database not in self.connections:
-            self.connections[database] = Connection(self.nodes[self.turn % len(self.nodes)].port)
+            self.connected_s[database] = time.monotonic()
+            self.connections[database] = Connection(self.node.port)
             reply = self.connections[database].call("SELECT", database)
             if reply != "OK":
                 return reply
@@ -52,6 +52,7 @@ class Client(threading.Thread):
     def call(self, database, *command):
         deadline = time.monotonic() + GIVE_UP_S
         for attempts in range(1 << 30):
+            sent_s = time.monotonic()
             try:
                 reply = self.attempt(database, command)
                 if not isinstance(reply, Error):
@@ -60,6 +61,13 @@ class Client(threading.Thread):
                 check(cause in RETRIED, f"{shown(command, 80)}: {reply}")
             except OSError as error:
                 reply, cause = error, "connection"
+            # Excuse: In the soak test, a node may fail its own clients from its stop or its first start until it
+            # serves. A client notices that its idle connection was closed only with its next request.
+            was_closed = cause == "connection" and self.connected_s[database] < self.node.stopped_s
+            check(
+                sent_s < self.node.serving_s or was_closed,
+                f"{shown(command, 80)} has failed at {self.node.name}, which had no fault: {reply}",
+            )
             check(time.monotonic() < deadline, f"{shown(command, 80)} has failed for {GIVE_UP_S} s: {reply}")
             self.retries[cause] += 1
             self.move()
@@ -68,7 +76,7 @@ class Client(threading.Thread):
 
     def move(self):
         """Use the next node from now on."""
-        self.turn += 1
+        self.node = self.nodes[(self.nodes.index(self.node) + 1) % len(self.nodes)]
         while self.connections:
             self.connections.popitem()[1].close()
 

@@ -1,8 +1,10 @@
 """Runs nodes with a limited amount of memory each, and reads what they consume."""
 
 import contextlib
+import math
 import os
 import re
+import time
 import urllib.request
 
 from tests.support.cluster import Cluster, DemoNode
@@ -44,6 +46,8 @@ class LimitedNode(DemoNode):
         super().__init__(cluster, number)
         os.makedirs(self.directory)
         self.http_port = self.port + 2000
+        # The monotonic times at which the test last began to stop the node, and at which it then saw it serve.
+        self.stopped_s, self.serving_s = -math.inf, math.inf
         self.cgroup = make_cgroup(f"ringfort-soak-{os.getpid()}-{self.name}", cluster.memory_bytes)
         options = {
             "node-name": self.name,
@@ -63,6 +67,13 @@ class LimitedNode(DemoNode):
     def start(self):
         enter = ["sh", "-ec", f'echo $$ >{self.cgroup}/cgroup.procs; exec "$0" "$@"'] if self.cgroup else []
         self.launch(self.command, END_WITH_PARENT + enter)
+
+    def note_stop(self):
+        """Allow the node to fail its clients until note_serving."""
+        self.stopped_s, self.serving_s = time.monotonic(), math.inf
+
+    def note_serving(self):
+        self.serving_s = time.monotonic()
 
     def usage(self):
         """Return the memory of the process, and its totals since it started. Raise OSError if it is not running."""
@@ -105,6 +116,7 @@ class LimitedCluster(Cluster):
             self.add("server", "--initial-members", members)
         for node in self.nodes:
             node.wait_serving()
+            node.note_serving()
 
     def clean_up(self):
         super().clean_up()

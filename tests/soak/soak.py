@@ -5,9 +5,9 @@
 3. Meanwhile n1 restarts, n2 is killed and restarts, n3 is killed and stays down for a while, and n4 joins.
 4. An export is compared with the expected value of every key. DBSIZE must be exact, and the replicas identical.
 
-The run fails if a reply or a key is wrong, a request fails for a minute, a node exits, or the resident size of a node
-exceeds --memory. Each node runs in a cgroup with that limit if the test may create one, so that the page cache is
-limited too. The nodes' data is below $TMPDIR, and needs about six times --size.
+The run fails if a reply or a key is wrong, a request fails at a node that is not restarting, a node exits, or the
+resident size of a node exceeds --memory. Each node runs in a cgroup with that limit if the test may create one, so
+that the page cache is limited too. The nodes' data is below $TMPDIR, and needs about six times --size.
 """
 
 import argparse
@@ -136,6 +136,7 @@ class Soak:
 
     def restart(self, node, is_killed, down_s=0):
         self.monitor.note_peak(node)
+        node.note_stop()
         if is_killed:
             node.kill()
         else:
@@ -146,6 +147,7 @@ class Soak:
             self.monitor.begin(f"{node.name} returns")
         node.start()
         ready_s = self.wait(node.is_serving, f"{node.name} serves")
+        node.note_serving()
         figures = {"ready_s": ready_s, "read_until_ready_mb": node.usage()["read"] / MB}
         # The backlog never reaches zero under load, because writes are in flight.
         figures["caught_up_s"] = ready_s + self.wait(
@@ -163,6 +165,8 @@ class Soak:
     def join(self):
         node = self.cluster.add("join", f"127.0.0.1:{self.cluster[0].port}")
         began, estimates = time.monotonic(), []
+        self.wait(node.is_serving, f"{node.name} serves")
+        node.note_serving()
 
         def has_joined():
             time.sleep(self.monitor.period_s / 10)  # The status is too expensive to poll often.
@@ -174,7 +178,8 @@ class Soak:
             estimates.append((time.monotonic() - began, state["copies_eta_s"]))
             return state["copies_left"] + state["partitions_moving"] == 0
 
-        seconds = self.wait(has_joined, f"{node.name} has joined", SETTLE_S + self.given.keys / 1000)
+        self.wait(has_joined, f"{node.name} has joined", SETTLE_S + self.given.keys / 1000)
+        seconds = time.monotonic() - began
         at, eta = min(estimates, key=lambda estimate: abs(estimate[0] - seconds / 2))
         self.figures[self.monitor.phase] = {
             "seconds": seconds,
