@@ -143,7 +143,8 @@ static bool refuses(struct size_limits *limits, unsigned index)
 {
     const struct size_limit limit = size_limit_of(limits, index);
 
-    return limit.used_bytes > limit.max_bytes && limit.databases == 0;
+    return limit.used_bytes > limit.max_bytes &&
+           (limit.databases == 0 || MUTANT(cache_refuses_writes));
 }
 
 bool size_limits_refuse(struct size_limits *limits, uint8_t database)

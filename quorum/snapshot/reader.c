@@ -1,5 +1,6 @@
 #include "quorum/snapshot/reader.h"
 
+#include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
 #include "ring/slot.h"
@@ -176,7 +177,8 @@ static bool part_end(struct pass *pass, struct part *part)
     struct snapshot_reader *reader = pass->reader;
     struct buf cursor;
 
-    if (!snapshot_sources_have_quorum(reader->sources, &part->copies)) {
+    if (!snapshot_sources_have_quorum(reader->sources, &part->copies) ||
+        (MUTANT(backup_needs_all_sources) && snapshot_reader_has_lost_source(reader))) {
         /* A partition without changes needs no fetch, so nothing has checked its quorum yet. The
          * missing copies could hold acknowledged writes that the cursor lacks. */
         reader->failure = SNAPSHOT_FAILURE_QUORUM;

@@ -1,5 +1,6 @@
 #include "redis/types/expire.h"
 
+#include "base/mutant.h"
 #include "quorum/record/op.h"
 #include "redis/types/string_value.h"
 
@@ -239,7 +240,7 @@ void expire_reply_ttl(struct data_call *call, bool exists, int64_t ms)
 {
     uint8_t variant = call->command->variant;
 
-    if (ms == 0) {
+    if (ms == 0 || MUTANT(ttl_not_reported)) {
         reply_integer(call->reply, exists ? -1 : -2);
         return;
     }

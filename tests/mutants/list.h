@@ -80,6 +80,7 @@
     X(log_hold_ignored, 0, "a cursor keeps the entries that it lacks in the dot log")              \
     /* Incremental backups. */                                                                     \
     X(increment_trusts_log, 0, "a partition is read whole if the logs lack an entry")              \
+    X(backup_needs_all_sources, 0, "a backup continues while the other sources are a quorum")      \
     X(increment_keeps_lost_write, 0, "a partition is read whole if a write is lost")               \
     X(increment_ignores_locks, 0, "an increment has the committed writes that are locked")         \
     X(cursor_lists_no_keys, 0, "a key with a write outside the cursor is read again")              \
@@ -125,6 +126,7 @@
     X(due_only_for_new_keys, 0, "every stored expiry time has an entry in the due index")          \
     X(field_due_not_moved, 0, "the entry of a hash in the due index follows its first field")      \
     X(eviction_ignores_change, 0, "an eviction fails if the key has changed since it was sampled") \
+    X(cache_refuses_writes, 0, "a write gets -OOM only if no key may be evicted")                  \
     X(eviction_ignores_database, 0, "the policy of a database overrides that of the cluster")      \
     X(eviction_outranks_writes, 0, "an eviction without a transaction loses to any later write")   \
     X(field_expiry_no_retry, 0, "a replica repeats an expiry of fields that has not succeeded")    \
@@ -146,6 +148,7 @@
     X(compacted_dots_dropped, 11, "a write replaces the dots that counter compaction merged")      \
     X(counter_compacted_early, 11, "counter compaction waits until all replicas hold the sums")    \
     /* TTLs and wall clocks. */                                                                    \
+    X(ttl_not_reported, 2, "PTTL reports the TTL that a key has")                                  \
     X(ttl_update_own_dot, 2, "a TTL update is ordered by the dot of the original write")           \
     X(ttl_update_new_timestamp, 2, "a TTL update keeps the timestamp of the value")                \
     X(ttl_update_without_value, 2, "a TTL update applies only where the value is known")           \

@@ -198,6 +198,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_field_expiry_no_retry] = PROFILE_COLLECTIONS,
     [MUTANT_eviction_ignores_change] = PROFILE_EVICTIONS,
     [MUTANT_eviction_ignores_database] = PROFILE_EVICTIONS,
+    [MUTANT_cache_refuses_writes] = PROFILE_EVICTIONS,
     [MUTANT_eviction_outranks_writes] = PROFILE_EVICTIONS,
     [MUTANT_page_gc_no_queue] = PROFILE_COLLECTIONS,
     [MUTANT_range_tombstone_dropped] = PROFILE_FLUSHES,

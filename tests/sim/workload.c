@@ -329,6 +329,9 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     }
     add_key(&command, key,
             begin_op(sim, client, key, get ? LIN_GETSET : LIN_SET, value, expiry_ms));
+    if (with_ttl) {
+        ttl_op_sets_ttl(sim, &sim->workload.keys[key], command.ops[0]);
+    }
     client_send(sim, client, &command, args.items, args.count);
 }
 

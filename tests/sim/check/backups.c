@@ -13,10 +13,12 @@
 #include "quorum/snapshot/reader.h"
 #include "ring/slot.h"
 #include "tests/lib/fakes/memory.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
 enum { BACKUPS_MAX = 40 };
+enum { STARTED_MS = 3000 }; /* Without faults, a new cluster serves by this time. */
 
 /* A key of a backup. */
 struct item {
@@ -38,6 +40,7 @@ struct source {
     struct buf records; /* An array of struct quorum_scanned. */
     struct buf replies; /* An array of struct bytes. */
     size_t received, lifetime;
+    bool has_failed; /* The reader has asked for a reply beyond `lifetime`. */
 };
 
 struct sim_backups {
@@ -176,6 +179,7 @@ static bool on_receive(void *context, unsigned index, struct arena *arena, struc
     const struct bytes *replies = (const void *)source->replies.data;
 
     if (source->received == source->lifetime) {
+        source->has_failed = true;
         return false;
     }
     ASSERT(source->received < source->replies.size / sizeof(*replies));
@@ -497,6 +501,58 @@ static bool has_quorums(const struct snapshot_sources *sources)
     return sources->partitions_count > 0;
 }
 
+/* Return whether the copies of `partition` include a quorum, without the sources that have failed
+ * and without those whose record of `key` is corrupt. An empty key names no record. */
+static bool is_readable(struct sim_backups *backups, const struct snapshot_sources *sources,
+                        uint16_t partition, struct bytes key)
+{
+    struct snapshot_copies copies = snapshot_sources_copies(sources, partition);
+
+    for (unsigned i = 0; i < copies.count; i++) {
+        unsigned node = copies.items[i].source;
+        copies.items[i].is_failed = backups->sources[node].has_failed ||
+                                    !read_stored(backups, node, key, &(struct object){0});
+    }
+    return snapshot_sources_have_quorum(sources, &copies);
+}
+
+/* Return whether the faults of the sources explain the failure that the reader reports. */
+static bool has_cause(struct sim_backups *backups, const struct snapshot_reader *reader)
+{
+    uint16_t partition = reader->failed_partition;
+
+    if (reader->failure == SNAPSHOT_FAILURE_QUORUM) {
+        return !is_readable(backups, reader->sources, partition, (struct bytes){NULL, 0});
+    }
+    for (unsigned node = 0;
+         node < reader->sources->count && reader->failure == SNAPSHOT_FAILURE_CORRUPT; node++) {
+        const struct buf *all = &backups->sources[node].records;
+        const struct quorum_scanned *records = (const void *)all->data;
+        for (size_t i = 0; i < all->size / sizeof(*records); i++) {
+            if (invariants_partition(backups->sim, records[i].key) == partition &&
+                !is_readable(backups, reader->sources, partition, records[i].key)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Bring an image up to date. If that fails without a cause, so does the run. */
+static bool update_or_explain(struct sim_backups *backups, struct image *image,
+                              struct snapshot_reader *reader)
+{
+    if (image_update(image, reader)) {
+        return true;
+    }
+    if (!has_cause(backups, reader)) {
+        sim_fail(backups->sim, CHECK_BACKUP,
+                 "backup %u has failed for reason %d in partition %u, which has enough copies",
+                 backups->count, reader->failure, reader->failed_partition);
+    }
+    return false;
+}
+
 static void back_up(struct sim_backups *backups, struct snapshot_sources *sources)
 {
     struct prng *prng = &backups->prng;
@@ -513,19 +569,35 @@ static void back_up(struct sim_backups *backups, struct snapshot_sources *source
     }
     image_init(&whole, sources->partitions_count);
     snapshot_reader_init(&reader, sources, (struct snapshot_io){backups, on_send, on_receive});
-    /* Excuse: A simulated backup may fail, even if no source has failed. Only those that succeed
-     * are checked. */
-    if (image_update(&backups->image, &reader)) {
+    if (update_or_explain(backups, &backups->image, &reader)) {
         check_accounts(backups);
         /* Excuse: An incremental backup during which a source fails is not compared with a full
          * one, because the other copies may lack writes that were never acknowledged. */
-        if (!has_failure && image_update(&whole, &reader)) {
+        if (!has_failure && update_or_explain(backups, &whole, &reader)) {
             compare(backups, &whole);
             backups->sim->marks.counts[MARK_INCREMENT_CHECKED] += backups->image.incremental_count;
         }
     }
     snapshot_reader_release(&reader);
     image_release(&whole);
+}
+
+/* Return whether every node that serves is a source, and one of them must serve its clients. */
+static bool must_be_possible(struct sim *sim, uint64_t left_out)
+{
+    bool must_serve = false;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        struct node *core = sim->nodes[i].core;
+        if (core == NULL || core->env.state != NODE_SERVING) {
+            continue;
+        }
+        if (i == left_out || quorum_batch_is_open(core->env.quorum)) {
+            return false;
+        }
+        must_serve |= refusals_are_failures(sim, i, sim->now_ns);
+    }
+    return must_serve && sim->now_ns >= STARTED_MS * NS_PER_MS;
 }
 
 static void run_step(struct sim *sim, struct sim_event *event)
@@ -548,6 +620,8 @@ static void run_step(struct sim *sim, struct sim_event *event)
     bool is_possible = has_quorums(&sources);
     if (is_possible) {
         back_up(backups, &sources);
+    } else if (must_be_possible(sim, left_out)) {
+        sim_fail(sim, CHECK_BACKUP, "no backup is possible, although clients have their quorums");
     }
     for (unsigned i = 0; i < count; i++) {
         buf_release(&backups->sources[i].records);

@@ -2,7 +2,10 @@
  *
  * The reader of quorum/snapshot/ runs on the stores as they are at one instant, which needs no
  * barrier. Members may be left out or fail, and logs may have gaps. The full backup plus its
- * increments must show the same values as a whole read, and its accounts must be balanced. */
+ * increments must show the same values as a whole read, and its accounts must be balanced.
+ *
+ * A backup may fail only if the failed sources and the corrupt copies of one record leave no
+ * quorum. It must be possible to begin one while clients must be served (refusals.h). */
 #pragma once
 
 #include "tests/sim/check/excuses.h"

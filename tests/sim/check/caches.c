@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -408,6 +409,18 @@ static void on_reply(struct sim *sim, struct cache *cache, const struct request 
     }
 }
 
+static void check_refusal(struct sim *sim, const struct connection *connection,
+                          const struct request *request, const struct resp_value *reply)
+{
+    const struct command command = {.kind = COMMAND_OTHER,
+                                    .name = "a client with a cache",
+                                    .is_unrepeatable =
+                                        request->kind == WRITE && request->key % WEAK_ONE_IN == 0,
+                                    .sent_ns = request->sent_ns};
+
+    refusals_check(sim, connection->node, NULL, &command, reply);
+}
+
 void caches_on_bytes(struct sim *sim, unsigned index, struct bytes bytes)
 {
     struct connection *connection = connection_of(sim, index);
@@ -425,6 +438,7 @@ void caches_on_bytes(struct sim *sim, unsigned index, struct bytes bytes)
             struct request request = connection->requests[connection->first];
             connection->first = (connection->first + 1) % IN_FLIGHT_MAX;
             connection->count--;
+            check_refusal(sim, connection, &request, &reply);
             on_reply(sim, cache_of(sim, index), &request, &reply);
         }
     }

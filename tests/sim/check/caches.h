@@ -3,8 +3,9 @@
  * Each client turns CLIENT TRACKING on in a random mode, stores what it reads, and drops what is
  * invalidated. The clients read and write one key for a few milliseconds. Later they write it
  * only while it is cached, so that few writes can hide a lost invalidation. A client with BCAST
- * reads each key that is announced. Two things are checked:
+ * reads each key that is announced. Three things are checked:
  *
+ *   - An error needs a fault (refusals.h).
  *   - An entry is gone two seconds after a later SET or APPEND of its key was acknowledged.
  *   - After the recovery, every entry equals the value of its key. */
 #pragma once

@@ -5,6 +5,7 @@
 
 #include "tests/sim/check/counter.h"
 #include "tests/sim/check/fallbacks.h"
+#include "tests/sim/check/ttl.h"
 #include "tests/sim/sim.h"
 
 enum { TEXT_SIZE_MAX = 1 << 20, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
@@ -36,6 +37,18 @@ static void check_register(struct sim *sim, const struct sim_key *key,
                  history->count);
         sim_explain(sim, (const char *)text.data, text.size);
         buf_release(&text);
+    }
+    arena_release(&arena);
+}
+
+static void check_ttls(struct sim *sim, const struct sim_key *key)
+{
+    struct arena arena;
+
+    arena_init(&arena, 64 * 1024);
+    for (enum ttl_nil nil = TTL_NIL_IS_ABSENCE; nil <= TTL_NIL_IS_NO_TTL; nil++) {
+        const struct history history = ttl_history(key, nil, &arena);
+        check_register(sim, key, &history, "TTL of key");
     }
     arena_release(&arena);
 }
@@ -141,7 +154,7 @@ static void check_history(struct sim *sim, unsigned index)
     case KEY_PLAIN:
     case KEY_EXPIRY:
         check_register(sim, key, &key->history, "key");
-        check_register(sim, key, &key->expiries, "TTL of key");
+        check_ttls(sim, key);
         check_settling(sim, key);
         break;
     case KEY_CAUSAL:

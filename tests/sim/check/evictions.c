@@ -4,7 +4,10 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
 #include "quorum/stats.h"
+#include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -18,6 +21,7 @@ enum {
     FILLER_BYTES = LIMIT_BYTES - 150,
     PAUSE_MS = 8,
     SETTLE_MS = 30000,
+    REPORT_MS = 500, /* Without faults, every node knows of a delete after this time. */
 };
 
 enum step { STEP_SELECT, STEP_FILL, STEP_CREATE, STEP_OVERWRITE, STEP_READ, STEP_DELETE };
@@ -28,7 +32,15 @@ struct writer {
     struct resp_client parser;
     unsigned node, database;
     enum step step;
-    unsigned key; /* The number of the current key. */
+    unsigned key;     /* The number of the current key. */
+    uint64_t sent_ns; /* Of the command in flight, or 0. */
+    bool is_doubtful; /* A write of the key has failed, and may take effect after its delete. */
+};
+
+/* An upper bound on the keys of a database that cannot be evicted. */
+struct kept {
+    uint64_t bytes;
+    uint64_t full_until_ns; /* When they last stopped exceeding the limit, or 0. */
 };
 
 struct sim_evictions {
@@ -36,6 +48,7 @@ struct sim_evictions {
     struct arena arena;
     unsigned keys_count;
     struct writer writers[CLIENTS_COUNT];
+    struct kept kept[2]; /* Of CACHE and QUORUM_CACHE, without the filler. */
 };
 
 void evictions_configure(const struct sim *sim, struct options *options)
@@ -57,6 +70,64 @@ void evictions_configure(const struct sim *sim, struct options *options)
     }
 }
 
+/* -- The size of the keys without a TTL, which alone can explain -OOM. */
+
+static uint64_t size_of(struct sim *sim, const char *name, size_t value_size)
+{
+    struct bytes key = key_encode(&sim->evictions->arena, CACHE, bytes_of(name));
+
+    return value_logical_size(key, VALUE_STRING, (struct bytes){NULL, 0}) + value_size;
+}
+
+static uint64_t size_of_key(struct sim *sim, const struct writer *writer)
+{
+    return size_of(sim, arena_printf(&sim->evictions->arena, "k%u", writer->key), 1);
+}
+
+static bool is_full(struct sim *sim, const struct kept *kept)
+{
+    return size_of(sim, "filler", FILLER_BYTES) + kept->bytes > LIMIT_BYTES;
+}
+
+/* Record that the writer's key, which it has overwritten, is certainly gone. */
+static void note_deleted(struct sim *sim, const struct writer *writer)
+{
+    struct kept *kept = &sim->evictions->kept[writer->database - CACHE];
+
+    if (is_full(sim, kept)) {
+        kept->full_until_ns = sim->now_ns;
+    }
+    kept->bytes -= size_of_key(sim, writer);
+}
+
+static bool may_be_out_of_memory(struct sim *sim, const struct writer *writer)
+{
+    if (writer->step < STEP_FILL || writer->step > STEP_OVERWRITE) {
+        return false;
+    }
+    if (writer->database == KEPT) {
+        return true;
+    }
+    const struct kept *kept = &sim->evictions->kept[writer->database - CACHE];
+    return is_full(sim, kept) || (kept->full_until_ns != 0 &&
+                                  kept->full_until_ns + REPORT_MS * NS_PER_MS >= writer->sent_ns);
+}
+
+static void check_reply(struct sim *sim, const struct writer *writer,
+                        const struct resp_value *reply)
+{
+    const struct command command = {.kind = COMMAND_OTHER,
+                                    .name = "a client of a cache",
+                                    .is_unrepeatable = writer->database != CACHE,
+                                    .sent_ns = writer->sent_ns};
+
+    if (!resp_is_error(reply, "OOM") || !may_be_out_of_memory(sim, writer)) {
+        refusals_check(sim, writer->node, NULL, &command, reply);
+    }
+}
+
+/* -- The clients. */
+
 static void send_step(struct sim *sim, struct writer *writer)
 {
     static const char *const COMMANDS[][2] = {
@@ -68,8 +139,13 @@ static void send_step(struct sim *sim, struct writer *writer)
 
     if (writer->step == STEP_CREATE) {
         writer->key = ++evictions->keys_count;
+        writer->is_doubtful = false;
     }
     arena_reset(&evictions->arena);
+    writer->sent_ns = sim->now_ns;
+    if (writer->step == STEP_OVERWRITE) {
+        evictions->kept[writer->database - CACHE].bytes += size_of_key(sim, writer);
+    }
     const char *line =
         writer->step == STEP_FILL
             ? arena_printf(&evictions->arena, "SET filler %0*d", FILLER_BYTES, 0)
@@ -118,7 +194,7 @@ void evictions_on_closed(struct sim *sim, unsigned index)
 {
     struct writer *writer = writer_of(sim, index);
 
-    writer->connection = 0;
+    writer->connection = writer->sent_ns = 0;
     resp_client_release(&writer->parser);
     resp_client_init(&writer->parser, 1 << 20);
     pause_writer(sim, writer);
@@ -128,7 +204,6 @@ void evictions_on_closed(struct sim *sim, unsigned index)
 static enum step next_step(struct sim *sim, const struct writer *writer,
                            const struct resp_value *reply)
 {
-    /* Excuse: The clients of databases with a memory limit may get any error. */
     if (reply->type == RESP_ERROR) {
         return writer->step == STEP_SELECT                                  ? STEP_SELECT
                : writer->step <= STEP_CREATE || writer->step == STEP_DELETE ? STEP_CREATE
@@ -159,6 +234,13 @@ void evictions_on_bytes(struct sim *sim, unsigned index, struct bytes bytes)
         err = resp_client_next(&writer->parser, &sim->evictions->arena, &reply);
     }
     if (err == OK) {
+        check_reply(sim, writer, &reply);
+        writer->is_doubtful |= resp_is_error(&reply, "UNCERTAIN");
+        if (writer->step == STEP_DELETE && writer->database != KEPT && reply.type != RESP_ERROR &&
+            !writer->is_doubtful) {
+            note_deleted(sim, writer);
+        }
+        writer->sent_ns = 0;
         writer->step = next_step(sim, writer, &reply);
         pause_writer(sim, writer);
     } else if (err != ERR_INCOMPLETE) {
@@ -191,6 +273,11 @@ static const char *find_unsettled(const struct sim *sim)
 {
     const struct database_size *first = NULL;
 
+    for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
+        if (sim->evictions->writers[i].sent_ns != 0) {
+            return "a client of a cache gets no reply";
+        }
+    }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (sim->nodes[i].core == NULL || node_quorum(sim->nodes[i].core) == NULL) {
             return "a node is down";
@@ -220,16 +307,16 @@ void evictions_check(struct sim *sim)
     if (sim->evictions == NULL) {
         return;
     }
-    for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
-        if (sim->evictions->writers[i].connection != 0) {
-            net_close(sim, sim->evictions->writers[i].connection);
-        }
-    }
     while (sim->failed == CHECK_NONE && find_unsettled(sim) != NULL) {
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_EVICTION, "%s", find_unsettled(sim));
         }
         sim_until(sim, sim->now_ns + 200 * NS_PER_MS);
+    }
+    for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
+        if (sim->evictions->writers[i].connection != 0) {
+            net_close(sim, sim->evictions->writers[i].connection);
+        }
     }
 }
 

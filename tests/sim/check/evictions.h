@@ -6,6 +6,8 @@
  * with their eviction. Checked are:
  *
  *   - A key that was overwritten, or that is in the third database, is found by a later read.
+ *   - An error needs a fault (refusals.h), unless it is -OOM for a write while the keys without a
+ *     TTL may exceed the limit. Every command gets a reply.
  *   - After the faults, every node has the same figures, and no database is above its limit unless
  *     it has no key left to evict. */
 #pragma once
@@ -30,5 +32,5 @@ void evictions_on_open(struct sim *sim, unsigned index);
 void evictions_on_bytes(struct sim *sim, unsigned index, struct bytes bytes);
 /* Handle its end. */
 void evictions_on_closed(struct sim *sim, unsigned index);
-/* Disconnect, and fail the run unless the sizes settle within the limits. */
+/* Fail the run unless the sizes settle within the limits, and disconnect. */
 void evictions_check(struct sim *sim);

@@ -7,6 +7,10 @@
 
 static const uint64_t STEP_MS = 200000000000; /* Six years: more than any clock skew or run. */
 
+/* In the TTL register, this bit marks the value of a write that leaves no TTL. By itself, it is the
+ * result of a PTTL that has found none. */
+static const uint64_t NO_TTL = 1ULL << 62;
+
 bool ttl_is_tracked(const struct sim *sim, const struct sim_key *key)
 {
     unsigned number = (unsigned)(key - sim->workload.keys);
@@ -25,7 +29,17 @@ void ttl_op_begun(struct sim *sim, struct sim_key *key, const struct history_op 
     if (ttl_is_tracked(sim, key)) {
         struct history_op expiry = *op;
         expiry.kind = op->kind == LIN_GETSET ? LIN_SET : op->kind;
+        if (expiry.kind == LIN_SET) {
+            expiry.value |= NO_TTL;
+        }
         (void)history_add(&key->expiries, &expiry);
+    }
+}
+
+void ttl_op_sets_ttl(struct sim *sim, struct sim_key *key, size_t op)
+{
+    if (ttl_is_tracked(sim, key)) {
+        key->expiries.ops[op].value &= ~NO_TTL;
     }
 }
 
@@ -43,6 +57,24 @@ void ttl_op_refused(struct sim *sim, struct sim_key *key, size_t op)
     if (ttl_is_tracked(sim, key)) {
         history_refused(&key->expiries, op);
     }
+}
+
+struct history ttl_history(const struct sim_key *key, enum ttl_nil nil, struct arena *arena)
+{
+    struct history history = key->expiries;
+
+    history.ops = ARENA_ARRAY(arena, struct history_op, history.count + 1);
+    for (size_t i = 0; i < history.count; i++) {
+        struct history_op *op = &history.ops[i];
+        *op = key->expiries.ops[i];
+        if (op->kind == LIN_GET && op->result == NO_TTL) {
+            op->result = nil == TTL_NIL_IS_NO_TTL ? 0 : LIN_ANY;
+        } else if (op->kind == LIN_SET && (op->value & NO_TTL) != 0 && nil == TTL_NIL_IS_NO_TTL) {
+            op->kind = LIN_DEL;
+            op->value = 0;
+        }
+    }
+    return history;
 }
 
 /* -- Commands. */
@@ -109,7 +141,7 @@ void ttl_send(struct sim *sim, struct sim_client *client, unsigned key)
     }
     command.keys[0] = key;
     /* GETEX PERSIST does not report whether the key had a TTL. */
-    command.ops[0] = begin(sim, client, key, !reads, value);
+    command.ops[0] = begin(sim, client, key, !reads, persists ? value | NO_TTL : value);
     client_send(sim, client, &command, args, count);
 }
 
@@ -119,12 +151,12 @@ static bool ttl_done(struct sim *sim, struct sim_key *key, size_t op,
     if (reply->type != RESP_INTEGER || reply->integer < -2) {
         return false;
     }
-    /* Excuse: `PTTL` may report that a key has no TTL at any time. Only a TTL that it returns, and
-     * the absence of the key, are checked. */
     uint64_t expiry = reply->integer == -2   ? 0
-                      : reply->integer == -1 ? LIN_ANY
+                      : reply->integer == -1 ? NO_TTL
                                              : ((uint64_t)reply->integer + STEP_MS / 2) / STEP_MS;
     history_done(&key->history, op, ++sim->stamp, sim->now_ns, expiry == 0 ? 0 : LIN_ANY);
+    /* Excuse: Of the keys that get `SET KEEPTTL`, and of those at the level `quorum`, `PTTL` only
+     * has to report the absence correctly. The TTLs of the other keys are checked. */
     if (ttl_is_tracked(sim, key)) {
         history_done(&key->expiries, op, sim->stamp, sim->now_ns, expiry);
     }

@@ -996,6 +996,14 @@ static void profile_evictions(struct swarm *swarm, struct prng *prng, bool any_s
     swarm->faults_gap_ns = MAX(swarm->faults_gap_ns, 400 * NS_PER_MS);
     swarm->net = (struct delay){100 * NS_PER_US, PICK(prng, 500, 5000) * NS_PER_US, 10, 10};
     swarm->disk_sync = (struct delay){100 * NS_PER_US, PICK(prng, 200, 5000) * NS_PER_US, 1, 0};
+    /* Errors can be judged only within the capacity, after the start, and between the faults. */
+    if (prng_chance(prng, 2)) {
+        swarm_give_capacity(swarm);
+        swarm->raised_percent = 0;
+        swarm->load_ns = 8 * NS_PER_SECOND;
+        swarm->faults_from_ns = 4 * NS_PER_SECOND;
+        swarm->faults_gap_ns = 3 * NS_PER_SECOND;
+    }
 }
 
 /* Few other commands run, and the clocks often agree well enough for TTLs. See draw_convergent. */
