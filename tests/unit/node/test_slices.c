@@ -326,7 +326,29 @@ TEST(no_transaction_holds_a_read_only_key_beyond_the_limit)
     arena_release(&arena);
 }
 
-UNIT_MAIN(no_transaction_holds_a_read_only_key_beyond_the_limit,
+/* The script may take long, because its user may write its keys. The MULTI waits for it, and so
+ * connects it to `victim`. A writer of `own:queue` must still wait for the script. */
+TEST(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass)
+{
+    send_as("+@all ~own:* %R~victim",
+            "EVAL \"for i = 1, 3000 do redis.call('GET', 'own:' .. i) end "
+            "redis.call('SET', 'own:queue', 1)\" 1 own:queue");
+    for (unsigned node = 0; node < NODES; node++) {
+        cluster.hosts[node].read_ns = TICK_NS;
+    }
+    cluster_run(&cluster, 200 * NS_PER_MS);
+    for (unsigned node = 0; node < NODES; node++) {
+        cluster.hosts[node].read_ns = 20 * NS_PER_MS;
+    }
+    cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                 BYTES_LITERAL("AUTH app x\r\nMULTI\r\nGET victim\r\nINCR own:queue\r\nEXEC\r\n"));
+    ck_assert_uint_le(longest_write_ms(0, "INCR victim"), cluster.options->txn_time_max_ms / 4);
+    ck_assert_int_eq(cluster_call(&cluster, 0, 0, "INCR own:queue").integer, 3);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass,
+          no_transaction_holds_a_read_only_key_beyond_the_limit,
           the_scripts_of_readers_give_each_other_no_time,
           a_script_gains_time_unless_its_transaction_has_a_read_only_key,
           declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,
