@@ -124,6 +124,7 @@ model(stale_store_model)
 model(topology_model 600 1)
 model(tracking_model)
 model(upload_model)
+model(lock_wait_model)
 model(user_replication_model)
 
 model_test(quorum_model_n4_mutants quorum_model --mutants)
