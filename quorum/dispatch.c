@@ -47,7 +47,7 @@ static void on_in_transit(struct quorum *quorum, uint16_t from, const struct mes
 
     (void)from;
     for (uint32_t i = 0; i < body->ids_count; i++) {
-        pending_on_transit(&quorum->env, body->ids[i]);
+        pending_on_transit(&quorum->env, body->ids[i], body->cause);
     }
     for (uint32_t i = 0; i < body->pulls_count; i++) {
         pull_on_transit(&quorum->anti_entropy, body->pulls[i]);

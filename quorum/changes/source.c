@@ -319,13 +319,13 @@ static uint64_t end_of_phase_ns(const struct env *env)
     return env->now.ns + env->config->request_timeout_ms * NS_PER_MS / 4;
 }
 
-/* A read waits for a large record on a slow link, so the requester must wait longer too. */
-static void on_transit(struct pending_request *pending)
+/* A read waits for a slow link or for a commit, so the requester must wait longer too. */
+static void on_transit(struct pending_request *pending, enum transit_cause cause)
 {
     const struct changes_response *response = pending->context;
 
     forward_note_transit(response->source->env,
-                         (struct forward_origin){response->origin, response->request});
+                         (struct forward_origin){response->origin, response->request}, cause);
 }
 
 static const struct pending_kind READING = {.on_transit = on_transit};

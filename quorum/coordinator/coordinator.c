@@ -186,7 +186,9 @@ static bool admission_after_load(struct coordinator *coordinator, struct request
                                  enum err err, struct local_record *local)
 {
     ASSERT(request->state == REQUEST_LOADING || request->state == REQUEST_DECIDING);
-    if (coordinator->env->now.ns > request->start_by_ns) {
+    /* A query, or a copy that has become a read, creates no version however long it has waited. */
+    if (coordinator->env->now.ns > request->start_by_ns && request->op.step != OP_STEP_QUERY &&
+        !request->read_only) {
         ASSERT(request->origin.member != QUORUM_MEMBER_NONE);
         coordinator_forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return false;
@@ -350,18 +352,7 @@ static void on_uploaded(void *context, uint64_t token, const void *answer)
 
 /* -- The main path. */
 
-static bool repeat_read(struct coordinator *coordinator, const struct request *request)
-{
-    if (op_is_write(request->op.kind) ||
-        !coordinator_awaits_transaction(coordinator, request->op.key)) {
-        return false;
-    }
-    coordinator_start_for_client(coordinator, &request->op, request->waiter);
-    return true;
-}
-
-static void start(struct coordinator *coordinator, const struct op *op, struct callback waiter,
-                  bool is_of_client)
+void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
 {
     struct env *env = coordinator->env;
 
@@ -374,27 +365,9 @@ static void start(struct coordinator *coordinator, const struct op *op, struct c
     }
     struct request *request = request_new(coordinator, op, env->options.self);
     request->waiter = waiter;
-    request->repeat = is_of_client ? repeat_read : NULL;
     if (!upload_if_needed(coordinator, request)) {
         begin(coordinator, request);
     }
-}
-
-void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
-{
-    start(coordinator, op, waiter, false /* is_of_client */);
-}
-
-void coordinator_start_for_client(struct coordinator *coordinator, const struct op *op,
-                                  struct callback waiter)
-{
-    start(coordinator, op, waiter, true /* is_of_client */);
-}
-
-bool coordinator_awaits_transaction(const struct coordinator *coordinator, struct bytes key)
-{
-    return coordinator->env->drain_ns == UINT64_MAX && coordinator->is_reserved != NULL &&
-           coordinator->is_reserved(coordinator->reservations, key);
 }
 
 /* Load the local record, unless the request is rejected or forwarded to a replica. */
@@ -954,10 +927,10 @@ static void on_member(struct round *round, struct member_change change)
     }
 }
 
-static void on_transit(struct round *round)
+static void on_transit(struct round *round, enum transit_cause cause)
 {
-    forward_note_transit(round->rounds->env, request_of(round)->origin);
-    pending_on_transit(round->rounds->env, request_of(round)->op.parent);
+    forward_note_transit(round->rounds->env, request_of(round)->origin, cause);
+    pending_on_transit(round->rounds->env, request_of(round)->op.parent, cause);
 }
 
 static const struct round_owner OWNER = {

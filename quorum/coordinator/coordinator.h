@@ -45,11 +45,6 @@ struct coordinator {
     struct rounds *rounds;
     const struct round_owner *owner; /* Tells the requests from the other users of rounds. */
 
-    /* Returns true if a large transaction has reserved `key`, or any key if that is empty. A read
-     * may then wait for its locks for longer than its timeout. The owner sets both fields. */
-    bool (*is_reserved)(void *context, struct bytes key);
-    void *reservations;
-
     struct list uploading;     /* The requests in state REQUEST_UPLOADING, which are in no table. */
     struct list requests_free; /* Finished requests, kept for reuse. */
     size_t requests_free_count;
@@ -69,13 +64,6 @@ void coordinator_release(struct coordinator *coordinator);
  * deadline of a graceful shutdown has passed. */
 void coordinator_start(struct coordinator *coordinator, const struct op *op,
                        struct callback waiter);
-/* As coordinator_start, for the operation of a client. A read that times out is started again for
- * as long as coordinator_awaits_transaction holds for its key. */
-void coordinator_start_for_client(struct coordinator *coordinator, const struct op *op,
-                                  struct callback waiter);
-/* Return true if the locks of a large transaction can explain the timeout of a read of `key`, or of
- * a scan if `key` is empty, and the node has time to wait for them. */
-bool coordinator_awaits_transaction(const struct coordinator *coordinator, struct bytes key);
 /* Start the operation that member `from` has forwarded. That member receives a result or a
  * refusal. */
 void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,

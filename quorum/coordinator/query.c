@@ -131,7 +131,11 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
 /* -- The locks of transactions: rule 19 of model/txn_model.py.
  *
  * Every replica that a read asks waits for its own locks, and so does this node. The time of the
- * read stays that of its arrival: a transaction that locks the key later finds that time passed. */
+ * read stays that of its arrival: a transaction that locks the key later finds that time passed.
+ *
+ * A write would have to wait for its acknowledgements (rule 21). It waits for this node's locks
+ * before it has a rank instead, because it can then still move to another replica, or fail for
+ * certain (model/lock_wait_model.py). */
 
 static enum read_locks locks_of(const struct request *request)
 {
@@ -164,9 +168,11 @@ bool query_meets_locks(struct coordinator *coordinator, struct request *request)
         locks_of(request) == READ_IGNORES_LOCKS) {
         return false;
     }
-    bool waits = locks_of(request) == READ_AWAITS_LOCKS && !MUTANT(txn_read_no_wait);
+    bool reads = locks_of(request) == READ_AWAITS_LOCKS && !MUTANT(txn_read_no_wait);
+    bool waits = reads || (request_writes(request) && !MUTANT(txn_write_no_wait) &&
+                           !MUTANT(txn_write_passes_shared_lock));
     const struct lock_filter filter =
-        (waits ? lock_filter_of_read : lock_filter_of_write)(request->op.key);
+        (reads ? lock_filter_of_read : lock_filter_of_write)(request->op.key);
     if (locks_are_blocked(coordinator->locks, &filter, &request->result.blocking_partition)) {
         request_fail(coordinator, request, OUTCOME_BLOCKED, 0, 0);
         return true;
@@ -174,6 +180,7 @@ bool query_meets_locks(struct coordinator *coordinator, struct request *request)
     if (!waits || !locks_wait(coordinator->locks, &filter,
                               (struct lock_waiter){.on_released = on_unlocked,
                                                    .context = coordinator,
+                                                   .member = coordinator->env->options.self,
                                                    .id = request->round.pending.id,
                                                    .token = ++request->lock_waits_count})) {
         return false;

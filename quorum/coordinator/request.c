@@ -29,7 +29,7 @@ enum { HELD_MEMORY_DIVISOR = 16 }; /* The part of memory-bytes for request_hold_
  *              FORWARDED                               +----------------------> WRITING
  *
  * A large write on a slow link first goes from LOADING to UPLOADING, and back.
- * A read that meets locks goes from LOADING to AWAITING_LOCKS, and back.
+ * A request that meets locks goes from LOADING to AWAITING_LOCKS, and back.
  * Every state can move to DONE. Every state but WRITING can also restart in LOADING, or wait in
  * AWAITING_SUSPECTS. Only a read repair can restart from WRITING, because a write would then be
  * applied twice. */
@@ -267,11 +267,6 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     struct op_result *result = &request->result;
 
     unregister(coordinator, request);
-    if (outcome == OUTCOME_SLOW_QUORUM && request->repeat != NULL &&
-        request->repeat(coordinator, request)) {
-        recycle(coordinator, request);
-        return;
-    }
     if (outcome == OUTCOME_DONE && request->queried != NULL) {
         join_steps(request);
     } else if (request->may_be_issued && !MUTANT(forward_lost_means_failed)) {

@@ -64,8 +64,6 @@ struct request {
     struct arena arena; /* Freed when the request ends. */
     uint64_t key_hash;  /* The cache_hash of the key, for prefetching. */
     uint16_t partition;
-    /* NULL, or called after a timeout. Returns true if another request has taken over `waiter`. */
-    bool (*repeat)(struct coordinator *coordinator, const struct request *request);
 
     int64_t wall_ms;        /* The start of the query phase. TTLs are compared with this time. */
     int64_t learned_ms;     /* The wall clock when a read quorum first responded, or 0. */

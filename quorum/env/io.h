@@ -110,6 +110,9 @@ struct quorum_io {
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);
     /* quorum_suspect_waits has increased. The function must not call the quorum. May be NULL. */
     void (*suspect_wait)(void *context);
+    /* Requests of this node wait for a commit that is making progress here. The function must not
+     * call the quorum. May be NULL. */
+    void (*in_transit)(void *context);
     /* The local copy of a key has expired, or this node has evicted the key without a transaction.
      */
     void (*removed)(void *context, struct bytes key, enum purge_kind kind);

@@ -277,14 +277,21 @@ uint64_t pending_transit_deadline_ns(const struct env *env)
     return env->now.ns + env->config->request_timeout_ms * NS_PER_MS;
 }
 
-void pending_on_transit(struct env *env, uint64_t id)
+uint64_t pending_transit_interval_ns(const struct env *env)
+{
+    enum { REPORTS_PER_TIMEOUT = 8 };
+
+    return env->config->request_timeout_ms * NS_PER_MS / REPORTS_PER_TIMEOUT;
+}
+
+void pending_on_transit(struct env *env, uint64_t id, enum transit_cause cause)
 {
     struct pending_request *request = id != 0 ? map_get(&env->pending.by_id, id) : NULL;
 
     if (request != NULL && request->kind->on_transit != NULL) {
         pending_set_deadline(env, request,
                              MAX(request->deadline_ns, pending_transit_deadline_ns(env)));
-        request->kind->on_transit(request);
+        request->kind->on_transit(request, cause);
     }
 }
 

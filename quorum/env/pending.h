@@ -15,9 +15,9 @@
 #include "base/map.h"
 #include "base/timers.h"
 #include "quorum/env/tracer.h"
+#include "quorum/record/message.h"
 
 struct env;
-struct message;
 struct pending_request;
 struct replica_list;
 
@@ -51,9 +51,9 @@ struct pending_kind {
                      const struct replica_list *before);
     /* The process was paused, and the table has extended the deadline by `paused_ns`. */
     void (*on_resume)(struct pending_request *request, uint64_t paused_ns);
-    /* The request waits for bandwidth, and the table has extended the deadline. The callback tells
-     * whoever waits for this request, and must not remove any request. */
-    void (*on_transit)(struct pending_request *request);
+    /* What the request waits for has made progress, and the table has extended the deadline. The
+     * callback tells whoever waits for this request, and must not remove any request. */
+    void (*on_transit)(struct pending_request *request, enum transit_cause cause);
     /* A graceful shutdown has begun, and the table has shortened the deadline. */
     void (*on_drain)(struct pending_request *request);
 };
@@ -129,9 +129,13 @@ void pending_on_epoch(struct env *env, uint16_t partition, const struct replica_
 void pending_on_resume(struct env *env, uint64_t paused_ns);
 /* Shorten all deadlines to env->drain_ns. */
 void pending_drain(struct env *env);
-/* Record that request `id` waits for a large message on a link that is making progress. If its kind
- * has on_transit, its deadline is then no earlier than pending_transit_deadline_ns. The queue of a
- * link is served in order, so the extensions end. An unknown id, such as 0, is ignored. */
-void pending_on_transit(struct env *env, uint64_t id);
+/* Record that request `id` waits for a link or for a commit that has made progress. If its kind has
+ * on_transit, its deadline is then no earlier than pending_transit_deadline_ns. The queue of a link
+ * is served in order, and a request waits only for the locks that it has found on arrival, so the
+ * extensions end. An unknown id, such as 0, is ignored. */
+void pending_on_transit(struct env *env, uint64_t id, enum transit_cause cause);
+/* Return the shortest time between two reports of progress to one request. A request that has
+ * waited for less gets none, so the commits of a healthy cluster cause no reports. */
+uint64_t pending_transit_interval_ns(const struct env *env);
 /* Return the time until which a request waits whose message is in transit now. */
 uint64_t pending_transit_deadline_ns(const struct env *env);

@@ -25,6 +25,23 @@ void send_message(struct env *env, uint16_t member, struct message *message)
     env->options.io.send(env->options.io.context, member, message);
 }
 
+void send_transit_notice(struct env *env, uint16_t member, struct message_in_transit notice)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    if (member != env->options.self) {
+        send_message(env, member,
+                     &(struct message){.type = MESSAGE_IN_TRANSIT, .in_transit = notice});
+        return;
+    }
+    for (uint32_t i = 0; i < notice.ids_count; i++) {
+        pending_on_transit(env, notice.ids[i], notice.cause);
+    }
+    if (io->in_transit != NULL) {
+        io->in_transit(io->context);
+    }
+}
+
 void send_refusal(struct env *env, uint16_t to, const struct message *message,
                   enum refuse_reason reason)
 {

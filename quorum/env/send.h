@@ -8,6 +8,9 @@ struct env;
 /* Stamp `message` with our hybrid clock and its partition's epoch, and send it. The message is
  * borrowed. It is dropped if the member is not connected. */
 void send_message(struct env *env, uint16_t member, struct message *message);
+/* Tell `member`, which may be this node, that what its requests in `notice` wait for has made
+ * progress (pending_on_transit). The notice is borrowed. */
+void send_transit_notice(struct env *env, uint16_t member, struct message_in_transit notice);
 /* Tell the node that member `from` knows a newer epoch of `partition`, so that the node fetches
  * the configuration. */
 void report_newer_epoch(struct env *env, uint16_t from, uint16_t partition, uint64_t epoch);

@@ -138,7 +138,7 @@ static void on_member(struct pending_request *pending, struct member_change chan
     }
 }
 
-static void on_transit(struct pending_request *pending)
+static void on_transit(struct pending_request *pending, enum transit_cause cause)
 {
     struct upload *upload = upload_of(pending);
     struct env *env = pending->context;
@@ -149,7 +149,7 @@ static void on_transit(struct pending_request *pending)
     if (!tally_is_met(upload->need, upload->held)) {
         wake_at(upload, MAX(pending->wake_ns, pending_transit_deadline_ns(env)));
     }
-    pending_on_transit(env, upload->parent);
+    pending_on_transit(env, upload->parent, cause);
 }
 
 static void on_drain(struct pending_request *pending)

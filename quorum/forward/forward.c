@@ -402,16 +402,20 @@ static void on_timeout(struct pending_request *request)
     forward_expire(forward_of(request));
 }
 
-/* The member is at work, so the request does not lose its patience. Nor is the member abandoned,
- * because its large frames delay the probes. */
-static void on_transit(struct pending_request *request)
+/* A member that works on the request does not use up its patience. Nor is it abandoned, because its
+ * large frames delay the probes. A write that waits for a lock, however, must reach a second
+ * replica while its rank is recent. It could not be repeated if the first one failed seconds later.
+ */
+static void on_transit(struct pending_request *request, enum transit_cause cause)
 {
     struct forward *forward = forward_of(request);
     struct env *env = forward->vnodes->env;
 
-    forward->sent_ns = MIN(env->now.ns, request->deadline_ns);
-    forward->plan.abandons = false;
-    forward_note_transit(env, forward->parent);
+    if (cause == TRANSIT_OWN_WORK) {
+        forward->sent_ns = MIN(env->now.ns, request->deadline_ns);
+        forward->plan.abandons = false;
+    }
+    forward_note_transit(env, forward->parent, cause);
 }
 
 /* -- Life cycle. */
@@ -519,13 +523,13 @@ void forward_reply(struct env *env, struct forward_origin origin, struct message
     send_message(env, origin.member, answer);
 }
 
-void forward_note_transit(struct env *env, struct forward_origin origin)
+void forward_note_transit(struct env *env, struct forward_origin origin, enum transit_cause cause)
 {
     if (origin.member == QUORUM_MEMBER_NONE || origin.member == env->options.self) {
-        pending_on_transit(env, origin.id);
+        pending_on_transit(env, origin.id, cause);
     } else if (origin.id != 0) {
-        send_message(env, origin.member,
-                     &(struct message){.type = MESSAGE_IN_TRANSIT,
-                                       .in_transit = {.ids = &origin.id, .ids_count = 1}});
+        send_transit_notice(
+            env, origin.member,
+            (struct message_in_transit){.ids = &origin.id, .ids_count = 1, .cause = cause});
     }
 }

@@ -142,4 +142,4 @@ uint64_t forward_start_by_ns(const struct env *env, uint16_t from, const struct 
 void forward_reply(struct env *env, struct forward_origin origin, struct message *answer);
 /* Call pending_on_transit for the request `origin`, at its member or at this node. Nothing happens
  * if its id is 0. */
-void forward_note_transit(struct env *env, struct forward_origin origin);
+void forward_note_transit(struct env *env, struct forward_origin origin, enum transit_cause cause);

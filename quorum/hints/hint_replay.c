@@ -140,11 +140,12 @@ static void on_response(struct pending_request *request, uint16_t from,
     deliver(hints);
 }
 
-static void on_transit(struct pending_request *request)
+static void on_transit(struct pending_request *request, enum transit_cause cause)
 {
     struct hints *hints = request->context;
     const struct hint_sent *sent = CONTAINER_OF(request, struct hint_sent, request);
 
+    (void)cause;
     hints->targets[sent->target].window_end_ns = hints->env->now.ns + WINDOW_TIMEOUT_MS * NS_PER_MS;
 }
 

@@ -52,6 +52,12 @@ enum refuse_reason {
     REFUSE_QUEUE_FULL, /* The response to a read did not fit in the send queue. Ask again. */
 };
 
+/* What the requests of a MESSAGE_IN_TRANSIT wait for. */
+enum transit_cause {
+    TRANSIT_OWN_WORK, /* Their own messages cross a link, or their own keys are being checked. */
+    TRANSIT_LOCK,     /* The commit of another transaction, which holds a lock. */
+};
+
 /* What a read request does about the locks of transactions on its key. */
 enum read_locks {
     READ_AWAITS_LOCKS, /* It waits for the exclusive ones, because its result shows the value. */

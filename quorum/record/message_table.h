@@ -620,7 +620,8 @@ MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
     FIELD_NUMBERS(7, uint64_t, follows, .max = TXN_PART_ITEMS_MAX))
 
 /* The outcome of an attempt, the dots that the sender has issued for it, or both. Unless `request`
- * is 0, the response is ACKS, once the outcome is durably applied. */
+ * is 0, the response is ACKS, once the outcome is durably applied. A message with neither says that
+ * the attempt is making progress; releases before 2.3 ignore that. */
 MESSAGE(39, TXN_LEARN, txn_learn, NO_KEY, EPOCH_ANY,
         txn_protocol_on_message, &quorum->txn, true,
     FIELD_NUMBER(1, uint16_t, coordinator, .max = CONFIGURATION_MEMBERS_MAX - 1)
@@ -876,11 +877,13 @@ MESSAGE(65, UPLOAD, upload, NO_KEY, EPOCH_NONE,
 MESSAGE(66, UPLOAD_END, upload_end, NO_KEY, EPOCH_NONE,
         upload_on_end, &quorum->env, true, )
 
-/* Requests of the receiver wait for large messages on a link that is making progress. */
+/* Requests of the receiver wait for something that is making progress: for large messages on a
+ * link, or for a commit. */
 MESSAGE(67, IN_TRANSIT, in_transit, NO_KEY, EPOCH_NONE,
         on_in_transit, quorum, true,
     FIELD_NUMBERS(1, uint64_t, ids)
-    FIELD_NUMBERS(2, uint16_t, pulls) /* The partitions of PULLs, which have no ids. */)
+    FIELD_NUMBERS(2, uint16_t, pulls) /* The partitions of PULLs, which have no ids. */
+    FIELD_NUMBER(3, enum transit_cause, cause, .max = TRANSIT_LOCK) /* Before 2.3: always 0. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

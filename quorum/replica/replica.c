@@ -57,7 +57,11 @@ static void acknowledge(struct replica *replica, uint16_t to, const struct messa
         return;
     }
     if (settling_refuses(replica->locks, write, object)) {
-        replica_refuse_late(replica->vnodes, to, write, sequence);
+        /* A write is sent again after a reconnection or a change of replicas. If it arrived in
+         * time before, its acknowledgement is still to come. */
+        if (!locks_have_waiter(replica->locks, &waiter)) {
+            replica_refuse_late(replica->vnodes, to, write, sequence);
+        }
     } else if (!locks_wait_to_acknowledge(replica->locks, write, waiter)) {
         replica_ack(replica->vnodes, to, write, sequence);
     }
@@ -416,6 +420,7 @@ static bool meets_locks(struct replica *replica, uint16_t from, const struct mes
                                (struct lock_waiter){.on_released = on_read_unlocked,
                                                     .context = replica,
                                                     .member = from,
+                                                    .id = read->request,
                                                     .message = &later});
 }
 

@@ -704,8 +704,11 @@ static void on_unlocked(void *context, const struct lock_waiter *waiter)
  * acknowledges it only once the locks of the key are gone. */
 static void count_own_write(struct round *round)
 {
-    const struct lock_waiter waiter = {
-        .on_released = on_unlocked, .context = round->rounds->env, .id = round->pending.id};
+    struct env *env = round->rounds->env;
+    const struct lock_waiter waiter = {.on_released = on_unlocked,
+                                       .context = env,
+                                       .member = env->options.self,
+                                       .id = round->pending.id};
 
     if (!locks_wait_to_acknowledge(&round->rounds->layer->locks, round->write.message, waiter)) {
         count(round, round->self);
@@ -1059,20 +1062,20 @@ static void on_timeout(struct pending_request *pending)
     round_of(pending)->options.owner->on_failed(round_of(pending), OUTCOME_SLOW_QUORUM);
 }
 
-static void on_transit(struct pending_request *pending)
+static void on_transit(struct pending_request *pending, enum transit_cause cause)
 {
     struct round *round = round_of(pending);
 
     if (round->options.owner->on_transit != NULL) {
-        round->options.owner->on_transit(round);
+        round->options.owner->on_transit(round, cause);
     }
 }
 
-static void on_hint_transit(struct pending_request *pending)
+static void on_hint_transit(struct pending_request *pending, enum transit_cause cause)
 {
     const struct round *round = pending->context;
 
-    pending_on_transit(round->rounds->env, round->pending.id);
+    pending_on_transit(round->rounds->env, round->pending.id, cause);
 }
 
 /* -- Changes of members and of the placement. */
@@ -1083,6 +1086,42 @@ static void on_drain(struct pending_request *pending)
 {
     if (round_of(pending)->kind == ROUND_WRITE) {
         proceed(round_of(pending), OUTCOME_NO_QUORUM);
+    }
+}
+
+/* Stop counting the response of a replica that may be rebuilt before the round ends.
+ *
+ * For example, n2 acknowledges a write that then waits a minute for a lock on n1 and n3. Meanwhile
+ * n2 finds a corrupt record, and is rebuilt from replicas that lack the write. n1 learns of that
+ * from a report of n2, which it can miss only while n2 is unreachable. Either event therefore
+ * withdraws the response, and the replica is asked again (model/lock_wait_model.py). Return true
+ * if the round has lost a response. */
+static bool withdraw(struct round *round, int replica)
+{
+    uint32_t bit = replica >= 0 ? 1U << replica : 0;
+
+    if (!is_running(round) || (round->counted & bit) == 0 || MUTANT(old_ack_counts) ||
+        MUTANT(stale_epoch_ack)) {
+        return false;
+    }
+    round->counted &= ~bit;
+    round->sent &= ~bit;
+    if (round->kind == ROUND_QUERY) {
+        responses_forget(&round->responses, (unsigned)replica);
+    }
+    return true;
+}
+
+static void on_replica_excluded(void *context, uint16_t partition, unsigned replica)
+{
+    struct rounds *rounds = context;
+    struct pending_iterator all = pending_iterate(rounds->env, &ROUND);
+
+    for (struct pending_request *pending; (pending = pending_next(rounds->env, &all)) != NULL;) {
+        struct round *round = round_of(pending);
+        if (round->options.partition == partition && withdraw(round, (int)replica)) {
+            proceed(round, OUTCOME_NO_QUORUM);
+        }
     }
 }
 
@@ -1112,6 +1151,9 @@ static void on_member(struct pending_request *pending, struct member_change chan
     }
     bool is_lost =
         !live && round->kind != ROUND_WRITE && (bit & round->sent & ~round->counted) != 0;
+    if (!live && withdraw(round, replica)) {
+        is_lost = round->kind == ROUND_QUERY;
+    }
     if (is_lost) {
         mark_failed(round, bit);
     } else if (live) {
@@ -1268,6 +1310,9 @@ static const struct pending_kind HINTS = {
 void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct fence *fence)
 {
     *rounds = (struct rounds){.env = layer->env, .layer = layer, .fence = fence};
+    vnodes_observe(
+        &layer->vnodes,
+        (struct vnode_observer){.context = rounds, .on_replica_excluded = on_replica_excluded});
 }
 
 bool rounds_can_run(const struct rounds *rounds, uint16_t partition)

@@ -11,11 +11,15 @@
  *     a replica is slow            asks one more, within a budget    has asked all
  *     a replica refuses            asks another                      goes on without it
  *     a replica is unreachable     asks another                      is sent again on its return
+ *     a replica begins to rebuild  discards its response             discards its acknowledgement
  *     a replica has lost data      discards its response             discards its acknowledgement
  *     two records contradict       restarts, and asks all            -
  *     the epoch changes            restarts                          goes to the new replicas
  *     this copy will be rebuilt    restarts                          goes on
  *     this copy is discarded       fails                             fails
+ *
+ * A replica that becomes unreachable may begin to rebuild unnoticed, so its response or
+ * acknowledgement is discarded too.
  *
  * This module decides whom to ask, who counts, and when the round ends. quorum_sizes.h computes the
  * quorums, responses.h keeps the responses of a query, and sloppy.h sends hints. An owner builds
@@ -79,7 +83,7 @@ struct round_owner {
     /* The time given to round_wake_at has come. */
     void (*on_wake)(struct round *round);
     /* Optional: as on_transit of struct pending_kind. */
-    void (*on_transit)(struct round *round);
+    void (*on_transit)(struct round *round, enum transit_cause cause);
     /* Optional: this event has occurred while no round was running. */
     void (*on_member)(struct round *round, struct member_change change);
 };

@@ -1017,13 +1017,6 @@ static void on_timeout(struct pending_request *pending)
     }
     struct scan_part *part = first_part(request);
     bool is_refused = part->awaits_retry || part->refusers_count > 0;
-    if (!is_refused && !part->is_complete &&
-        coordinator_awaits_transaction(scans->coordinator, (struct bytes){0})) {
-        pending_set_deadline(scans->env, pending,
-                             scans->env->now.ns + request->query.timeout_ms * NS_PER_MS);
-        page_restart(scans, part); /* A replica keeps a waiting request only for some time. */
-        return;
-    }
     finish(scans, request, is_refused ? OUTCOME_NO_QUORUM : OUTCOME_SLOW_QUORUM,
            MAX(part->needed, 1U), 0);
 }
@@ -1034,19 +1027,20 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 }
 
 /* The table has moved the deadline, and only a client waits for the request. */
-static void on_request_transit(struct pending_request *pending)
+static void on_request_transit(struct pending_request *pending, enum transit_cause cause)
 {
     (void)pending;
+    (void)cause;
 }
 
-/* A target whose page waits for the link is not late, and the request gets more time. */
-static void on_part_transit(struct pending_request *pending)
+/* A target whose page waits for a link or a commit is not late, and the request gets more time. */
+static void on_part_transit(struct pending_request *pending, enum transit_cause cause)
 {
     struct key_scans *scans = pending->context;
     struct scan_part *part = part_of(pending);
     struct env *env = scans->env;
 
-    pending_on_transit(env, part->request->pending.id);
+    pending_on_transit(env, part->request->pending.id, cause);
     part->late_ns = MAX(part->late_ns, env->now.ns + time_left_ns(env, part->request) / 2);
 }
 

@@ -664,8 +664,11 @@ static void read_when_unlocked(struct key_scans *scans, uint16_t from,
 {
     const struct lock_filter filter =
         awaited_locks(message->scan.database, message->scan.position, message->scan.position_end);
-    const struct lock_waiter waiter = {
-        .on_released = on_unlocked, .context = scans, .member = from, .message = message};
+    const struct lock_waiter waiter = {.on_released = on_unlocked,
+                                       .context = scans,
+                                       .member = from,
+                                       .id = message->request,
+                                       .message = message};
 
     if (MUTANT(txn_scan_no_wait) || !locks_wait(scans->locks, &filter, waiter)) {
         read_page(scans, from, message);

@@ -5,7 +5,8 @@
  * durable round per batch instead of per job. A batch keeps its place in the queue across
  * conflicts. After each conflict it gives up the jobs whose keys are busy at another node. A batch
  * that is slow, or has conflicted twice, also reserves all its keys and backs off. The time for
- * which a job waits for a large transaction does not count toward its deadline.
+ * which a job waits for a large transaction, or for the locks of a commit that is making progress,
+ * does not count toward its deadline.
  *
  *     queued -> ready -> attempt -> finished
  *                 ^         |
@@ -66,6 +67,8 @@ bool txn_batches_run_next(struct txn_batches *batches, uint64_t end_ns, unsigned
 bool txn_batches_have_work(const struct txn_batches *batches);
 /* Make the batches that wait for a reservation check it again. */
 void txn_batches_unblock(struct txn_batches *batches);
-/* The attempt whose first job is `first` waits for a link. Tell the peers that have forwarded its
- * jobs to keep waiting. The terms of the jobs do not change. */
-void txn_batches_on_transit(struct txn_batches *batches, const struct txn_job *first);
+/* The attempt in which `job` runs waits for something that is making progress. Tell the peers that
+ * have forwarded its jobs to keep waiting. If it waits for a lock, its jobs and those behind them
+ * get that time back. The terms of the jobs do not change. */
+void txn_batches_on_transit(struct txn_batches *batches, const struct txn_job *job,
+                            enum transit_cause cause);

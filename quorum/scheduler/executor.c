@@ -125,7 +125,8 @@ static void supply(struct txn_executor *executor, uint32_t index,
     end_load(executor, result->disk_us);
 }
 
-/* Return the id of the job that learns when the attempt waits for a link, or 0 if none is left. */
+/* Return the id of the job that learns when the attempt waits for a link or a lock, or 0 if none is
+ * left. */
 static uint64_t first_job_id(const struct txn_executor *executor)
 {
     if (list_empty(executor->jobs)) {
@@ -889,11 +890,11 @@ static void collect_accesses(struct txn_executor *executor)
     executor->written_size = written_size;
     executor->access_index = UINT32_MAX;
     executor->accessed_count = count;
-    executor->hooks.before_commit(executor->hooks.context);
 }
 
 static void commit(struct txn_executor *executor)
 {
+    collect_accesses(executor);
     uint64_t publication = chain_publications(executor);
     uint32_t count = executor->accessed_count + add_ids(executor);
     int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
@@ -1076,12 +1077,6 @@ static enum txn_executor_progress run(struct txn_executor *executor, uint64_t en
         }
         if (env->now.ns < executor->commit_from_ns && !list_empty(executor->jobs)) {
             return TXN_EXECUTOR_EARLY;
-        }
-        if (executor->changed == 0 && executor->accessed == NULL) {
-            collect_accesses(executor);
-            if (executor->accessed_count >= TXN_LONG_COMMIT_KEYS) {
-                return TXN_EXECUTOR_YIELDED; /* Reserving the keys has filled this turn. */
-            }
         }
         (executor->changed != 0 ? end_as_conflict : commit)(executor);
     }

@@ -37,8 +37,6 @@ struct txn_executor_hooks {
     void (*on_long)(void *context, struct txn_job *job);
     /* A program has ended, and has given up its fiber and its interpreter. */
     void (*on_program_end)(void *context);
-    /* The commit is about to begin, and `accessed` is valid. */
-    void (*before_commit)(void *context);
     /* Return the answer of txn_view_has_space for the keys of a partition. */
     bool (*has_space)(void *context, uint16_t partition, enum disk_space fullest);
     void *context;

@@ -20,6 +20,8 @@
 #include "quorum/forward/forward.h"
 #include "quorum/record/attempt.h"
 
+struct txn_batch;
+
 struct txn_key {
     struct bytes key;
     uint64_t hash; /* hash_xxh3 of the key, which is the same on every node. */
@@ -128,7 +130,8 @@ struct txn_job {
     bool has_awaited_memory;  /* The job has had its turn after such a wait. */
     struct forward forward;   /* Valid in state TXN_JOB_FORWARDED. */
     uint64_t forwarded_ns;
-    struct list open; /* In the list of the jobs to which this node has given an id. */
+    struct txn_batch *running_in; /* Valid in state TXN_JOB_RUNNING. */
+    struct list open;             /* In the list of the jobs to which this node has given an id. */
 };
 
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */

@@ -437,17 +437,3 @@ bool txn_reservations_block_in_bulk(const struct txn_reservations *reservations,
     }
     return false;
 }
-
-bool txn_reservations_cover_in_bulk(void *context, struct bytes key)
-{
-    const struct txn_reservations *reservations = context;
-
-    LIST_FOR (item, &reservations->active) {
-        const struct active *active = CONTAINER_OF(item, struct active, link);
-        if (is_of_large_transaction(reservations->env, &active->reservation) &&
-            (key.size == 0 || covers(active, hash_xxh3(key)))) {
-            return true;
-        }
-    }
-    return false;
-}

@@ -77,6 +77,3 @@ bool txn_reservations_block(const struct txn_reservations *reservations, const s
 /* As txn_reservations_block, but only large reservations count. */
 bool txn_reservations_block_in_bulk(const struct txn_reservations *reservations,
                                     const struct txn_key *keys, uint32_t count, int64_t started_ms);
-/* Return true if a large transaction of any node has reserved `key`, or any key if that is empty.
- * This is coordinator.is_reserved, and `context` is a struct txn_reservations. */
-bool txn_reservations_cover_in_bulk(void *context, struct bytes key);

@@ -722,21 +722,27 @@ static void on_job_drain(struct pending_request *pending)
     }
 }
 
-/* A peer reports only the waits for a link, and not the steps between them. After each report, it
- * is therefore awaited for as long as after the job was sent. */
-static void on_job_transit(struct pending_request *pending)
+/* A peer reports only the waits for a link or a lock, and not the steps between them. After each
+ * report, it is therefore awaited for as long as after the job was sent. The time of the later jobs
+ * of the stream begins again too. */
+static void on_job_transit(struct pending_request *pending, enum transit_cause cause)
 {
     struct txn_scheduler *scheduler = pending->context;
     struct txn_job *job = CONTAINER_OF(pending, struct txn_job, pending);
     struct env *env = scheduler->env;
 
-    if (job->state != TXN_JOB_FORWARDED) {
-        txn_batches_on_transit(&scheduler->batches, job);
-    } else if (job->forward.pending.id != 0) {
+    if (job->state == TXN_JOB_RUNNING) {
+        txn_batches_on_transit(&scheduler->batches, job, cause);
+    } else if (job->state == TXN_JOB_FORWARDED && job->forward.pending.id != 0) {
         uint64_t answer_ns = term_end_ns(env, job) + commit_ns(job);
         pending_set_deadline(env, &job->forward.pending,
                              MAX(job->forward.pending.deadline_ns, answer_ns));
-        forward_note_transit(env, job->origin);
+        forward_note_transit(env, job->origin, cause);
+        for (struct txn_job *later = job->next_in_stream; later != NULL;
+             later = later->next_in_stream) {
+            txn_job_set_deadline(later, env,
+                                 MAX(later->deadline_ns, first_deadline_ns(env, later)));
+        }
     }
 }
 
@@ -936,7 +942,7 @@ static void start_op(void *context, const struct op *op, struct callback waiter)
 {
     struct txn_scheduler *scheduler = context;
 
-    coordinator_start_for_client(scheduler->coordinator, op, waiter);
+    coordinator_start(scheduler->coordinator, op, waiter);
 }
 
 void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,

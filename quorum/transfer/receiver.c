@@ -1126,10 +1126,11 @@ static void on_response(struct pending_request *pending, uint16_t from,
     }
 }
 
-static void on_transit(struct pending_request *pending)
+static void on_transit(struct pending_request *pending, enum transit_cause cause)
 {
     struct receiver *receiver = CONTAINER_OF(pending, struct receiver, request.pending);
 
+    (void)cause;
     receiver->requested_ns = receiver->env->now.ns;
 }
 

@@ -76,6 +76,7 @@ static void decide(struct txn_voter *voter, struct entry *entry, enum txn_verdic
         entry->holder.is_decided = true;
         entry->holder.is_blocked = false;
         entry->news_ns = voter->env->now.ns;
+        locks_note_progress(&voter->layer->locks, &entry->holder);
     }
 }
 
@@ -336,6 +337,7 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
             count++;
             size += item->it.version.payload.size;
             entry->news_ns = voter->env->now.ns;
+            locks_note_progress(&voter->layer->locks, &entry->holder);
             set_state(part, item, ITEM_FINISHED);
         }
     }

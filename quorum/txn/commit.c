@@ -17,7 +17,8 @@
  * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
  * without items.
  *
- * A long commit passes through APPLYING before it ends, and waits there for its locks to go. */
+ * A commit of many keys may pass through APPLYING before it ends, and wait there for its locks to
+ * go. */
 #include "quorum/txn/commit.h"
 
 #include "base/mutant.h"
@@ -147,6 +148,14 @@ static void note_progress(struct transaction *txn)
     }
 }
 
+/* Tell the voters of progress that they cannot see, because requests may wait for their locks. */
+static void report_progress(struct transaction *txn)
+{
+    if (txn->decision != NULL && !MUTANT(commit_progress_not_relayed)) {
+        txn_decision_report_progress(txn->decision);
+    }
+}
+
 /* -- The end. */
 
 static void transaction_free(struct transaction *txn)
@@ -202,17 +211,18 @@ static enum outcome outcome_of_failure(const struct transaction *txn)
     return outcome == OUTCOME_DONE ? OUTCOME_CONFLICT : outcome;
 }
 
-/* The waiter of a long commit is called only when the voters have applied it. The client's next
- * command, and the writers that have waited, would otherwise time out at its locks. A waiter can
- * ask for the same if the voters apply the commit in slices. */
+/* Return true if the waiter is called only when the voters have applied the commit. They apply keys
+ * more slowly than they vote on them, so a client that sends one commit of many parts after another
+ * would otherwise fill their memory. A waiter can ask for the same whenever they apply in slices.
+ */
 static bool must_await_applied(const struct transaction *txn)
 {
     if (txn->phase != SENDING && txn->phase != DECIDING) {
         return false;
     }
-    return txn->accesses.count >= TXN_LONG_COMMIT_KEYS ||
-           (txn->waiter.awaits_applied &&
-            (txn->is_split || txn_is_bulk(txn_cost(txn->accesses.count, 0))));
+    bool has_many_keys = txn_is_bulk(txn_cost(txn->accesses.count, 0));
+    return txn->waiter.awaits_applied ? txn->is_split || has_many_keys
+                                      : txn->is_split && has_many_keys;
 }
 
 static void on_decided(void *context, enum txn_verdict outcome);
@@ -316,7 +326,7 @@ static void on_uploaded(void *context, uint64_t index, const void *answer)
 
     (void)answer;
     txn->uploading_size -= access_at(txn, index)->write.value.size;
-    pending_on_transit(txn->protocol->env, txn->pending.id);
+    pending_on_transit(txn->protocol->env, txn->pending.id, TRANSIT_OWN_WORK);
     advance(txn);
 }
 
@@ -693,6 +703,7 @@ static void on_written(void *context, uint64_t index, const void *answer)
     txn->writing_cost -= txn_plan_cost(access_at(txn, index));
     if (result->outcome == OUTCOME_DONE) {
         note_progress(txn);
+        report_progress(txn);
     } else if (txn->failure == OUTCOME_DONE) {
         txn->failure = result->outcome == OUTCOME_UNCERTAIN ? OUTCOME_NO_QUORUM : result->outcome;
         txn->result.partition =
@@ -1030,7 +1041,9 @@ static bool has_reached_time(struct transaction *txn)
     int64_t ahead_ms = MUTANT(lead_not_awaited) ? 0 : txn->waiter.time_ms - env->now.wall_ms;
 
     if (ahead_ms > 0 && env->now.ns + (uint64_t)ahead_ms * NS_PER_MS < txn->pending.deadline_ns) {
-        pending_wake_at(env, &txn->pending, env->now.ns + (uint64_t)ahead_ms * NS_PER_MS);
+        uint64_t wait_ns = MIN((uint64_t)ahead_ms * NS_PER_MS, pending_transit_interval_ns(env));
+        pending_wake_at(env, &txn->pending, env->now.ns + wait_ns);
+        report_progress(txn);
         return false;
     }
     txn->awaits_time = false;
@@ -1236,12 +1249,13 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
     txn->is_overdue |= env_pause_is_long(paused_ns);
 }
 
-static void on_transit(struct pending_request *pending)
+static void on_transit(struct pending_request *pending, enum transit_cause cause)
 {
     struct transaction *txn = pending->context;
 
     note_progress(txn);
-    pending_on_transit(txn->protocol->env, txn->waiter.parent);
+    report_progress(txn);
+    pending_on_transit(txn->protocol->env, txn->waiter.parent, cause);
 }
 
 static const struct pending_kind TRANSACTION = {
@@ -1263,7 +1277,7 @@ static void announce_if_slow(const struct transaction *txn, uint64_t written_siz
     uint16_t partition = partition_of_key(env, access_at(txn, 0)->read.key);
 
     if (upload_slow_replicas(env, partition, written_size) != 0) {
-        pending_on_transit(env, txn->waiter.parent);
+        pending_on_transit(env, txn->waiter.parent, TRANSIT_OWN_WORK);
     }
 }
 

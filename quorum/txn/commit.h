@@ -20,10 +20,6 @@ struct txn_uploads;
 /* A commit that is in its second round may outlast its deadline by this much. */
 enum { TXN_DECIDE_OVERTIME_MS = 5000 };
 
-/* A *long* commit has at least so many keys. Voting on them or applying them can take longer than
- * the timeout of a request that meets their locks. */
-enum { TXN_LONG_COMMIT_KEYS = 4 * TXN_PART_ITEMS_MAX };
-
 /* How a key takes part in a commit (rules 7 and 8 of model/collection_model.py). */
 enum txn_role {
     TXN_ROLE_ORDINARY,
@@ -94,8 +90,7 @@ struct txn_commit_waiter {
      * `stale_ms` is later. The commit waits for this time between its rounds (rule 18). */
     int64_t time_ms;
     uint64_t publication; /* The id of the last publication of the transaction, or 0. */
-    /* A commit with many keys calls `on_done` only when the voters have applied it, even if it is
-     * not a long one. */
+    /* If the voters apply the commit in slices, `on_done` is called only when they have. */
     bool awaits_applied;
     /* Optional: return false if it has become too late to apply the writes. The outcome is then
      * OUTCOME_CONFLICT. It must not call the protocol. */

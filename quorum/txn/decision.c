@@ -91,6 +91,8 @@ struct txn_decision {
     enum txn_verdict known;   /* An outcome that a voter has reported. */
     bool is_outbid;           /* A voter has promised a higher ballot. */
     bool is_unanswered;       /* ASKING: the coordinator has not answered the latest question. */
+    uint64_t asked_ns;        /* ASKING: when that question was sent. */
+    uint64_t reported_ns;     /* VOTING: the beginning, or the last txn_decision_report_progress. */
     uint32_t rounds_count;
     struct recovery *recovery; /* NULL until the first INQUIRE. */
     bool awaits_coordinator;   /* SPREADING: it is no voter, and has not acknowledged. */
@@ -670,6 +672,7 @@ static void ask_or_inquire(struct txn_decision *decision)
                              .request = decision->pending.id,
                              .txn_inquire.header = decision->encoded});
     decision->is_unanswered = true;
+    decision->asked_ns = env->now.ns;
     wake_in(decision, answer_time_ns(decision, coordinator));
 }
 
@@ -840,6 +843,7 @@ struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
     ASSERT(header->id.coordinator == decisions->env->options.self);
     ASSERT(waiter.on_decided != NULL);
     decision->is_own = true;
+    decision->reported_ns = decisions->env->now.ns;
     decision->waiter = waiter;
     return decision;
 }
@@ -850,6 +854,26 @@ void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter)
     ASSERT(decision->header.voters[voter].is_asked);
     ASSERT(decision->phase == VOTING);
     decision->flags[voter] |= MAY_ISSUE;
+}
+
+void txn_decision_report_progress(struct txn_decision *decision)
+{
+    const struct env *env = decision->all->env;
+    const struct attempt_header *header = &decision->header;
+
+    if (decision->phase != VOTING ||
+        env->now.ns - decision->reported_ns < pending_transit_interval_ns(env) / 2) {
+        return;
+    }
+    decision->reported_ns = env->now.ns;
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        if (header->voters[i].is_asked) {
+            send_to(decision->all, header->voters[i].member,
+                    (struct message){.type = MESSAGE_TXN_LEARN,
+                                     .txn_learn = {.coordinator = header->id.coordinator,
+                                                   .stamp = header->id.stamp}});
+        }
+    }
 }
 
 void txn_decision_propose(struct txn_decision *decision, enum txn_verdict proposal)
@@ -896,10 +920,32 @@ void txn_decision_cancel(struct txn_decision *decision)
 
 /* -- The other voters. */
 
+/* The voter has had no news while it asks the coordinator. If the answer is overdue, the
+ * coordinator has stopped, or the answer is behind a part on a slow link. Either way the attempt
+ * goes on within answer_time_ns, so the requests at its locks keep waiting. If the coordinator has
+ * answered, it may have stopped since, and is asked again. */
+static void on_stalled_while_asking(struct txn_decision *decision)
+{
+    struct env *env = decision->all->env;
+    uint64_t waited_ns = env->now.ns - decision->asked_ns;
+    uint64_t patience_ns = member_patience_ns(env, decision->header.id.coordinator);
+
+    if (decision->is_unanswered && waited_ns >= patience_ns / 2) {
+        txn_voter_note_deciding(decision->all->voter, decision->header.id);
+    } else if (!decision->is_unanswered && waited_ns >= patience_ns) {
+        wake_in(decision, 1);
+    }
+}
+
 bool txn_decisions_on_stalled(struct txn_decisions *decisions, const struct attempt_header *header,
                               struct bytes encoded, enum txn_verdict outcome)
 {
-    if (map_get(&decisions->by_id, attempt_id_key(header->id)) != NULL) {
+    struct txn_decision *known = map_get(&decisions->by_id, attempt_id_key(header->id));
+
+    if (known != NULL) {
+        if (known->phase == ASKING) {
+            on_stalled_while_asking(known);
+        }
         return false;
     }
     struct txn_decision *decision = decision_new(decisions, header, encoded);

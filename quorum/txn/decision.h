@@ -49,6 +49,9 @@ struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
                                       struct txn_decision_waiter waiter);
 /* Offer the voter with this index as an issuer (rule 10). It has said yes to all parts. */
 void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter);
+/* Tell the voters that the attempt is making progress, unless they have just been told or the
+ * second round has begun. No waiter is called. */
+void txn_decision_report_progress(struct txn_decision *decision);
 /* Begin the second round, with ballot 0. The waiter may be called before this returns. */
 void txn_decision_propose(struct txn_decision *decision, enum txn_verdict proposal);
 /* Tell the voters an outcome that is certain without a further round. The waiter is not called, and

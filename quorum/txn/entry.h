@@ -104,6 +104,7 @@ struct entry {
     uint64_t ack_request;      /* The LEARN that is answered when the outcome is applied, or 0. */
     uint16_t ack_member;
     uint64_t news_ns;  /* When the attempt last made progress. */
+    uint64_t told_ns;  /* When the coordinator last sent a part, or was told of progress. */
     uint64_t until_ns; /* `only_reads`: when the coordinator gives up. */
     int64_t expiry_ms; /* The first Unix ms at which a checked read expires; 0: never. */
     struct attempt_header decoded; /* Its arrays follow the struct, and then the encoding. */

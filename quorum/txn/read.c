@@ -235,6 +235,7 @@ static void serve(struct service *service)
     } else if (may_wait && locks_wait(&layer->locks, &filter,
                                       (struct lock_waiter){.on_released = on_released,
                                                            .context = protocol,
+                                                           .member = protocol->env->options.self,
                                                            .id = service->pending.id})) {
         return;
     } else if (store_load(&layer->store, service->key,
@@ -270,11 +271,11 @@ static void on_timeout(struct pending_request *pending)
     service_end(pending->context, (struct message_txn_record){.outcome = OUTCOME_NO_QUORUM});
 }
 
-static void on_transit(struct pending_request *pending)
+static void on_transit(struct pending_request *pending, enum transit_cause cause)
 {
     const struct service *service = pending->context;
 
-    forward_note_transit(service->protocol->env, service->caller);
+    forward_note_transit(service->protocol->env, service->caller, cause);
 }
 
 static const struct pending_kind SERVICE = {.on_timeout = on_timeout, .on_transit = on_transit};

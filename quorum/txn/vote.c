@@ -30,6 +30,7 @@ struct check {
     uint32_t *stale;
     struct message_refused_job *refused;
     uint64_t receipts_size; /* Of those in `refused`. */
+    bool meets_slow_commit; /* A rival has held its lock for a while, and is making progress. */
 };
 
 static struct message_txn_vote no_for(enum outcome reason)
@@ -245,6 +246,7 @@ static void note_rival(struct check *check, const struct attempt_item *it,
 {
     note_stale(check, it);
     check->no.blocker = rival->coordinator;
+    check->meets_slow_commit |= locks_is_slow_commit(&check->voter->layer->locks, rival);
     if (rival->is_blocked) {
         check->no.blocking_partition = rival->blocking_partition;
         note_objection(check, OUTCOME_BLOCKED);
@@ -323,7 +325,7 @@ static bool check_item(struct check *check, const struct attempt_item *it)
     struct object object;
     uint64_t sequence;
 
-    if (rival != NULL && may_wait && voter_awaits_decided(voter, check->entry, it->key)) {
+    if (rival != NULL && may_wait && voter_awaits_decided(voter, check->part, it->key)) {
         return false;
     }
     if (rival != NULL) {
@@ -499,6 +501,29 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     }
 }
 
+/* Give the coordinator more time for the latest part, whose votes it is waiting for. */
+static void tell_coordinator(struct txn_voter *voter, struct entry *entry, enum transit_cause cause)
+{
+    const struct entry_part *latest = CONTAINER_OF(entry->parts.prev, struct entry_part, link);
+
+    entry->told_ns = voter->env->now.ns;
+    send_transit_notice(
+        voter->env, entry->id.coordinator,
+        (struct message_in_transit){.ids = &latest->request, .ids_count = 1, .cause = cause});
+}
+
+/* Record that further items have been checked. Only this voter knows of that until it votes, which
+ * can take seconds if the records are on a slow disk. */
+static void note_checked(struct txn_voter *voter, struct entry *entry)
+{
+    struct env *env = voter->env;
+
+    locks_note_progress(&voter->layer->locks, &entry->holder);
+    if (env->now.ns - entry->told_ns >= pending_transit_interval_ns(env)) {
+        tell_coordinator(voter, entry, TRANSIT_OWN_WORK);
+    }
+}
+
 /* Return false if the part has to wait. An answer to this node may free the entry.
  *
  * The attempt as a whole is checked before the first item, and again before the vote if the part
@@ -507,6 +532,7 @@ static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_p
 {
     struct check check = {.voter = voter, .entry = entry, .part = part, .header = entry->decoded};
     bool has_waited = part->has_begun;
+    uint32_t checked_before = part->checked;
 
     check.no = no_for(has_waited ? OUTCOME_DONE : check_attempt(&check));
     if (!has_waited) {
@@ -514,6 +540,9 @@ static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_p
         part->earlier = entry->holder.first;
     }
     if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
+        if (part->checked > checked_before) {
+            note_checked(voter, entry);
+        }
         return false;
     }
     if (check.no.reason == OUTCOME_DONE && part->rechecks &&
@@ -527,6 +556,11 @@ static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_p
     check.no.stale = check.stale;
     check.no.refused = check.refused;
     entry->news_ns = voter->env->now.ns;
+    locks_note_progress(&voter->layer->locks, &entry->holder);
+    /* The next attempt does not wait for a shared lock, and may get the same answer many times. */
+    if (check.meets_slow_commit) {
+        tell_coordinator(voter, entry, TRANSIT_LOCK);
+    }
     if (check.no.reason == OUTCOME_DONE) {
         say_yes(voter, entry, part);
     } else {
@@ -664,7 +698,7 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
     part->rechecks = body->rechecks;
     part->ignores_fields = body->ignores_fields;
     entry_add_part(&voter->entries, entry, part);
-    entry->news_ns = env->now.ns;
+    entry->news_ns = entry->told_ns = env->now.ns;
     entry->until_ns = env->now.ns + MIN(body->left_ms, (uint32_t)WATCH_MAX_MS) * NS_PER_MS;
     return entry;
 }

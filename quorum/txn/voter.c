@@ -190,6 +190,29 @@ static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt
     return entry;
 }
 
+/* Record a step toward the decision. Without a quorum of every partition, the rounds of a recovery
+ * repeat without end, and are no progress. */
+static void note_deciding(struct txn_voter *voter, struct entry *entry)
+{
+    for (unsigned i = 0; i < entry->decoded.groups_count; i++) {
+        if (!vnode_has_quorum(&voter->layer->vnodes, entry->decoded.groups[i].partition)) {
+            return;
+        }
+    }
+    if (!MUTANT(recovery_is_no_progress)) {
+        locks_note_progress(&voter->layer->locks, &entry->holder);
+    }
+}
+
+void txn_voter_note_deciding(struct txn_voter *voter, struct attempt_id id)
+{
+    struct entry *entry = entry_find(&voter->entries, id);
+
+    if (entry != NULL) {
+        note_deciding(voter, entry);
+    }
+}
+
 /* A proposer forgets its ballots in a crash, and could then propose both outcomes with one ballot.
  * A ballot is therefore granted only once. The answer waits for the sync, or a restart of this node
  * could break the promise. */
@@ -212,6 +235,7 @@ static void on_inquire(struct txn_voter *voter, uint16_t from, const struct mess
         promise->accepted_ballot = entry->accepted_ballot;
         entry_log(&voter->entries, entry);
         entry_check(entry);
+        note_deciding(voter, entry);
     }
     voter_answer(voter, from, &response,
                  MUTANT(txn_promise_unsynced) ? 0 : group_commit_newest(&voter->layer->commit));
@@ -237,6 +261,7 @@ static void on_accept(struct txn_voter *voter, uint16_t from, const struct messa
     ASSERT(body->ballot >= entry->accepted_ballot || MUTANT(txn_promise_ignored));
     entry->promised = entry->accepted_ballot = body->ballot;
     entry->accepted = body->proposal;
+    locks_note_progress(&voter->layer->locks, &entry->holder);
     entry_log(&voter->entries, entry);
     entry_check(entry);
     voter_acknowledge(voter, from, message->request,
@@ -268,6 +293,9 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
              * send it again. */
             entry->ack_member = from;
             entry->ack_request = message->request;
+        }
+        if (entry->outcome == TXN_UNDECIDED) { /* The attempt is making progress elsewhere. */
+            locks_note_progress(&voter->layer->locks, &entry->holder);
         }
         ASSERT(known == TXN_UNDECIDED || entry->outcome == known);
         return entry->outcome != TXN_UNDECIDED ? entry : NULL;

@@ -74,6 +74,9 @@ void txn_voter_on_message(struct txn_voter *voter, uint16_t from, const struct m
 /* Handle this node's own MESSAGE_TXN_LEARN. Return the dots that it has issued at once, which are
  * borrowed until the next call, for the caller's messages to the other voters. */
 struct bytes txn_voter_learn_first(struct txn_voter *voter, const struct message *learn);
+/* Record that the decision of attempt `id` is under way, so that the requests at its locks keep
+ * waiting. Nothing happens if the attempt has no entry, or a partition of it has no quorum. */
+void txn_voter_note_deciding(struct txn_voter *voter, struct attempt_id id);
 
 /* Rule 12. Return the commits and receipts of a partition, in the step's arena. */
 struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partition);

@@ -80,17 +80,20 @@ void voter_prefetch(struct txn_voter *voter, struct bytes key)
 
 static void on_released(void *context, const struct lock_waiter *waiter)
 {
-    resume(context, waiter->id, false /* has_failed */);
+    resume(context, waiter->token, false /* has_failed */);
 }
 
-bool voter_awaits_decided(struct txn_voter *voter, struct entry *entry, struct bytes key)
+bool voter_awaits_decided(struct txn_voter *voter, const struct entry_part *part, struct bytes key)
 {
+    struct entry *entry = part->entry;
     const struct lock_filter filter = {.key = key, .modes = LOCKS_ALL, .only_decided = true};
 
     entry->is_waiting = locks_wait(&voter->layer->locks, &filter,
                                    (struct lock_waiter){.on_released = on_released,
                                                         .context = voter,
-                                                        .id = attempt_id_key(entry->id)});
+                                                        .member = entry->id.coordinator,
+                                                        .id = part->request,
+                                                        .token = attempt_id_key(entry->id)});
     return entry->is_waiting;
 }
 

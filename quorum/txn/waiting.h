@@ -25,8 +25,8 @@ enum voter_load voter_load(struct txn_voter *voter, struct entry *entry, struct 
 /* Start to read the record of `key` if it is not cached, without waiting for it. */
 void voter_prefetch(struct txn_voter *voter, struct bytes key);
 /* Return true if `key` is locked for an attempt whose outcome is being applied. The voter then
- * continues with the entry when that lock is gone. */
-bool voter_awaits_decided(struct txn_voter *voter, struct entry *entry, struct bytes key);
+ * continues with the entry of `part` when that lock is gone. */
+bool voter_awaits_decided(struct txn_voter *voter, const struct entry_part *part, struct bytes key);
 
 /* Send the response to a request of `member`, which may be this node, once the batch `sequence` is
  * durable. The message is borrowed. */

@@ -265,6 +265,7 @@ void health_note_peer_excluded(struct health *health, uint16_t partition, uint16
     int replica = peer_replica_index(health, partition, member);
 
     ASSERT(member < health->env->options.members_count);
+    bool was_ready = replica >= 0 && replica_is_ready(health->vnodes, partition, (unsigned)replica);
     health->env->status_changes += on;
     if (replica >= 0 &&
         vnode_set_peer_excluded(&health->vnodes->partitions[partition], (unsigned)replica, on)) {
@@ -273,6 +274,9 @@ void health_note_peer_excluded(struct health *health, uint16_t partition, uint16
     }
     if (replica >= 0 && on) {
         vnodes_notify_status(health->vnodes, partition);
+    }
+    if (was_ready && on) {
+        vnodes_notify_replica_excluded(health->vnodes, partition, (unsigned)replica);
     }
 }
 

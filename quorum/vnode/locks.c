@@ -6,6 +6,7 @@
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/send.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/group_commit.h"
@@ -19,7 +20,7 @@ enum { WAIT_MIN_MS = 10000 };
 struct wait {
     struct list link; /* In the `waits` of a holder, or in `ready`. */
     struct list all;
-    uint64_t since_ns;
+    uint64_t since_ns; /* The arrival, or the last report of progress. */
     struct lock_waiter waiter;
     struct lock_filter filter;
     uint64_t serial_max;
@@ -272,6 +273,111 @@ uint64_t locks_count_blocked(const struct locks *locks)
     return count;
 }
 
+/* -- Reports of progress. */
+
+/* Return true if the request has waited long enough to need a report. */
+static bool needs_report(const struct locks *locks, const struct wait *wait)
+{
+    return locks->env->now.ns - wait->since_ns >= pending_transit_interval_ns(locks->env) &&
+           !MUTANT(commit_progress_not_reported);
+}
+
+/* Add the request of `wait` to the list of its member in `*ids`. That array has one list for each
+ * member, and is NULL until it is needed. */
+static void add_report(struct locks *locks, struct wait *wait, struct buf **ids)
+{
+    struct env *env = locks->env;
+    uint16_t member = wait->waiter.member;
+
+    if (*ids == NULL) {
+        *ids = ARENA_ARRAY(&env->step, struct buf, env->options.members_count);
+        for (uint16_t i = 0; i < env->options.members_count; i++) {
+            buf_init(&(*ids)[i], SIZE_MAX);
+        }
+    }
+    buf_put(&(*ids)[member == QUORUM_MEMBER_NONE ? env->options.self : member], &wait->waiter.id,
+            sizeof(wait->waiter.id));
+    wait->since_ns = env->now.ns;
+    list_remove(&wait->all);
+    list_push_back(&locks->waits, &wait->all);
+}
+
+/* Send each member one message for the lists of add_report, and free them. */
+static void send_reports(struct env *env, struct buf *ids)
+{
+    for (uint16_t member = 0; ids != NULL && member < env->options.members_count; member++) {
+        const struct message_in_transit notice = {
+            .ids = (const void *)ids[member].data,
+            .ids_count = (uint32_t)(ids[member].size / sizeof(uint64_t)),
+            .cause = TRANSIT_LOCK};
+        if (notice.ids_count > 0) {
+            send_transit_notice(env, member, notice);
+        }
+        buf_release(&ids[member]);
+    }
+}
+
+static void schedule_report(struct locks *locks)
+{
+    struct env *env = locks->env;
+
+    timer_set_by(env->timers, &locks->report, env->now.ns + pending_transit_interval_ns(env) / 2);
+}
+
+static void on_report(void *context, struct timer *timer)
+{
+    struct locks *locks = context;
+    struct buf *ids = NULL;
+
+    (void)timer;
+    LIST_FOR (item, &locks->holders) {
+        struct lock_holder *holder = CONTAINER_OF(item, struct lock_holder, link);
+        LIST_FOR (link, &holder->waits) {
+            struct wait *wait = CONTAINER_OF(link, struct wait, link);
+            if (holder->progress_ns <= wait->since_ns) {
+                continue;
+            }
+            if (needs_report(locks, wait)) {
+                add_report(locks, wait, &ids);
+            } else {
+                schedule_report(locks);
+            }
+        }
+    }
+    send_reports(locks->env, ids);
+}
+
+/* The release is the last step of a commit. The requests then need time for their own work. */
+static void report_release(struct locks *locks)
+{
+    struct buf *ids = NULL;
+
+    LIST_FOR (link, &locks->ready) {
+        struct wait *wait = CONTAINER_OF(link, struct wait, link);
+        if (needs_report(locks, wait)) {
+            add_report(locks, wait, &ids);
+        }
+    }
+    send_reports(locks->env, ids);
+}
+
+void locks_note_progress(struct locks *locks, struct lock_holder *holder)
+{
+    holder->progress_ns = locks->env->now.ns;
+    if (!list_empty(&holder->waits)) {
+        schedule_report(locks);
+    }
+}
+
+bool locks_is_slow_commit(const struct locks *locks, const struct lock_holder *holder)
+{
+    const struct env *env = locks->env;
+
+    return env->now.ns - holder->since_ns >= pending_transit_interval_ns(env) &&
+           env->now.ns - holder->progress_ns < env->config->request_timeout_ms * NS_PER_MS &&
+           !MUTANT(commit_progress_not_reported);
+}
+
 /* -- Waiting. */
 
 static void wait_unlink(struct locks *locks, struct wait *wait)
@@ -293,6 +399,7 @@ static void on_timer(void *context, struct timer *timer)
     struct locks *locks = context;
 
     ASSERT(timer == &locks->timer);
+    report_release(locks);
     while (!list_empty(&locks->ready)) {
         struct wait *wait = CONTAINER_OF(locks->ready.next, struct wait, link);
         struct lock_holder *holder = find(locks, &wait->filter, wait->serial_max);
@@ -355,6 +462,18 @@ bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lo
     list_push_back(&locks->waits, &wait->all);
     locks->waits_count++;
     return true;
+}
+
+bool locks_have_waiter(const struct locks *locks, const struct lock_waiter *waiter)
+{
+    LIST_FOR (link, &locks->waits) {
+        const struct lock_waiter *other = &CONTAINER_OF(link, struct wait, all)->waiter;
+        if (other->id == waiter->id && other->member == waiter->member &&
+            other->on_released == waiter->on_released) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* A committed version is ordered by the locks of its own transaction. */
@@ -440,8 +559,10 @@ static void on_discard(void *context, struct bytes key, const struct object *cac
 
 void locks_init(struct locks *locks, struct vnodes *vnodes)
 {
-    *locks = (struct locks){
-        .env = vnodes->env, .vnodes = vnodes, .timer = {.fire = on_timer, .context = locks}};
+    *locks = (struct locks){.env = vnodes->env,
+                            .vnodes = vnodes,
+                            .timer = {.fire = on_timer, .context = locks},
+                            .report = {.fire = on_report, .context = locks}};
     map_init(&locks->by_key);
     list_init(&locks->holders);
     list_init(&locks->ready);

@@ -5,6 +5,11 @@
  * the locks that exist when they arrive (rules 12, 19 and 21 of model/txn_model.py). Later locks do
  * not count, so that nothing starves.
  *
+ * Such a wait can be far longer than the timeout of a request, if the commit has many keys or a
+ * slow disk or link. The voter records each step of the commit, and the table reports that progress
+ * to the requests that wait, which extends their deadlines (model/lock_wait_model.py). They thus
+ * time out only if the commit stands still for a whole timeout.
+ *
  * A transaction that only reads *watches* its keys instead (rule 16). A watch is a lock that delays
  * nobody, and is broken by a newer version. */
 #pragma once
@@ -49,6 +54,7 @@ struct lock_holder {
     struct lock *first;       /* The newest lock. */
     uint64_t serial;          /* Of the oldest lock. */
     uint64_t since_ns;        /* When that was taken. */
+    uint64_t progress_ns;     /* When the attempt took its latest step. */
     bool is_broken;           /* A watched key may have changed. */
     uint64_t reported_serial; /* notify/feeds.c has reported the locks up to this one. */
     /* The voter sets the remaining fields. */
@@ -75,8 +81,11 @@ struct lock_filter {
 struct lock_waiter {
     void (*on_released)(void *context, const struct lock_waiter *waiter);
     void *context;
-    uint64_t id, token;
-    uint16_t member, partition;
+    /* The request that waits, and gets the reports of progress. QUORUM_MEMBER_NONE is this node. */
+    uint16_t member;
+    uint64_t id;
+    uint64_t token;
+    uint16_t partition;
     const struct message *message; /* May be NULL. The table copies it if the waiter must wait. */
 };
 
@@ -89,9 +98,10 @@ struct locks {
     uint64_t count;            /* Of the locks, without the watches. */
     uint64_t serial;           /* Of the newest lock. */
     struct list ready;         /* Waits whose holder has gone, and which `timer` will continue. */
-    struct list waits;         /* All of them, oldest first. */
+    struct list waits;         /* All of them, by the time of their arrival or last report. */
     size_t waits_count;
     struct timer timer;
+    struct timer report; /* Reports progress to the requests that wait. */
 };
 
 /* Initialize an empty table, which observes `vnodes` from now on. */
@@ -106,6 +116,12 @@ void locks_take(struct locks *locks, struct lock_holder *holder, struct lock *lo
                 struct bytes key, enum lock_mode mode, struct rank read);
 /* Release the locks that `holder` has taken after `kept`, or all of them if that is NULL. */
 void locks_drop(struct locks *locks, struct lock_holder *holder, const struct lock *kept);
+/* Record that the attempt of `holder` has taken a step toward the release of its locks. A step
+ * that can repeat without end must not be recorded. */
+void locks_note_progress(struct locks *locks, struct lock_holder *holder);
+/* Return true if a request that had waited for `holder` would have got a report of progress within
+ * its timeout. */
+bool locks_is_slow_commit(const struct locks *locks, const struct lock_holder *holder);
 
 /* Rule 4c. Return a holder other than `own` whose lock on `key` conflicts with one of `mode` that
  * has read `read`, or NULL. */
@@ -129,13 +145,16 @@ bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filt
 bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object);
 
 /* Return false if no lock passes `filter`. Otherwise call `waiter` once those locks are gone. A
- * waiter is dropped without a call when every request would have timed out, or when too many
- * younger ones wait. */
+ * waiter is dropped without a call when every request would have timed out since its last report,
+ * or when too many younger ones wait. */
 bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lock_waiter waiter);
 /* Rule 21. As locks_wait, for the locks that delay the acknowledgement of `write`, a replicated
  * write or a read repair. */
 bool locks_wait_to_acknowledge(struct locks *locks, const struct message *write,
                                struct lock_waiter waiter);
+/* Return true if the request of `waiter` is waiting already, with the same callback. The cost is
+ * linear in the number of waits. */
+bool locks_have_waiter(const struct locks *locks, const struct lock_waiter *waiter);
 
 /* Return the filter of the locks for which a read of `key` waits. */
 static inline struct lock_filter lock_filter_of_read(struct bytes key)

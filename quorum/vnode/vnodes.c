@@ -386,6 +386,18 @@ void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition
     }
 }
 
+void vnodes_notify_replica_excluded(const struct vnodes *vnodes, uint16_t partition,
+                                    unsigned replica)
+{
+    ASSERT(replica < vnodes->env->replicas[partition].count);
+    for (unsigned i = 0; i < vnodes->observers_count; i++) {
+        const struct vnode_observer *observer = &vnodes->observers[i];
+        if (observer->on_replica_excluded != NULL) {
+            observer->on_replica_excluded(observer->context, partition, replica);
+        }
+    }
+}
+
 void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition)
 {
     ASSERT(partition < vnodes->env->options.partitions_count);

@@ -44,6 +44,8 @@ struct vnode_observer {
     void (*on_replicas)(void *context, uint16_t partition);
     /* The replica with this index has lost data: its earlier reports are void. */
     void (*on_replica_reset)(void *context, uint16_t partition, unsigned replica);
+    /* The replica with this index has ceased to count toward quorums. */
+    void (*on_replica_excluded)(void *context, uint16_t partition, unsigned replica);
     /* A partition transfer into this vnode has ended. */
     void (*on_caught_up)(void *context, uint16_t partition);
     /* Another replica is catching up, or this vnode has cancelled its rebuild. The event may
@@ -75,6 +77,8 @@ void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
                              const struct version *version);
 void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
+void vnodes_notify_replica_excluded(const struct vnodes *vnodes, uint16_t partition,
+                                    unsigned replica);
 void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_status(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_rebuilt(const struct vnodes *vnodes, uint16_t partition);

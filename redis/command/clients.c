@@ -521,9 +521,9 @@ void clients_on_suspect_wait(struct clients *clients)
 
 void clients_on_transit(struct clients *clients, struct now now)
 {
-    enter(clients, now);
+    clients->now = now;
     inflight_on_transit(clients);
-    leave(clients);
+    schedule_turn(clients);
 }
 
 void clients_on_member_down(struct clients *clients)

@@ -119,8 +119,8 @@ void clients_on_member_down(struct clients *clients);
 /* Report that an operation has begun to wait for a suspect replica, and so makes room for another.
  */
 void clients_on_suspect_wait(struct clients *clients);
-/* A peer has reported that responses to the requests of clients wait for its link. This can make
- * room for queued sessions (redis/session/inflight.h). */
+/* Requests of clients wait for a link or for a commit that is making progress. This can make room
+ * for queued sessions (redis/session/inflight.h), which start in a later event. */
 void clients_on_transit(struct clients *clients, struct now now);
 
 /* ---- Graceful shutdown ---- */

@@ -8,7 +8,8 @@
  * seconds, and their operations would fill the window of admission control. The table therefore
  * divides time into intervals, which end when a peer reports that responses wait for its link. An
  * operation that has outlasted a whole interval is taken to wait for bandwidth, be it for its own
- * response or behind another operation. Without such reports, no interval ends. Pure. */
+ * response or behind another operation. The operations that wait for the locks of a slow commit are
+ * reported and treated in the same way. Without such reports, no interval ends. Pure. */
 #pragma once
 
 #include "redis/session/env.h"

@@ -95,6 +95,10 @@
     X(hung_voter_always_asked, 18, "a voter that confirms no outcomes is no longer asked")         \
     X(window_ignored, 0, "a large frame waits for the window of its link")                         \
     X(transit_ignored, 0, "a request waits for as long as its message is in transit")              \
+    X(commit_progress_not_reported, 18, "a request waits for a commit that makes progress")        \
+    X(commit_progress_not_relayed, 18, "a coordinator tells its voters of progress elsewhere")     \
+    X(recovery_is_no_progress, 18, "a request waits for the recovery of a commit")                 \
+    X(old_ack_counts, 7, "a replica that may be rebuilding loses its acknowledgement")             \
     X(full_queue_drops_responses, 18, "a response waits for room in a full peer queue")            \
     X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \
     X(message_follows_nothing, 19, "a vote names the last publications of the written keys")       \

@@ -103,6 +103,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_kept_message_overtaken] = PROFILE_BYSTANDERS,
     [MUTANT_subscriber_lease_endless] = PROFILE_BYSTANDERS,
     [MUTANT_window_ignored] = PROFILE_LARGE_VALUES,
+    [MUTANT_commit_progress_not_reported] = PROFILE_SLOW_COMMITS,
     [MUTANT_transit_ignored] = PROFILE_LARGE_VALUES,
     [MUTANT_read_asks_again_without_bound] = PROFILE_HOT_KEYS,
     [MUTANT_ack_twice] = PROFILE_RESEND,
@@ -209,6 +210,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_old_ack_counts] = true,
     [MUTANT_tracking_stays_idle] = true,
     [MUTANT_page_mismatch_trusted] = true,
     [MUTANT_tracking_announces_early] = true,

@@ -12,6 +12,10 @@ enum {
     BALANCE_BIAS = 1 << 30, /* Makes every balance a positive audit value. */
     WORDS_MAX = 7 + 3 * COMMAND_KEYS_MAX,
     TOKEN_CLOCK_SPREAD_MAX_MS = 10000,
+    PADDING_DATABASE = 7,
+    PADDING_COMMANDS = 3, /* SELECT, MSET and SELECT. */
+    PADDING_KEYS_MAX = 6000,
+    PADDING_SIZE_MAX = 2 << 20,
 };
 
 /* Run the commands in ARGV, three words each. Only the first key is declared. */
@@ -136,6 +140,61 @@ static void add_op_words(struct sim *sim, struct words *words, const struct seri
     }
 }
 
+/* The further keys that a MULTI writes, in a database that nobody reads. */
+struct padding {
+    unsigned keys_count; /* 0: the transaction has none. */
+    size_t value_size;
+    unsigned name; /* Transactions with the same name share these keys too. */
+};
+
+/* Return a number from 1 to `max`. Half of them are drawn evenly from all orders of magnitude. */
+static uint64_t draw_size(struct prng *prng, uint64_t max)
+{
+    if (prng_chance(prng, 2)) {
+        max = 1 + ((max - 1) >> prng_below(prng, 12));
+    }
+    return 1 + prng_below(prng, max);
+}
+
+/* The padding depends only on the transaction, because a repetition must send the same commands. */
+static struct padding padding_of(const struct sim *sim, const struct command *command)
+{
+    struct padding padding = {0};
+    struct prng prng;
+
+    prng_init(&prng, sim->swarm.seed ^ 0x504144ULL ^ (uint64_t)command->ops[0] << 32);
+    if (percent(&prng, sim->swarm.padded_percent)) {
+        padding.keys_count = (unsigned)draw_size(&prng, PADDING_KEYS_MAX);
+        padding.value_size = draw_size(&prng, PADDING_SIZE_MAX / padding.keys_count);
+        padding.name = (unsigned)prng_below(&prng, 2);
+    }
+    return padding;
+}
+
+static void queue_padding(struct sim *sim, struct sim_client *client, struct padding padding)
+{
+    const struct command queued = {.kind = COMMAND_QUEUED};
+    size_t count = 1 + 2 * (size_t)padding.keys_count;
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    struct bytes select[] = {BYTES_LITERAL("SELECT"),
+                             bytes_of(arena_printf(&arena, "%d", PADDING_DATABASE))};
+    struct bytes value = {memset(arena_alloc(&arena, padding.value_size), 'p', padding.value_size),
+                          padding.value_size};
+    struct bytes *args = ARENA_ARRAY(&arena, struct bytes, count);
+    args[0] = BYTES_LITERAL("MSET");
+    for (unsigned i = 0; i < padding.keys_count; i++) {
+        args[1 + 2 * i] = bytes_of(arena_printf(&arena, "%u:%u", padding.name, i));
+        args[2 + 2 * i] = value;
+    }
+    client_send(sim, client, &queued, select, ARRAY_COUNT(select));
+    client_send(sim, client, &queued, args, count);
+    select[1] = bytes_of(arena_printf(&arena, "%u", client->database));
+    client_send(sim, client, &queued, select, ARRAY_COUNT(select));
+    arena_release(&arena);
+}
+
 /* Send the operations of the transaction of `command`, other than its watched reads. */
 static void send_ops(struct sim *sim, struct sim_client *client, const struct command *command,
                      enum sim_form form)
@@ -165,7 +224,12 @@ static void send_ops(struct sim *sim, struct sim_client *client, const struct co
                         queued.count);
         }
     }
-    client_send(sim, client, command, words.items, words.count);
+    struct command sent = *command;
+    if (form == FORM_MULTI && padding_of(sim, command).keys_count > 0) {
+        queue_padding(sim, client, padding_of(sim, command));
+        sent.is_padded = true;
+    }
+    client_send(sim, client, &sent, words.items, words.count);
 }
 
 /* Give some requests a token, unless a clock or a disk may end the token early, or a paused node
@@ -326,8 +390,9 @@ static bool lists_done(struct sim *sim, const struct command *command,
         return true;
     }
     bool is_mset = command->kind == COMMAND_LIST_MANY && txn->ops[0].kind == SERIAL_REPLACE;
+    uint32_t padding_count = command->is_padded ? PADDING_COMMANDS : 0;
     if (is_array != (command->kind != COMMAND_LIST_ONE && !is_mset) ||
-        (is_array && reply->items_count != txn->ops_count - command->marker)) {
+        (is_array && reply->items_count != txn->ops_count - command->marker + padding_count)) {
         return false;
     }
     for (uint64_t i = command->marker; i < txn->ops_count; i++) {

@@ -1175,6 +1175,39 @@ static void profile_hot_keys(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->wall_drift_ppm = MIN(swarm->wall_drift_ppm, (int64_t)50);
 }
 
+/* Some transactions on the lists also write many other keys, and hold their locks for seconds. In
+ * most runs, one node keeps failing. No client of another node may get an error. */
+static void profile_slow_commits(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    uint64_t bottleneck = prng_below(prng, 4);
+
+    profile_bystanders(swarm, prng, any_shape);
+    only_keys(swarm, KEY_LIST, 2 + (unsigned)prng_below(prng, 4));
+    swarm->one_slot = swarm->has_scans = false;
+    swarm->flush_percent = swarm->ttl_percent = swarm->collection_percent = 0;
+    swarm->convergent_clients = 0;
+    swarm->database = 0;
+    swarm->quorum_database = 1;
+    swarm->padded_percent = 15;
+    swarm->transfer_chunk_keys = 1000;
+    busy(swarm, 120);
+    swarm->load_ns = 12000 * NS_PER_MS;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max / 2;
+    swarm->faults_gap_ns = PICK(prng, 1000, 3000) * NS_PER_MS;
+    if (prng_chance(prng, 4)) {
+        only_faults(swarm, 0);
+        swarm->faults_any = swarm->has_victim = false;
+    }
+    if (bottleneck == 0) {
+        swarm->link_bytes_per_s = 1250 * 1000;
+    } else if (bottleneck == 1) {
+        swarm->turn_ns = PICK(prng, 10, 30) * NS_PER_MS;
+    } else {
+        uint64_t sync_ns = PICK(prng, 40, 100) * NS_PER_MS;
+        swarm->disk_sync = (struct delay){sync_ns / 2, sync_ns, 1, 0};
+    }
+}
+
 /* The seed chooses the kinds of faults and keys. The cluster has time to recover from a fault. */
 static void profile_sparse(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -1278,6 +1311,7 @@ static const struct {
     [PROFILE_RACKS] = {"racks", profile_racks},
     [PROFILE_OVERWRITES] = {"overwrites", profile_overwrites},
     [PROFILE_HOT_KEYS] = {"hot", profile_hot_keys},
+    [PROFILE_SLOW_COMMITS] = {"commits", profile_slow_commits},
     [PROFILE_LARGE_VALUES] = {"large", profile_large_values},
     [PROFILE_SPARSE] = {"sparse", profile_sparse},
     [PROFILE_UNSYNCED] = {"unsynced", profile_unsynced},

@@ -63,6 +63,7 @@ enum profile {
     PROFILE_UNDO,            /* The undo of flushes meets the faults that the seed generates. */
     PROFILE_OVERWRITES,      /* Overwrites of uncached strings meet them. */
     PROFILE_HOT_KEYS,        /* A key is written at a steady rate. See check/hot_keys.h. */
+    PROFILE_SLOW_COMMITS,    /* Transactions of every size commit on slow disks, links or CPUs. */
     PROFILE_LARGE_VALUES,    /* Like the next, with values that take seconds on thin links. */
     PROFILE_SPARSE,          /* Faults are so rare that most requests keep their quorums. */
     PROFILE_UNSYNCED,        /* Many machines lose power while `sync` is `interval` or `os`. */

@@ -469,10 +469,10 @@ static enum profile draw_profile(const struct swarm_options *options, struct prn
 {
     /* Out of 50 seeds, these many check progress above all. */
     static const enum profile PROGRESS[50] = {
-        PROFILE_HOT_KEYS,     PROFILE_HOT_KEYS, PROFILE_HOT_KEYS,   PROFILE_HOT_KEYS,
-        PROFILE_HOT_KEYS,     PROFILE_SPARSE,   PROFILE_SPARSE,     PROFILE_SPARSE,
-        PROFILE_SPARSE,       PROFILE_SPARSE,   PROFILE_BYSTANDERS, PROFILE_UNSYNCED,
-        PROFILE_LARGE_VALUES, PROFILE_ABANDONED};
+        PROFILE_HOT_KEYS,     PROFILE_HOT_KEYS,  PROFILE_HOT_KEYS,    PROFILE_HOT_KEYS,
+        PROFILE_HOT_KEYS,     PROFILE_SPARSE,    PROFILE_SPARSE,      PROFILE_SPARSE,
+        PROFILE_SPARSE,       PROFILE_SPARSE,    PROFILE_BYSTANDERS,  PROFILE_UNSYNCED,
+        PROFILE_LARGE_VALUES, PROFILE_ABANDONED, PROFILE_SLOW_COMMITS};
     struct prng own;
 
     if (options->profile != PROFILE_RANDOM) {

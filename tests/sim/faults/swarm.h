@@ -124,6 +124,7 @@ struct swarm {
     unsigned ttl_percent;        /* TTL commands on plain keys. */
     unsigned flush_percent;      /* Nonzero only if all keys are KEY_PLAIN or KEY_EXPIRY. */
     unsigned replace_percent;    /* Writes of list keys that are SET or MSET. */
+    unsigned padded_percent;     /* MULTIs of list keys that also write up to thousands of keys. */
     unsigned collection_percent; /* Commands on lists, sets, hashes and sorted sets. */
     unsigned value_big_one_in;
     bool has_large_values; /* A big value can take longer than the timeout to cross a link. */

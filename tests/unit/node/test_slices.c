@@ -122,35 +122,6 @@ TEST(tiny_keys_make_room_in_few_transactions_and_with_small_samples)
     cluster_release(&cluster);
 }
 
-/* The commit has several parts, each of which needs a sync that is longer than a read may take. */
-TEST(reads_and_scans_wait_for_a_long_commit)
-{
-    static const char *const COMMANDS[] = {"GET 1", "KEYS 1"};
-
-    for (unsigned i = 0; i < ARRAY_COUNT(COMMANDS); i++) {
-        start(4);
-        for (unsigned node = 0; node < NODES; node++) {
-            cluster.hosts[node].sync_ns = 300 * NS_PER_MS;
-        }
-        const char *script = arena_printf(
-            &cluster.arena, "EVAL \"for key = 1, %d do redis.call('SET', key, 'v') end\" 0\r\n",
-            TXN_LONG_COMMIT_KEYS);
-        cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
-                     bytes_of(script));
-        while (node_quorum(cluster.hosts[1].core)->vnode.locks.count == 0) {
-            ck_assert(cluster_step(&cluster, UINT64_MAX));
-        }
-        cluster_run(&cluster, 100 * NS_PER_MS);
-        uint64_t asked_ns = cluster.now_ns;
-        struct resp_value reply = cluster_call(&cluster, 1, 0, "%s", COMMANDS[i]);
-        ck_assert_int_ne(reply.type, RESP_ERROR);
-        ck_assert_int_ne(reply.type, RESP_NIL);
-        ck_assert_uint_gt(cluster.now_ns - asked_ns,
-                          cluster.options->request_timeout_ms * NS_PER_MS);
-        cluster_release(&cluster);
-    }
-}
-
 /* The limit of keys would end the loop much later than the limits of time. */
 TEST(a_reader_cannot_keep_a_writer_waiting_with_a_loop_over_new_keys)
 {
@@ -352,7 +323,6 @@ UNIT_MAIN(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass,
           the_scripts_of_readers_give_each_other_no_time,
           a_script_gains_time_unless_its_transaction_has_a_read_only_key,
           declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,
-          reads_and_scans_wait_for_a_long_commit,
           a_reader_cannot_keep_a_writer_waiting_with_a_loop_over_new_keys,
           the_tombstones_of_one_partition_are_collected_in_slices,
           tiny_keys_make_room_in_few_transactions_and_with_small_samples)

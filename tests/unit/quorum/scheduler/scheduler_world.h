@@ -1,7 +1,7 @@
 /* tests/unit/quorum/scheduler/scheduler_world.h - three schedulers in virtual time, above a fake
  * commit protocol.
  *
- * This file defines txn_read, txn_commit and coordinator_start_for_client, so the linker takes
+ * This file defines txn_read, txn_commit and coordinator_start, so the linker takes
  * none of them from the libraries. The fake has one store of counters and receipts. A commit holds
  * locks for COMMIT_MS, and conflicts with a lock, with a receipt, or with a change of a key that it
  * has read.
@@ -268,8 +268,7 @@ uint64_t txn_commit_memory(uint32_t keys_count, uint32_t written_count)
 }
 
 /* A plain write changes the key's version at once. */
-void coordinator_start_for_client(struct coordinator *coordinator, const struct op *op,
-                                  struct callback waiter)
+void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
 {
     (void)coordinator, (void)waiter;
     cell_of(op->key)->version++;

@@ -205,15 +205,16 @@ FILTER(hide_outcomes,
 
 TEST(a_long_commit_ends_when_it_is_applied_or_its_voters_are_overdue)
 {
+    enum { KEYS = 2 * TXN_PART_ITEMS_MAX };
+
     for (unsigned is_applied = 0; is_applied < 2; is_applied++) {
         struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
-        struct txn_access *accesses = write_many(cluster, TXN_LONG_COMMIT_KEYS);
-        for (uint32_t i = 1; i < TXN_LONG_COMMIT_KEYS; i++) {
+        struct txn_access *accesses = write_many(cluster, KEYS);
+        for (uint32_t i = 1; i < KEYS; i++) {
             accesses[i].writes = false;
         }
         txn_cluster_filter(cluster, hide_outcomes);
-        const struct outcome_of *txn =
-            txn_cluster_commit(cluster, A, accesses, TXN_LONG_COMMIT_KEYS);
+        const struct outcome_of *txn = txn_cluster_commit(cluster, A, accesses, KEYS);
         txn_cluster_run(cluster, 500);
         ck_assert(shows(peek(cluster, A, "0"), "value"));
         ck_assert(!txn->done);
