@@ -21,7 +21,7 @@
 
 enum {
     NODE = 1,          /* The node of each injected anomaly. */
-    SEED = 4,          /* Of the healthy runs. The check of an idle cluster skips most others. */
+    SEED = 8,          /* Of the healthy runs. The check of an idle cluster skips most others. */
     CLEANUP_RUNS = 20, /* Most of these runs have a cleanup. */
     OLD = 900001,      /* Two value ids that no workload reaches. */
     NEW,
