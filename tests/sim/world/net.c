@@ -56,7 +56,7 @@ struct sim_dial {
     bool fails;
 };
 
-enum { STREAM_BYTES_MAX = 256 << 20, RECOVERED_BYTES_PER_S = 10 * 1000 * 1000 };
+enum { STREAM_BYTES_MAX = 256 << 20 };
 
 /* Delivers the two streams of a connection and closes its ends. */
 
@@ -114,19 +114,17 @@ static uint64_t link_transmit_ns(struct sim *sim, const struct sim_conn *conn, u
                                  size_t size)
 {
     bool is_within_region = sim->swarm.layout.count > 0 && conn_wan_ns(sim, conn) == 0;
+    bool has_recovered = sim->swarm.patience_ns != 0 && sim->faults_ended;
 
-    if (sim->swarm.link_bytes_per_s == 0 || conn->ends[0].is_client || is_within_region) {
+    if (sim->swarm.link_bytes_per_s == 0 || conn->ends[0].is_client || is_within_region ||
+        has_recovered) {
         return sim->now_ns;
     }
     uint64_t *busy_ns = &sim->net.busy_until_ns[conn->ends[from].index][conn->ends[1 - from].index];
     if (*busy_ns > sim->now_ns) {
         sim_mark(sim, MARK_LINK_QUEUED);
     }
-    uint64_t bytes_per_s = sim->swarm.link_bytes_per_s;
-    if (sim->swarm.patience_ns != 0 && sim->faults_ended) {
-        bytes_per_s = RECOVERED_BYTES_PER_S;
-    }
-    *busy_ns = MAX(*busy_ns, sim->now_ns) + size * NS_PER_SECOND / bytes_per_s;
+    *busy_ns = MAX(*busy_ns, sim->now_ns) + size * NS_PER_SECOND / sim->swarm.link_bytes_per_s;
     return *busy_ns;
 }
 
@@ -907,10 +905,24 @@ void net_heal(struct sim *sim)
     sim->net.slow_until_ns = 0;
 }
 
+/* Let the bytes arrive that wait for a link which was too slow for the load. */
+static void drain_links(struct sim *sim)
+{
+    memset(sim->net.busy_until_ns, 0, sizeof(sim->net.busy_until_ns));
+    LIST_FOR (item, &sim->net.conns) {
+        struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
+        buf_clear(&conn->streams[0].arrivals);
+        buf_clear(&conn->streams[1].arrivals);
+    }
+}
+
 void net_settle(struct sim *sim)
 {
     static const uint64_t DIAL_MAX_NS = 25000000000;
     enum { SOON_NS = 10 * 1000 * 1000 };
+    if (sim->swarm.patience_ns != 0) {
+        drain_links(sim);
+    }
     LIST_FOR (item, &sim->net.conns) {
         struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
         for (unsigned i = 0; i < 2; i++) {
