@@ -309,6 +309,7 @@ static bool await_upload(struct coordinator *coordinator, struct request *reques
     if (request->upload == NULL) {
         request->upload = ARENA_ARRAY(&request->arena, struct upload, 1);
         upload_start(env, request->upload, &options);
+        request->upload->kept = request->op.value;
         request->upload_name =
             (struct message_upload_name){env->options.self, request->upload->pending.id};
     } else if (request->may_be_issued || /* Its rank is final, and would become too old. */
@@ -615,8 +616,9 @@ static void on_queried(struct coordinator *coordinator, struct request *request,
     }
     uint64_t deadline_ns = request->forward.pending.deadline_ns;
     if (message_size_is_large(op->value.size, env->config->large_value_bytes)) {
-        /* The value may have two links to cross, and no queue reports its progress. */
-        deadline_ns = MAX(deadline_ns, env->now.ns + op->timeout_ms * NS_PER_MS);
+        /* The value may have two links to cross, and no queue reports its progress. Each link
+         * therefore gets a timeout. */
+        deadline_ns = MAX(deadline_ns, env->now.ns + op->timeout_ms * NS_PER_MS * 2);
     }
     start_forward(coordinator, request, from, deadline_ns);
 }

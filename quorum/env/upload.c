@@ -356,19 +356,31 @@ void uploads_release(struct env *env)
     map_release(&env->uploads);
 }
 
+/* Return the value of an upload of any member, or no bytes if this node lacks it. */
+static struct bytes value_of(const struct env *env, struct message_upload_name name)
+{
+    if (name.member == env->options.self) {
+        struct pending_request *own = name.id != 0 ? pending_find(env, &SENT, name.id) : NULL;
+        return own != NULL ? upload_of(own)->kept : (struct bytes){NULL, 0};
+    }
+    const struct received *received = find(env, name);
+    return received != NULL ? (struct bytes){received->value, received->size}
+                            : (struct bytes){NULL, 0};
+}
+
 /* Each of these functions returns false if an upload is missing or does not fit the message. */
 
 static bool restore_write(struct env *env, struct message_write *write)
 {
-    const struct received *received = find(env, *write->upload);
+    const struct bytes value = value_of(env, *write->upload);
 
-    if (received == NULL) {
+    if (value.size == 0) {
         return false;
     }
     struct version *versions =
         arena_copy(&env->step, write->versions, write->versions_count * sizeof(*versions));
-    versions[0].payload = (struct bytes){received->value, received->size};
-    versions[0].payload_size = received->size;
+    versions[0].payload = value;
+    versions[0].payload_size = value.size;
     versions[0].payload_absent = false;
     write->versions = versions;
     write->upload = NULL;

@@ -28,6 +28,9 @@ struct upload {
     uint64_t parent;
     struct callback waiter;
     bool has_called;
+    /* The owner of a forwarded write sets this to the value, and keeps that until upload_end. If
+     * this node is a replica, the coordinator's write then need not carry the value back. */
+    struct bytes kept;
 };
 
 struct upload_options {
