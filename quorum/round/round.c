@@ -348,20 +348,6 @@ static uint32_t congested_replicas(const struct round *round, const struct messa
                     : 0;
 }
 
-/* Return the mask of the replicas that get the write only when it is hedged, because their links
- * are full and the others form a quorum. */
-static uint32_t postponed_replicas(const struct round *round)
-{
-    if (round->hedge_ns == UINT64_MAX) {
-        return 0;
-    }
-    uint32_t congested = congested_replicas(round, round->write.message);
-    uint32_t others = round_ready(round) & ~round->failed & ~congested &
-                      round_with_space(round, round->write.small);
-
-    return tally_is_met(round->need, others) ? congested : 0;
-}
-
 /* Return true if a repair first goes to `replica` without its values. That is worth a round trip if
  * the link is full. With R < W, every read repairs, although the replicas usually agree, so a slow
  * link is reason enough. */
@@ -406,8 +392,7 @@ static void send_write(struct round *round)
 {
     struct env *env = round->rounds->env;
     const struct round_write *write = &round->write;
-    uint32_t done = round->sent | round->counted | round->failed | round_self_bit(round) |
-                    postponed_replicas(round);
+    uint32_t done = round->sent | round->counted | round->failed | round_self_bit(round);
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
         uint16_t member = round->replicas[i];
@@ -595,10 +580,7 @@ static void hedge(struct round *round)
 {
     bool late = round->rounds->env->now.ns >= half_time_ns(round);
 
-    if (round->kind == ROUND_WRITE) {
-        round->hedge_ns = UINT64_MAX;
-        send_write(round);
-    } else if (snitch_may_hedge(round->rounds->env, half_time_ns(round), &round->hedge_ns)) {
+    if (snitch_may_hedge(round->rounds->env, half_time_ns(round), &round->hedge_ns)) {
         trace_scope_mark(&round->pending.trace, "hedge");
         round->timed_ns = 0;
         round->hedge_ns = late ? UINT64_MAX : half_time_ns(round);
@@ -744,9 +726,6 @@ void round_write(struct round *round, const struct round_write *write)
     }
     if (write->sequence > commit->durable) {
         group_commit_wait(commit, write->sequence, waiter);
-    }
-    if (congested_replicas(round, write->message) != 0) {
-        round->hedge_ns = commit->env->now.ns / 2 + round->pending.deadline_ns / 2;
     }
     arm(round);
     send_write(round);
@@ -1236,9 +1215,6 @@ static void on_member_data_loss(struct round *round, uint16_t member)
         if (round->sloppy != NULL) {
             sloppy_forget(round->sloppy, member, true /* lost_data */);
             send_hints(round);
-        }
-        if (is_running(round) && round->hedge_ns != UINT64_MAX) {
-            send_write(round); /* A postponed replica may be needed now. */
         }
     } else if (replica >= 0 && round->responses.slots[replica].asked != NULL) {
         responses_forget(&round->responses, (unsigned)replica);

@@ -1270,23 +1270,12 @@ static const struct pending_kind TRANSACTION = {
 
 /* -- The beginning. */
 
-/* Tell the parent now if the values will take long, because they would delay a later notice. */
-static void announce_if_slow(const struct transaction *txn, uint64_t written_size)
-{
-    struct env *env = txn->protocol->env;
-    uint16_t partition = partition_of_key(env, access_at(txn, 0)->read.key);
-
-    if (upload_slow_replicas(env, partition, written_size) != 0) {
-        pending_on_transit(env, txn->waiter.parent, TRANSIT_OWN_WORK);
-    }
-}
-
 /* Set all of the header but the voters and groups, and find out how large the attempt is. */
 static void describe(struct transaction *txn)
 {
     struct txn_protocol *protocol = txn->protocol;
     struct attempt_header *header = &txn->header;
-    uint64_t cost = 0, written_size = 0;
+    uint64_t cost = 0;
     uint32_t keys_count = 0;
 
     header->only_reads = true;
@@ -1297,9 +1286,6 @@ static void describe(struct transaction *txn)
         ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
         if (may_upload(protocol->env, access)) {
             txn->large_size += access->write.value.size;
-        }
-        if (access->writes) {
-            written_size += access->write.value.size;
         }
         cost += txn_plan_cost(access);
         keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
@@ -1317,9 +1303,6 @@ static void describe(struct transaction *txn)
     txn->is_split = txn->is_bulk && txn->accesses.count > 1 && cost > txn_plan_window(protocol);
     txn->awaits_time = txn->waiter.time_ms != 0;
     txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses);
-    if (txn->is_bulk) {
-        announce_if_slow(txn, written_size);
-    }
 }
 
 static enum outcome plan(struct transaction *txn)

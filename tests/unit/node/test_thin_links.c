@@ -261,6 +261,7 @@ enum variant {
     QUORUM_DATABASE,
     SLOPPY_QUORUM,
     SMALL_QUEUES,
+    LARGE_WINDOWS,
     READ_ONE_WRITE_ALL,
     RELEASE_2_1
 };
@@ -286,6 +287,9 @@ static struct world *world_new(enum variant variant)
     }
     if (variant == SMALL_QUEUES) {
         cluster->options->peer_queue_max_bytes = 2 * 1024 * 1024;
+    }
+    if (variant == LARGE_WINDOWS) {
+        cluster->options->large_value_bytes = 1024 * 1024;
     }
     cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
     cluster->hooks = (struct cluster_hooks){.route = route, .effect = observe};
@@ -484,9 +488,9 @@ TEST(one_thin_node_does_not_delay_the_writes_of_others)
 
 TEST(a_new_link_is_not_assumed_to_be_fast)
 {
-    struct world *world = world_new(LINEARIZABLE);
+    struct world *world = world_new(LARGE_WINDOWS);
 
-    run_together(world, 16, "SET k# ~1000000");
+    run_together(world, 16, "SET k# ~2000000");
     world_free(world);
 }
 
@@ -530,32 +534,50 @@ TEST(forwarded_writes_succeed_on_a_long_link)
 
     world->one_way_ns = 70 * NS_PER_MS;
     cluster_run(&world->cluster, 2 * NS_PER_SECOND);
-    run_on_one(world, outsider, 300, "SET {k}# 1");
-    run_on_one(world, outsider, 4, "SET {k}# ~155000");
-    run_on_one(world, outsider, 4, "SET {k}# ~155000");
+    for (unsigned i = 0; i < 3; i++) { /* Admission control then allows a burst. */
+        run_on_one(world, outsider, 150, "SET {k}# 1");
+    }
+    for (unsigned i = 0; i < 4; i++) {
+        for (unsigned k = 0; k < 4; k++) {
+            (void)send_command(world, outsider, "SET {k}# ~155000");
+        }
+        cluster_run(&world->cluster, 4 * NS_PER_SECOND);
+    }
+    await_replies(world);
     world_free(world);
 }
 
+/* Each job is small enough to be forwarded, but together they need seconds. */
 TEST(forwarded_transactions_do_not_fill_a_link)
 {
+    unsigned outsider = find_outsider();
     struct world *world = world_new(LINEARIZABLE);
 
-    run_together(world, 60, "RPUSH l ~200000");
+    for (unsigned i = 0; i < 3; i++) { /* Admission control then allows a burst. */
+        run_on_one(world, outsider, 1000, "SET {k}# 1");
+    }
+    run_on_one(world, outsider, 40, "RPUSH {k}# ~240000");
+    ck_assert_uint_lt(world->longest_delay_ns, NS_PER_SECOND);
     world_free(world);
 }
 
 /* The commands are small, but the commit of a forwarded one includes its reply. */
 TEST(receipts_do_not_fill_a_link)
 {
+    enum { LISTS_COUNT = 30 };
+    unsigned outsider = find_outsider();
     struct world *world = world_new(LINEARIZABLE);
+    char pushes[LISTS_COUNT][32], pops[LISTS_COUNT][32];
 
-    run_together(world, 12, "SET other# ~900000"); /* The links have now been measured. */
-    run_command(world, 0, "SET k ~100000");
-    unsigned outsider = host_without_key(world);
-    run_on_one(world, 0, 10, "RPUSH {k}list ~200000");
-    world->longest_delay_ns = 0;
-    run_on_one(world, outsider, 10, "LPOP {k}list =200000");
-    ck_assert_uint_lt(world->longest_delay_ns, NS_PER_SECOND);
+    for (unsigned i = 0; i < LISTS_COUNT; i++) {
+        (void)snprintf(pushes[i], sizeof(pushes[i]), "RPUSH {k}%u ~200000", i);
+        run_command(world, (outsider + 1) % NODES_COUNT, pushes[i]);
+    }
+    for (unsigned i = 0; i < LISTS_COUNT; i++) {
+        (void)snprintf(pops[i], sizeof(pops[i]), "LPOP {k}%u =200000", i);
+        (void)send_command(world, outsider, pops[i]);
+    }
+    await_replies(world);
     world_free(world);
 }
 
@@ -619,7 +641,9 @@ TEST(a_forwarded_transaction_outlasts_its_term)
     run_command(world, host, "COPY k j#");
     run_command(world, host, "RENAME k j");
     run_command(world, host, "GET j =4000000");
-    run_command(world, 0, "SET k ~8000000");
+    run_command(world, 0, "SET k ~2500000");
+    run_on_one(world, host, 6, "COPY k {k}#");
+    run_command(world, 0, "SET k ~25000000");
     send_command(world, host, "COPY k j#")->due_ns += LARGE_MAX_MS * NS_PER_MS;
     run_seconds(world, LARGE_MAX_MS / 1000);
     await_replies(world);
@@ -877,27 +901,27 @@ TEST(a_returning_replica_gets_the_upload_of_a_transaction)
  * outdated. The other replicas complete the repair. */
 static void read_beside_a_thin_replica(enum variant variant)
 {
-    enum { VALUE_SIZE = 1000000 };
-    struct world *world = world_new(variant);
+    enum { VALUE_SIZE = 3000000 };
+    unsigned outsider = find_outsider(), host = (outsider + 1) % NODES_COUNT;
 
-    run_command(world, 0, "SET k ~100000");
-    unsigned outsider = host_without_key(world), host = (outsider + 1) % NODES_COUNT;
     for (unsigned thin = 2; thin < NODES_COUNT; thin++) {
+        struct world *world = world_new(variant);
         world->thin_host = (outsider + thin) % NODES_COUNT;
         run_command(world, host, "SET k ~1000000");
         run_command(world, host, "SET k 1"); /* The link has now been measured. */
         run_seconds(world, 3);
         world->thin_size = 0;
-        (void)send_command(world, host, "SET k ~1000000");
+        (void)send_command(world, host, "SET k ~3000000");
+        cluster_run(&world->cluster, 500 * NS_PER_MS); /* The other replicas have the value. */
         for (unsigned i = 0; i < 30; i++) {
-            cluster_run(&world->cluster, 30 * NS_PER_MS);
-            (void)send_command(world, host, "RF.WITH R 3 GET k =1000000");
+            cluster_run(&world->cluster, 60 * NS_PER_MS);
+            (void)send_command(world, host, "RF.WITH R 3 GET k =3000000");
         }
         await_replies(world);
         run_seconds(world, 10);
         ck_assert_uint_lt(world->thin_size, 4 * VALUE_SIZE);
+        world_free(world);
     }
-    world_free(world);
 }
 
 TEST(read_repairs_do_not_pile_up)
