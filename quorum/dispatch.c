@@ -5,6 +5,7 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/relay.h"
 #include "quorum/env/snitch.h"
 #include "quorum/env/throttle.h"
 #include "quorum/env/upload.h"
@@ -65,6 +66,29 @@ bool quorum_transit_concerns_clients(const struct quorum *quorum,
     return false;
 }
 
+/* Check what the decoder cannot, because it depends on the cluster. */
+static bool message_is_valid(const struct env *env, const struct message *message)
+{
+    return message->partition < env->options.partitions_count &&
+           (!message_row(message->type)->has_key ||
+            partition_of_key(env, message->key) == message->partition) &&
+           (message->type != MESSAGE_HINT || message->hint.target < env->options.members_count);
+}
+
+static void on_relay(struct quorum *quorum, uint16_t from, const struct message *message)
+{
+    struct message inner;
+
+    if (!relay_on_message(&quorum->env, from, message, &inner) ||
+        !message_is_valid(&quorum->env, &inner)) {
+        return;
+    }
+    const struct message *restored = upload_restore(&quorum->env, message->relay.sender, &inner);
+    if (restored != NULL) {
+        message_dispatch(quorum, message->relay.sender, restored);
+    }
+}
+
 void message_dispatch(void *context, uint16_t from, const struct message *message)
 {
     struct quorum *quorum = context;
@@ -85,15 +109,6 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
     case MESSAGE_END:
         return;
     }
-}
-
-/* Check what the decoder cannot, because it depends on the cluster. */
-static bool message_is_valid(const struct env *env, const struct message *message)
-{
-    return message->partition < env->options.partitions_count &&
-           (!message_row(message->type)->has_key ||
-            partition_of_key(env, message->key) == message->partition) &&
-           (message->type != MESSAGE_HINT || message->hint.target < env->options.members_count);
 }
 
 void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,

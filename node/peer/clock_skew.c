@@ -89,6 +89,8 @@ static uint64_t wall_ms_of(const struct message *message)
         return message->read.wall_ms;
     case MESSAGE_READ_RESPONSE:
         return message->read_response.wall_ms;
+    case MESSAGE_RELAY:
+        return message->relay.wall_ms;
     case MESSAGE_RESULT:
         return message->result.wall_ms;
     case MESSAGE_TXN_PREPARE:

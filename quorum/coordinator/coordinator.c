@@ -12,6 +12,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/relay.h"
 #include "quorum/env/send.h"
 #include "quorum/env/upload.h"
 #include "quorum/replica/bulk_write.h"
@@ -554,6 +555,7 @@ static void send_forward(struct forward *forward, uint16_t member)
         .key = request->op.key,
         .forward.op = request->op,
         .forward.sent_ms = env->now.ns / NS_PER_MS,
+        .forward.reachable = relay_reachable_replicas(env, request->partition),
     };
 
     ASSERT(member != env->options.self);
@@ -793,6 +795,8 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
     ASSERT(message->type == MESSAGE_FORWARD);
     op.key = message->key;
     op.cutoff = NULL;
+    op.relay = from;
+    op.relay_reaches = message->forward.reachable;
     if (coordinator->env->requests_in_flight >= coordinator->env->config->requests_max) {
         struct message busy = {
             .type = MESSAGE_RESULT,

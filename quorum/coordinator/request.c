@@ -155,6 +155,10 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
     request->partition = partition_of_key(env, op->key);
     request->origin.member = QUORUM_MEMBER_NONE;
     request->start_by_ns = UINT64_MAX;
+    /* A sloppy write has hints for the replicas that it does not reach, and RF.EXPLAIN shows them.
+     */
+    bool may_relay =
+        op->relay_reaches != 0 && !request_is_sloppy(request) && !request_queries_all(request);
     const struct round_options options = {
         .owner = coordinator->owner,
         .context = coordinator,
@@ -167,6 +171,8 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
         .w_includes_r = op->kind == OP_BULK_WRITE,
         .scope = scope_of(op),
         .client_member = client_member,
+        .relay = op->relay,
+        .relay_reaches = may_relay ? op->relay_reaches : 0,
     };
     round_init(&request->round, coordinator->rounds, &options,
                env->now.ns + op->timeout_ms * NS_PER_MS);

@@ -5,6 +5,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
+#include "quorum/env/relay.h"
 #include "quorum/record/key.h"
 #include "ring/membership/configuration.h"
 #include "ring/membership/feature_level.h"
@@ -51,6 +52,7 @@ void env_init(struct env *env, const struct options *config, const struct quorum
     prng_init(&env->prng, options->hash_seed ^ 0x9e3779b97f4a7c15U);
     env->members = mem_alloc_zero(options->members_count, sizeof(struct member));
     placement_init(env);
+    recent_map_init(&env->relays, RELAY_REQUESTS_MAX);
     env->timers = timers_new(
         (struct timers_options){enter, leave, env, .rank = TIMER_RANK_REQUESTS, .repeats = true});
     env->background = timers_new((struct timers_options){enter, leave, env, .rank = 0});
@@ -72,6 +74,7 @@ void env_release(struct env *env)
     pending_release(env);
     timers_free(env->background);
     timers_free(env->timers);
+    recent_map_release(&env->relays);
     placement_release(env);
     mem_free(env->members);
     arena_release(&env->step);

@@ -6,6 +6,7 @@
 #include "base/arena.h"
 #include "base/map.h"
 #include "base/prng.h"
+#include "base/recent_map.h"
 #include "config/options.h"
 #include "quorum/env/conditions.h"
 #include "quorum/env/counters.h"
@@ -77,6 +78,7 @@ struct env {
     uint64_t scan_last;
     struct map uploads; /* Those of other members, by id: upload.h. */
     uint64_t uploads_size;
+    struct recent_map relays; /* By request of another member: its relay plus 1. See relay.h. */
     struct dispatcher dispatcher;
     struct tracer tracer;
 };

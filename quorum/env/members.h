@@ -30,6 +30,7 @@ struct member {
     bool silent;            /* The member is suspect: connected, but not responding. */
     bool stops;             /* The member is shutting down and accepts no forwarded operations. */
     bool is_withdrawn;      /* Its disk hangs, so it coordinates only what no other replica can. */
+    bool has_used_relay;    /* A request of the member has arrived through a relay: relay.h. */
     struct latency latencies[LATENCY_KINDS];
     struct latency probes;    /* snitch.h */
     struct hedge_times times; /* Response times of read requests that were not hedged. */

@@ -3,6 +3,72 @@
 
 #include "quorum/env/env.h"
 
+/* -- Relays (relay.h). */
+
+void send_through_relay(struct env *env, uint16_t relay, uint16_t member,
+                        const struct message *message)
+{
+    const struct member *self = &env->members[env->options.self];
+    struct buf body;
+
+    buf_init(&body, SIZE_MAX);
+    message_encode(message, &body);
+    struct message outer = {
+        .type = MESSAGE_RELAY,
+        .partition = message->partition,
+        .read_number = message->read_number,
+        .request = message->request,
+        .relay = {.sender = env->options.self,
+                  .receiver = member,
+                  .admitted = self->admitted,
+                  .store_epoch = self->store_epoch,
+                  .wall_ms = wall_clock_reported_ms(env),
+                  .type = (uint8_t)message->type,
+                  .epoch = env->replicas[message->partition].epoch,
+                  .body = buf_bytes(&body)},
+    };
+    send_message(env, relay, &outer);
+    buf_release(&body);
+}
+
+/* The ids of each process begin at a random value, so those of two members rarely meet. If they do,
+ * a response takes one more way than it needs, or is lost. */
+static uint64_t key_of_request(uint16_t member, uint64_t id)
+{
+    return id ^ (uint64_t)member << 48;
+}
+
+void send_note_relay(struct env *env, uint16_t relay, uint16_t member, uint64_t id)
+{
+    env->members[member].has_used_relay = true;
+    recent_map_set(&env->relays, key_of_request(member, id), relay + 1ULL);
+}
+
+static void return_if_relayed(struct env *env, uint16_t member, uint64_t id,
+                              const struct message *response)
+{
+    uint64_t found = recent_map_get(&env->relays, key_of_request(member, id));
+
+    if (found != 0) {
+        send_through_relay(env, (uint16_t)(found - 1), member, response);
+    }
+}
+
+static void return_through_relays(struct env *env, uint16_t member, const struct message *message)
+{
+    if (message->type == MESSAGE_ACKS) {
+        for (uint32_t i = 0; i < message->acks.ids_count; i++) {
+            const struct message ack = {.type = MESSAGE_ACKS, .acks = {&message->acks.ids[i], 1}};
+            return_if_relayed(env, member, message->acks.ids[i], &ack);
+        }
+    } else if (message->type == MESSAGE_READ_RESPONSE || message->type == MESSAGE_REFUSE ||
+               message->type == MESSAGE_TXN_PROMISE) {
+        return_if_relayed(env, member, message->request, message);
+    }
+}
+
+/* -- Direct messages. */
+
 static void announce_trace(struct env *env, uint16_t member, enum message_type type)
 {
     struct message message = {.type = MESSAGE_TRACE, .hlc = env->hlc};
@@ -23,6 +89,9 @@ void send_message(struct env *env, uint16_t member, struct message *message)
         message->epoch = env->replicas[message->partition].epoch;
     }
     env->options.io.send(env->options.io.context, member, message);
+    if (env->members[member].has_used_relay) {
+        return_through_relays(env, member, message);
+    }
 }
 
 void send_transit_notice(struct env *env, uint16_t member, struct message_in_transit notice)

@@ -236,6 +236,18 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
     return is_very_slow(own_ns, best_ns);
 }
 
+bool snitch_is_unresponsive(const struct env *env, uint16_t member)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    if (!member_is_live(env, member)) {
+        return true;
+    }
+    return latency_age_ns(&env->members[member].probes, env->now.ns) >=
+               member_patience_ns(env, member) &&
+           (io->link_room == NULL || io->link_room(io->context, member) > 0);
+}
+
 uint32_t snitch_avoided_replicas(struct env *env, uint16_t partition, uint32_t among)
 {
     const struct replica_list *replicas = &env->replicas[partition];

@@ -316,6 +316,7 @@ enum message_order message_order_of(enum message_type type)
     case MESSAGE_HINT:
     case MESSAGE_BULK_WRITE:
     case MESSAGE_UPLOAD:
+    case MESSAGE_RELAY:
         return MESSAGE_YIELDING_REQUEST;
     case MESSAGE_READ_RESPONSE:
     case MESSAGE_RESULT:

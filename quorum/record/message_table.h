@@ -461,7 +461,9 @@ MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
     /* If not 0: the sender's upload that has the value. From feature level 2. */
     FIELD_NUMBER(3, uint64_t, upload)
     /* If not 0: a write is not started after this time, which is shorter than its timeout. */
-    FIELD_NUMBER(4, uint32_t, term_ms))
+    FIELD_NUMBER(4, uint32_t, term_ms)
+    /* The mask of the replicas for which the sender accepts a RELAY. From feature level 3. */
+    FIELD_NUMBER(5, uint32_t, reachable))
 
 /* The result of a forwarded operation. */
 MESSAGE_OF(26, RESULT, result, op_result, KEY, EPOCH_ANY,
@@ -644,7 +646,8 @@ MESSAGE(41, TXN_READ, txn_read, KEY, EPOCH_ANY,
     FIELD_NUMBER(2, uint32_t, left_ms, .max = 3600 * 1000) /* The time until the deadline. */
     FIELD_NUMBER(3, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */
     FIELD_NUMBER(4, uint32_t, range_offset)
-    FIELD_NUMBER(5, uint32_t, range_size) /* If not 0: the value is this range of its bytes. */)
+    FIELD_NUMBER(5, uint32_t, range_size) /* If not 0: the value is this range of its bytes. */
+    FIELD_NUMBER(6, uint32_t, reachable)  /* As in FORWARD, for the epoch in the header. */)
 
 /* The response to TXN_READ. */
 MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_ANY,
@@ -884,6 +887,22 @@ MESSAGE(67, IN_TRANSIT, in_transit, NO_KEY, EPOCH_NONE,
     FIELD_NUMBERS(1, uint64_t, ids)
     FIELD_NUMBERS(2, uint16_t, pulls) /* The partitions of PULLs, which have no ids. */
     FIELD_NUMBER(3, enum transit_cause, cause, .max = TRANSIT_LOCK) /* Before 2.3: always 0. */)
+
+/* A message of a quorum round or of a recovery, between two members that do not reach each other.
+ * The sender gives it to a third member, which passes it on. The header has the partition, the
+ * request and the flags of the inner message. From feature level 3. */
+MESSAGE(68, RELAY, relay, NO_KEY, EPOCH_ANY,
+        on_relay, quorum, it->sender != it->receiver,
+    FIELD_NUMBER(1, uint16_t, sender)
+    FIELD_NUMBER(2, uint16_t, receiver)
+    FIELD_NUMBER(3, uint64_t, admitted)    /* The configuration that added the sender. */
+    FIELD_NUMBER(4, uint32_t, store_epoch) /* That of the sender. */
+    FIELD_NUMBER(5, uint64_t, wall_ms)     /* The sender's wall clock, in Unix ms. */
+    /* READ, WRITE, REPAIR, BULK_WRITE, TXN_INQUIRE, TXN_ACCEPT, TXN_LEARN, or a response to one of
+     * these. Any other is dropped. */
+    FIELD_NUMBER(6, uint8_t, type)
+    FIELD_NUMBER(7, uint64_t, epoch)       /* The sender's epoch of the partition. */
+    FIELD_BYTES(8, body))
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -84,6 +84,10 @@ struct op {
      * `omitted_size`. The caller repeats the read in its turn. This is not sent to other members.
      */
     bool may_postpone;
+    /* The member that has asked for the operation, and the mask of the replicas for which it can be
+     * the relay (env/relay.h). These are not sent to other members. */
+    uint16_t relay;
+    uint32_t relay_reaches;
     enum op_step step;
     struct rank rank;
     /* The id of a local request that waits for this one, for pending_on_transit; 0: none. */

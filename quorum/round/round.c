@@ -20,7 +20,12 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { PREFERRED_MS = 100 }; /* The longest wait for a preferred quorum. */
+enum {
+    PREFERRED_MS = 100,  /* The longest wait for a preferred quorum. */
+    PROBE_CHECK_MS = 40, /* The interval of probe_links. */
+    /* Half of the time for which a damaged replica passes its writes on (transfer/push.c). */
+    RELAYED_RESPONSE_MS = 5000,
+};
 
 _Static_assert((int)QUORUM_REPLICAS_MAX <= (int)ROUND_NOT_REPLICA, "a replica has its own bit");
 
@@ -48,6 +53,29 @@ static uint64_t enter_trace(const struct round *round)
 
 /* -- The replicas. */
 
+/* Use the relay for the replicas that it reaches and this node does not. What was sent to them
+ * directly is then sent again. Return true if there are new ones. */
+static bool update_relayed(struct round *round)
+{
+    const struct env *env = round->rounds->env;
+    uint32_t direct = round->options.relay_reaches & ~round->relayed, added = 0;
+
+    if (round->options.relay_reaches == 0 || !member_is_live(env, round->options.relay)) {
+        round->relayed = 0;
+        return false;
+    }
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        if ((direct >> i & 1) != 0 && round->replicas[i] != round->options.relay &&
+            snitch_is_unresponsive(env, round->replicas[i])) {
+            added |= 1U << i;
+        }
+    }
+    round->relayed |= added;
+    round->sent &= ~added | round->counted;
+    round->failed &= ~added | round->excluded;
+    return added != 0;
+}
+
 static void take_placement(struct round *round)
 {
     const struct env *env = round->rounds->env;
@@ -59,12 +87,14 @@ static void take_placement(struct round *round)
     round->replicas_count = list->count;
     round->self = list->self >= 0 ? (unsigned)list->self : (unsigned)ROUND_NOT_REPLICA;
     quorum_sizes_compute(env, &round->options, &round->r, &round->w);
+    round->relayed = 0;
+    (void)update_relayed(round);
 }
 
 uint32_t round_ready(const struct round *round)
 {
     const struct vnodes *vnodes = &round->rounds->layer->vnodes;
-    uint32_t mask = 0;
+    uint32_t mask = round->relayed;
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
         mask |= (uint32_t)replica_is_ready(vnodes, round->options.partition, i) << i;
@@ -158,7 +188,7 @@ void round_return(struct round *round, uint64_t deadline_ns)
 /* Set the timer for the next thing that the round does by itself. */
 static void arm(struct round *round)
 {
-    uint64_t at_ns = MIN(round->hedge_ns, round->preferred_until_ns);
+    uint64_t at_ns = MIN(MIN(round->hedge_ns, round->preferred_until_ns), round->probe_ns);
 
     if (at_ns != round->pending.wake_ns) {
         pending_wake_at(round->rounds->env, &round->pending, at_ns);
@@ -203,6 +233,17 @@ void round_wake_at(struct round *round, uint64_t at_ns)
 
 /* -- Sending. */
 
+static void send_to_replica(const struct round *round, unsigned replica, struct message *message)
+{
+    struct env *env = round->rounds->env;
+
+    if ((round->relayed >> replica & 1) != 0) {
+        send_through_relay(env, round->options.relay, round->replicas[replica], message);
+    } else {
+        send_message(env, round->replicas[replica], message);
+    }
+}
+
 static void send_read(struct round *round, unsigned replica)
 {
     struct env *env = round->rounds->env;
@@ -227,7 +268,7 @@ static void send_read(struct round *round, unsigned replica)
         .read.locks = round->query.locks,
     };
     latency_sent(&env->members[member].latencies[LATENCY_READ], message.request, env->now.ns);
-    send_message(env, member, &message);
+    send_to_replica(round, replica, &message);
 }
 
 /* Ask as many `candidates` as `wanted` needs beyond `chosen`. Return `chosen` with them added. */
@@ -263,15 +304,16 @@ static uint32_t awaited_regions(const struct round *round, uint32_t among)
 }
 
 /* Ask further replicas, until each set has `extra` more than it needs that have responded or still
- * can. This node's region comes first. The replicas that are slow for their distance come late, and
- * those of an awaited region last. Return the mask of these two groups. */
+ * can. This node's region comes first. The replicas that are slow for their distance or need the
+ * relay come late, and those of an awaited region last. Return the mask of these two groups. */
 static uint32_t ask_more(struct round *round, unsigned extra)
 {
     const struct env *env = round->rounds->env;
     uint32_t usable = round_ready(round) & ~round->failed & tally_members(round->need);
     uint32_t chosen = (round->sent & usable) | round->counted;
     uint32_t local = usable & env->replicas[round->options.partition].local;
-    uint32_t slow = snitch_slow_replicas(env, round->options.partition, local);
+    uint32_t slow =
+        snitch_slow_replicas(env, round->options.partition, local) | (usable & round->relayed);
     struct tally wanted = round->need;
 
     ASSERT(round->kind == ROUND_QUERY);
@@ -396,12 +438,12 @@ static void send_write(struct round *round)
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
         uint16_t member = round->replicas[i];
-        if ((done >> i & 1) == 0 && member_is_live(env, member) &&
-            disk_space_at(env, member, write->small)) {
+        bool is_reached = member_is_live(env, member) || (round->relayed >> i & 1) != 0;
+        if ((done >> i & 1) == 0 && is_reached && disk_space_at(env, member, write->small)) {
             round->sent |= 1U << i;
             latency_sent(&env->members[member].latencies[LATENCY_ACK], round->pending.id,
                          env->now.ns);
-            send_message(env, member, first_form(round, i));
+            send_to_replica(round, i, first_form(round, i));
         }
     }
     if (write->sloppy) {
@@ -539,6 +581,29 @@ static void exclude(struct round *round, uint32_t mask)
     round->excluded |= mask;
 }
 
+/* Stop counting the response of a replica that may be rebuilt before the round ends.
+ *
+ * For example, n2 acknowledges a write that then waits a minute for a lock on n1 and n3. Meanwhile
+ * n2 finds a corrupt record, and is rebuilt from replicas that lack the write. n1 learns of that
+ * from a report of n2, which it can miss only while n2 is unreachable. Either event therefore
+ * withdraws the response, and the replica is asked again (model/lock_wait_model.py). Return true
+ * if the round has lost a response. */
+static bool withdraw(struct round *round, int replica)
+{
+    uint32_t bit = replica >= 0 ? 1U << replica : 0;
+
+    if (!is_running(round) || (round->counted & bit) == 0 || MUTANT(old_ack_counts) ||
+        MUTANT(stale_epoch_ack)) {
+        return false;
+    }
+    round->counted &= ~bit;
+    round->sent &= ~bit;
+    if (round->kind == ROUND_QUERY) {
+        responses_forget(&round->responses, (unsigned)replica);
+    }
+    return true;
+}
+
 static void count(struct round *round, unsigned replica)
 {
     ASSERT(replica < round->replicas_count || replica == ROUND_NOT_REPLICA);
@@ -598,7 +663,11 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     round->need = need;
     round->complete = round->wakes_owner = false;
     round->sent = round->counted = round->failed = round->excluded = 0;
-    round->hedge_ns = round->preferred_until_ns = UINT64_MAX;
+    round->hedge_ns = round->preferred_until_ns = round->probe_ns = UINT64_MAX;
+    if (round->options.relay_reaches != 0) {
+        round->relayed_since_ns = round->rounds->env->now.ns;
+        round->probe_ns = round->rounds->env->now.ns + PROBE_CHECK_MS * NS_PER_MS;
+    }
     round->timed_ns = 0;
     round->move = NULL;
     trace_round(round);
@@ -771,7 +840,7 @@ static bool is_unskippable(const struct round *round)
 static void on_write_refused(struct round *round, unsigned replica, enum refuse_reason reason)
 {
     if (reason == REFUSE_VALUE) {
-        send_message(round->rounds->env, round->replicas[replica], round->write.message);
+        send_to_replica(round, replica, round->write.message);
     } else if (reason == REFUSE_LATE && !round->write.ordered) {
         count(round, replica);
     } else if (reason == REFUSE_LATE && is_unskippable(round)) {
@@ -1011,6 +1080,40 @@ const struct version *round_find_version(const struct round *round, const struct
 
 /* -- Timers. */
 
+/* No reports arrive from a replica that is reached through the relay, so this node would not learn
+ * of its rebuild. Its response therefore counts only for a limited time. Return true if the round
+ * has lost a response. */
+static bool withdraw_relayed(struct round *round)
+{
+    const struct env *env = round->rounds->env;
+    bool has_withdrawn = false;
+
+    if (env->now.ns - round->relayed_since_ns < RELAYED_RESPONSE_MS * NS_PER_MS) {
+        return false;
+    }
+    round->relayed_since_ns = env->now.ns;
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        if (!member_is_live(env, round->replicas[i])) {
+            has_withdrawn |= withdraw(round, (int)i);
+        }
+    }
+    return has_withdrawn;
+}
+
+/* The heartbeats show a cut link only after a whole timeout. A round that could use a relay
+ * therefore probes the replicas for as long as it waits. */
+static void probe_links(struct round *round)
+{
+    struct env *env = round->rounds->env;
+
+    snitch_probe(env, env->options.self, round->options.partition);
+    round->probe_ns = env->now.ns + PROBE_CHECK_MS * NS_PER_MS;
+    bool has_withdrawn = withdraw_relayed(round);
+    if (update_relayed(round) || has_withdrawn) {
+        send_missing(round);
+    }
+}
+
 static void on_wake(struct pending_request *pending)
 {
     struct round *round = round_of(pending);
@@ -1032,6 +1135,9 @@ static void on_wake(struct pending_request *pending)
     }
     if (round->hedge_ns <= now_ns) {
         hedge(round);
+    }
+    if (round->probe_ns <= now_ns) {
+        probe_links(round);
     }
     arm(round);
 }
@@ -1066,29 +1172,6 @@ static void on_drain(struct pending_request *pending)
     if (round_of(pending)->kind == ROUND_WRITE) {
         proceed(round_of(pending), OUTCOME_NO_QUORUM);
     }
-}
-
-/* Stop counting the response of a replica that may be rebuilt before the round ends.
- *
- * For example, n2 acknowledges a write that then waits a minute for a lock on n1 and n3. Meanwhile
- * n2 finds a corrupt record, and is rebuilt from replicas that lack the write. n1 learns of that
- * from a report of n2, which it can miss only while n2 is unreachable. Either event therefore
- * withdraws the response, and the replica is asked again (model/lock_wait_model.py). Return true
- * if the round has lost a response. */
-static bool withdraw(struct round *round, int replica)
-{
-    uint32_t bit = replica >= 0 ? 1U << replica : 0;
-
-    if (!is_running(round) || (round->counted & bit) == 0 || MUTANT(old_ack_counts) ||
-        MUTANT(stale_epoch_ack)) {
-        return false;
-    }
-    round->counted &= ~bit;
-    round->sent &= ~bit;
-    if (round->kind == ROUND_QUERY) {
-        responses_forget(&round->responses, (unsigned)replica);
-    }
-    return true;
 }
 
 static void on_replica_excluded(void *context, uint16_t partition, unsigned replica)
@@ -1128,10 +1211,11 @@ static void on_member(struct pending_request *pending, struct member_change chan
     if (change.reconnected && round->sloppy != NULL) {
         sloppy_forget(round->sloppy, change.member, false /* lost_data */);
     }
-    bool is_lost =
-        !live && round->kind != ROUND_WRITE && (bit & round->sent & ~round->counted) != 0;
+    (void)update_relayed(round);
+    uint32_t awaited = round->sent & ~round->counted & ~round->relayed;
+    bool is_lost = !live && round->kind != ROUND_WRITE && (bit & awaited) != 0;
     if (!live && withdraw(round, replica)) {
-        is_lost = round->kind == ROUND_QUERY;
+        is_lost = round->kind == ROUND_QUERY && (bit & round->relayed) == 0;
     }
     if (is_lost) {
         mark_failed(round, bit);
@@ -1143,7 +1227,7 @@ static void on_member(struct pending_request *pending, struct member_change chan
     }
     if (is_lost || env->drain_ns != UINT64_MAX) {
         proceed(round, OUTCOME_NO_QUORUM);
-    } else if (is_running(round) && (bit != 0 || round->kind == ROUND_WRITE)) {
+    } else if (is_running(round) && ((bit | round->relayed) != 0 || round->kind == ROUND_WRITE)) {
         send_missing(round);
         if (is_sloppy(round)) { /* Its quorum depends on who is live. */
             (void)complete_if_met(round);
@@ -1182,6 +1266,7 @@ static void on_epoch(struct pending_request *pending, uint16_t partition,
     if (round->options.partition != partition || round->epoch == now->epoch) {
         return;
     }
+    round->options.relay_reaches = tally_translate(round->options.relay_reaches, before, now);
     if (round->kind != ROUND_WRITE || round->complete) {
         restart(round);
         return;

@@ -11,6 +11,7 @@
  *     a replica is slow            asks one more, within a budget    has asked all
  *     a replica refuses            asks another                      goes on without it
  *     a replica is unreachable     asks another                      is sent again on its return
+ *     only the relay reaches it    asks it last, through the relay   is sent through the relay
  *     a replica begins to rebuild  discards its response             discards its acknowledgement
  *     a replica has lost data      discards its response             discards its acknowledgement
  *     two records contradict       restarts, and asks all            -
@@ -100,6 +101,10 @@ struct round_options {
     bool w_includes_r; /* W is at least R in each replica set, for a write without a query. */
     enum round_scope scope;
     uint16_t client_member; /* The node of the client. Only a scope with a region needs it. */
+    /* The member that has forwarded the request, and the mask of the replicas for which it can be
+     * the relay (env/relay.h). The round keeps the mask up to date when the replicas change. */
+    uint16_t relay;
+    uint32_t relay_reaches;
 };
 
 struct round_query {
@@ -152,6 +157,8 @@ struct round {
     unsigned replicas_count;
     unsigned self; /* The index of this node in `replicas`, or ROUND_NOT_REPLICA. */
     struct tally r, w;
+    uint32_t relayed;          /* The replicas whose messages go through the relay. */
+    uint64_t relayed_since_ns; /* No response of one of them that counts is older. */
 
     /* The current round, or the last one. */
     enum round_kind kind;
@@ -162,7 +169,7 @@ struct round {
     uint32_t failed;   /* The replica has refused, or was lost before it responded. */
     uint32_t excluded; /* The failure is final. */
     /* These times are UINT64_MAX if there is none. */
-    uint64_t hedge_ns, preferred_until_ns;
+    uint64_t hedge_ns, preferred_until_ns, probe_ns;
     bool wakes_owner; /* The timer was last set by round_wake_at. */
 
     struct round_query query;
@@ -257,7 +264,8 @@ const struct version *round_find_version(const struct round *round, const struct
 
 /* -- The replicas. */
 
-/* Return the mask of the live replicas that count in quorums, because they are not catching up. */
+/* Return the mask of the live replicas that count in quorums, because they are not catching up, and
+ * of those that are reached through the relay. */
 uint32_t round_ready(const struct round *round);
 /* Return the mask of the replicas whose connection is open but silent. */
 uint32_t round_suspects(const struct round *round);

@@ -27,6 +27,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/relay.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
 #include "quorum/record/key.h"
@@ -858,6 +859,37 @@ static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_g
     return false;
 }
 
+/* Return true if the attempt needs a voter that answers no probes, while a third member does. Only
+ * the link to the voter may be cut, and other nodes may reach a quorum. Their requests would wait
+ * for this attempt's locks until they time out, unless a recovery through a relay aborts it. A bulk
+ * part keeps a voter so busy that its probes show nothing. */
+static bool awaits_unreachable_voter(struct transaction *txn, const struct attempt_group *group)
+{
+    struct env *env = txn->protocol->env;
+
+    if (txn->decision == NULL || txn->is_bulk || MUTANT(unreachable_voter_awaited)) {
+        return false;
+    }
+    if (env->now.ns - txn->sent_ns >= SNITCH_VERY_SLOW_MS * NS_PER_MS) {
+        uint8_t *may_agree = arena_alloc(&env->step, txn->header.voters_count);
+        snitch_probe(env, env->options.self, group->partition);
+        for (unsigned i = 0; i < txn->header.voters_count; i++) {
+            may_agree[i] = (txn->votes[i] & SAID_YES) != 0 ||
+                           ((txn->votes[i] & IS_AWAITED) != 0 &&
+                            !snitch_is_unresponsive(env, txn->header.voters[i].member));
+        }
+        if (attempt_find_short_group(&txn->header, may_agree, 1) != NULL &&
+            relay_choose(env, 0) != QUORUM_MEMBER_NONE) {
+            return true;
+        }
+    }
+    uint64_t next_ns = snitch_next_probe_ns(env, txn->sent_ns);
+    if (txn->pending.wake_ns <= env->now.ns || next_ns < txn->pending.wake_ns) {
+        pending_wake_at(env, &txn->pending, next_ns);
+    }
+    return false;
+}
+
 /* Return false if more votes are needed.
  *
  * For example, the voters are n1, n2 and n3, and a quorum is two of them. If n1 says yes and n2
@@ -881,7 +913,9 @@ static bool count_votes(struct transaction *txn)
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
             /* A new attempt can also use the voters that this one has left behind. */
             bool has_spare = txn->has_left_voter || has_any(txn, IS_SPARE);
-            if (!has_spare || !awaits_stopped_voter(txn, lacking)) {
+            bool gives_up = has_spare ? awaits_stopped_voter(txn, lacking)
+                                      : awaits_unreachable_voter(txn, lacking);
+            if (!gives_up) {
                 return false;
             }
             txn->reason = OUTCOME_CONFLICT;

@@ -16,6 +16,7 @@
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/relay.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
 #include "quorum/record/message.h"
@@ -72,6 +73,8 @@ struct recovery {
     uint64_t newest_epoch; /* That of the configuration from which the round was planned. */
     uint64_t accepted_ballot;
     enum txn_verdict accepted;
+    /* The member through which this round reaches unresponsive ones, or QUORUM_MEMBER_NONE. */
+    uint16_t relay;
 };
 
 struct txn_decision {
@@ -132,6 +135,19 @@ static void send_to(struct txn_decisions *decisions, uint16_t member, struct mes
     } else if (is_live(decisions->env, member)) {
         send_message(decisions->env, member, &message);
     }
+}
+
+static void send_in_round(const struct txn_decision *decision, uint16_t member,
+                          struct message message)
+{
+    struct env *env = decision->all->env;
+    uint16_t relay = decision->recovery != NULL ? decision->recovery->relay : QUORUM_MEMBER_NONE;
+
+    if (is_live(env, relay) && member != relay && member < env->options.members_count &&
+        snitch_is_unresponsive(env, member)) {
+        send_through_relay(env, relay, member, &message);
+    }
+    send_to(decision->all, member, message);
 }
 
 /* -- Life cycle. */
@@ -378,7 +394,7 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
                                                      (decision->flags[i] & HAS_ACKNOWLEDGED) == 0);
         awaits_live |= is_awaited(decision, i) && is_live(decisions->env, member);
         if (is_wanted && member != self && (only == QUORUM_MEMBER_NONE || member == only)) {
-            send_to(decisions, member, learn);
+            send_in_round(decision, member, learn);
         }
     }
     if (decision->awaits_coordinator &&
@@ -553,14 +569,14 @@ static void propose(struct txn_decision *decision, enum txn_verdict proposal)
     decision->verdict = proposal;
     decision->is_sending = true;
     for (unsigned i = 0; i < header->voters_count; i++) {
-        send_to(decision->all, header->voters[i].member,
-                (struct message){
-                    .type = MESSAGE_TXN_ACCEPT,
-                    .request = decision->pending.id,
-                    .txn_accept = {.header = decision->encoded,
-                                   .ballot = decision->ballot,
-                                   .proposal = proposal,
-                                   .wall_ms = wall_clock_reported_ms(decision->all->env)}});
+        send_in_round(decision, header->voters[i].member,
+                      (struct message){
+                          .type = MESSAGE_TXN_ACCEPT,
+                          .request = decision->pending.id,
+                          .txn_accept = {.header = decision->encoded,
+                                         .ballot = decision->ballot,
+                                         .proposal = proposal,
+                                         .wall_ms = wall_clock_reported_ms(decision->all->env)}});
     }
     decision->is_sending = false;
     wake_in(decision, patience_ns(decision));
@@ -594,8 +610,9 @@ static uint8_t *plan_round(struct txn_decision *decision)
         decision->recovery->groups =
             ARENA_ARRAY(&decision->arena, struct attempt_group, header->groups_count);
     }
-    *decision->recovery =
-        (struct recovery){.groups = decision->recovery->groups, .newest_epoch = env->newest_epoch};
+    *decision->recovery = (struct recovery){.groups = decision->recovery->groups,
+                                            .newest_epoch = env->newest_epoch,
+                                            .relay = QUORUM_MEMBER_NONE};
     for (unsigned i = 0; i < header->voters_count; i++) {
         is_asked[header->voters[i].member] = true;
         decision->flags[i] |= is_removed(env, &header->voters[i]) ? IS_ABSENT : 0;
@@ -611,6 +628,40 @@ static uint8_t *plan_round(struct txn_decision *decision)
     return is_asked;
 }
 
+/* Return how long `member` may take to answer before a recovery begins. A two-round attempt may be
+ * large, and a recovery aborts it unless commit was proposed, so it gets more time. That time
+ * grows with the parts that it would have to send again. */
+static uint64_t answer_time_ns(const struct txn_decision *decision, uint16_t member)
+{
+    enum { TWO_ROUND_TIMES = 4, PARTS_PER_TIME = 4, TIMES_MAX = 32 };
+    const struct entry *entry = entry_find(&decision->all->voter->entries, decision->header.id);
+    uint32_t times = TWO_ROUND_TIMES + (entry != NULL ? entry->parts_count / PARTS_PER_TIME : 0);
+
+    return member_patience_ns(decision->all->env, member) *
+           (decision->header.is_two_round ? MIN(times, (uint32_t)TIMES_MAX) : 1);
+}
+
+/* Return true if a quorum of every partition answers this node's probes. A coordinator that is cut
+ * off from one cannot end its attempt, but the voter `asker` may be able to. */
+static bool reaches_quorums(const struct txn_decision *decision, uint16_t asker)
+{
+    struct env *env = decision->all->env;
+    const struct attempt_header *header = &decision->header;
+    uint8_t *answers = arena_alloc_zero(&env->step, header->voters_count);
+
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        snitch_probe(env, env->options.self, header->groups[i].partition);
+    }
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        uint16_t member = header->voters[i].member;
+        answers[i] =
+            member == asker ||
+            (is_live(env, member) && latency_age_ns(&env->members[member].probes, env->now.ns) <=
+                                         answer_time_ns(decision, member));
+    }
+    return attempt_find_short_group(header, answers, 1) == NULL;
+}
+
 static void inquire(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
@@ -623,34 +674,24 @@ static void inquire(struct txn_decision *decision)
     ASSERT(decision->ballot > previous);
     env->stats.txn_recoveries += decision->recovery == NULL;
     const uint8_t *is_asked = plan_round(decision);
+    if (!reaches_quorums(decision, env->options.self)) {
+        decision->recovery->relay = relay_choose(env, decision->rounds_count);
+    }
     decision->is_sending = true;
     for (uint16_t member = 0; member < env->options.members_count; member++) {
         if (is_asked[member]) {
-            send_to(decision->all, member,
-                    (struct message){.type = MESSAGE_TXN_INQUIRE,
-                                     .request = decision->pending.id,
-                                     .txn_inquire = {.header = decision->encoded,
-                                                     .ballot = decision->ballot,
-                                                     .newest_epoch = env->newest_epoch}});
+            send_in_round(decision, member,
+                          (struct message){.type = MESSAGE_TXN_INQUIRE,
+                                           .request = decision->pending.id,
+                                           .txn_inquire = {.header = decision->encoded,
+                                                           .ballot = decision->ballot,
+                                                           .newest_epoch = env->newest_epoch}});
         }
     }
     decision->is_sending = false;
     wake_in(decision, patience_ns(decision));
     decision->rounds_count++;
     evaluate(decision);
-}
-
-/* Return how long `member` may take to answer before a recovery begins. A two-round attempt may be
- * large, and a recovery aborts it unless commit was proposed, so it gets more time. That time
- * grows with the parts that it would have to send again. */
-static uint64_t answer_time_ns(const struct txn_decision *decision, uint16_t member)
-{
-    enum { TWO_ROUND_TIMES = 4, PARTS_PER_TIME = 4, TIMES_MAX = 32 };
-    const struct entry *entry = entry_find(&decision->all->voter->entries, decision->header.id);
-    uint32_t times = TWO_ROUND_TIMES + (entry != NULL ? entry->parts_count / PARTS_PER_TIME : 0);
-
-    return member_patience_ns(decision->all->env, member) *
-           (decision->header.is_two_round ? MIN(times, (uint32_t)TIMES_MAX) : 1);
 }
 
 /* A recovery may abort an attempt that is merely slow, so a live coordinator is asked first. */
@@ -952,27 +993,6 @@ bool txn_decisions_on_stalled(struct txn_decisions *decisions, const struct atte
     decision->known = outcome;
     back_off(decision); /* The other voters have noticed at about the same time. */
     return true;
-}
-
-/* Return true if a quorum of every partition answers this node's probes. A coordinator that is cut
- * off from one cannot end its attempt, but the voter `asker` may be able to. */
-static bool reaches_quorums(const struct txn_decision *decision, uint16_t asker)
-{
-    struct env *env = decision->all->env;
-    const struct attempt_header *header = &decision->header;
-    uint8_t *answers = arena_alloc_zero(&env->step, header->voters_count);
-
-    for (unsigned i = 0; i < header->groups_count; i++) {
-        snitch_probe(env, env->options.self, header->groups[i].partition);
-    }
-    for (unsigned i = 0; i < header->voters_count; i++) {
-        uint16_t member = header->voters[i].member;
-        answers[i] =
-            member == asker ||
-            (is_live(env, member) && latency_age_ns(&env->members[member].probes, env->now.ns) <=
-                                         answer_time_ns(decision, member));
-    }
-    return attempt_find_short_group(header, answers, 1) == NULL;
 }
 
 static void answer_asker(struct txn_decisions *decisions, uint16_t from,

@@ -8,6 +8,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/relay.h"
 #include "quorum/env/send.h"
 #include "quorum/forward/forward.h"
 #include "quorum/record/key.h"
@@ -121,6 +122,9 @@ static void send_read(struct forward *forward, uint16_t member)
     if (member == env->options.self) {
         txn_read_on_message(protocol, member, &message);
     } else {
+        if (message.txn_read.wants_latest) {
+            message.txn_read.reachable = relay_reachable_replicas(env, message.partition);
+        }
         send_message(env, member, &message);
     }
 }
@@ -310,9 +314,12 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
         serve(service);
         return;
     }
+    bool has_same_replicas = message->epoch == env->replicas[message->partition].epoch;
     const struct op op = {.kind = OP_GET,
                           .no_digest = true,
                           .omitted_size_min = 1,
+                          .relay = from,
+                          .relay_reaches = has_same_replicas ? message->txn_read.reachable : 0,
                           .timeout_ms = MAX(message->txn_read.left_ms, 1U),
                           .key = service->key,
                           .parent = service->pending.id};

@@ -86,6 +86,9 @@
     X(cursor_lists_no_keys, 0, "a key with a write outside the cursor is read again")              \
     /* Forwarding. */                                                                              \
     X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
+    X(round_not_relayed, 18, "a replica reaches the others through the node that forwards")        \
+    X(recovery_not_relayed, 18, "a voter without a quorum recovers through a third member")        \
+    X(unreachable_voter_awaited, 18, "an attempt gives up a voter behind a cut link")              \
     X(slow_quorum_is_missing, 18, "a job whose quorum is only slow is tried again")                \
     X(hung_node_coordinates, 0, "a node whose disk hangs passes its requests on")                  \
     X(all_hung_nodes_withdraw, 0, "a node withdraws only if a partner has a better disk")          \
