@@ -30,7 +30,7 @@ static const char USAGE[] =
     "                    transactions, recovery, isolation, ballots, outages, overload,\n"
     "                    collections, settling, caches, scans, convergent, regions, outdated,\n"
     "                    bystanders, hung, changes, racks, transfers, undo, quiet, overwrites,\n"
-    "                    hot, sparse, unsynced, abandoned\n"
+    "                    hot, sparse, unsynced, abandoned, bridge\n"
     "  --with A,B,...    add these faults if the cluster can tolerate them: kill, power,\n"
     "                    power-all, stop, pause, partition, link, reset, half-open, stall,\n"
     "                    latency, clock, disk-slow, disk-read, disk-commit, client, clone,\n"

@@ -220,18 +220,22 @@ static void add_key(struct command *command, unsigned key, size_t op)
     command->ops[command->keys_count++] = op;
 }
 
-/* Write a random quorum size from `least` to N into `text` and return `text`. */
-static char *raised(struct sim *sim, unsigned least, char *text, size_t size)
+/* Add a random quorum size from `least` to N to `args`, and note it in `command`. Its text is
+ * stored in args->numbers[number]. */
+static void add_raised(struct sim *sim, struct command *command, struct args *args, unsigned least,
+                       unsigned number)
 {
-    uint64_t room = sim->swarm.shape.n - least + 1;
-    (void)snprintf(text, size, "%u", least + (unsigned)prng_below(&sim->prng, room));
-    return text;
+    unsigned size = least + (unsigned)prng_below(&sim->prng, sim->swarm.shape.n - least + 1);
+
+    (void)snprintf(args->numbers[number], sizeof(args->numbers[number]), "%u", size);
+    args_add(args, args->numbers[number]);
+    command->raised_quorum = MAX(command->raised_quorum, size);
 }
 
 /* Begin a command on `key`. Quorum and sloppy keys use RF.WITH CONSISTENCY, and commands on other
  * keys sometimes raise R and W, which a transaction does not allow. */
-static void begin_args(struct sim *sim, struct args *args, unsigned key, const char *name,
-                       bool is_transaction)
+static void begin_args(struct sim *sim, struct command *command, struct args *args, unsigned key,
+                       const char *name, bool is_transaction)
 {
     *args = (struct args){0};
     enum key_class class = sim->workload.keys[key].class;
@@ -251,14 +255,13 @@ static void begin_args(struct sim *sim, struct args *args, unsigned key, const c
         sim_mark(sim, MARK_QUORUM_RAISED);
         args_add(args, "RF.WITH");
         args_add(args, "R");
-        args_add(args, raised(sim, sim->swarm.shape.r, args->numbers[1], sizeof(args->numbers[1])));
+        add_raised(sim, command, args, sim->swarm.shape.r, 1);
         if (sim->swarm.late ==
             /* In runs with joins the default W grows (tests/sim/faults/members.h), and an explicit
              * W could lower it. */
             0) {
             args_add(args, "W");
-            args_add(args,
-                     raised(sim, sim->swarm.shape.w, args->numbers[2], sizeof(args->numbers[2])));
+            add_raised(sim, command, args, sim->swarm.shape.w, 2);
         }
     }
     args_add(args, name);
@@ -269,7 +272,7 @@ static void send_get(struct sim *sim, struct sim_client *client, unsigned key, b
 {
     struct command command = {.kind = exists ? COMMAND_EXISTS : COMMAND_GET};
     struct args args;
-    begin_args(sim, &args, key, exists ? "EXISTS" : "GET", false);
+    begin_args(sim, &command, &args, key, exists ? "EXISTS" : "GET", false);
     add_key(&command, key, begin_op(sim, client, key, LIN_GET, 0, 0));
     client_send(sim, client, &command, args.items, args.count);
 }
@@ -281,7 +284,7 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
     bool alone = client->count == 0;
     bool expire = sim->swarm.ttl_percent > 0 && sim->workload.keys[key].class == KEY_PLAIN &&
                   prng_chance(&sim->prng, 4);
-    begin_args(sim, &args, key, expire ? "EXPIRE" : "DEL", true);
+    begin_args(sim, &command, &args, key, expire ? "EXPIRE" : "DEL", true);
     if (expire) {
         args_add(&args, "-1");
     }
@@ -308,7 +311,7 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     struct args args;
     bool with_ttl =
         sim->swarm.ttl_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2);
-    begin_args(sim, &args, key, "SET", get || (with_ttl && !ttl_is_tracked(sim, to)));
+    begin_args(sim, &command, &args, key, "SET", get || (with_ttl && !ttl_is_tracked(sim, to)));
     uint64_t value = workload_new_value(sim, key);
     args_add_bytes(&args, buf_bytes(&sim->workload.value));
     if (expiry_ms > 0) {
@@ -341,7 +344,7 @@ static void send_conditional(struct sim *sim, struct sim_client *client, unsigne
     struct command command = {.kind = deletes ? COMMAND_GETDEL : COMMAND_SETNX};
     struct args args;
     uint64_t value = deletes ? 0 : workload_new_value(sim, key);
-    begin_args(sim, &args, key, deletes ? "GETDEL" : "SET", true);
+    begin_args(sim, &command, &args, key, deletes ? "GETDEL" : "SET", true);
     if (!deletes) {
         args_add_bytes(&args, buf_bytes(&sim->workload.value));
         args_add(&args, "NX");

@@ -595,7 +595,8 @@ static bool must_be_possible(struct sim *sim, uint64_t left_out)
         if (i == left_out || quorum_batch_is_open(core->env.quorum)) {
             return false;
         }
-        must_serve |= refusals_are_failures(sim, i, sim->now_ns);
+        must_serve |= refusals_are_failures(
+            sim, i, &(struct command){.kind = COMMAND_OTHER, .sent_ns = sim->now_ns});
     }
     return must_serve && sim->now_ns >= STARTED_MS * NS_PER_MS;
 }

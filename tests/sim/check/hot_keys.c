@@ -284,12 +284,7 @@ static void on_reply(struct sim *sim, struct hot_client *client, const struct re
 
     client->state = IDLE;
     refusals_check(sim, client->node, NULL, &client->command, reply);
-    /* Excuse: `RF.SET` of a hot key may get any `-ERR`, because uncertain writes can add up to too
-     * many siblings. */
-    if (resp_is_error(reply, "ERR") && !(hot->kind->write == SET_SIBLING && state == WRITING)) {
-        sim_fail(sim, CHECK_REPLY, "n%u answers %s with -%.*s", client->node + 1,
-                 client->command.name, (int)reply->text.size, (const char *)reply->text.data);
-    } else if (reply->type == RESP_ERROR) {
+    if (reply->type == RESP_ERROR) {
         disconnect(sim, client);
     } else if (state == READING_CONTEXT && (context == NULL || context->text.size == 0)) {
         send_line(sim, client, WRITING, "RF.SET hot 0");

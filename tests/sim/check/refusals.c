@@ -1,9 +1,14 @@
 #include "tests/sim/check/refusals.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "base/time_units.h"
 #include "node/wiring.h"
+#include "quorum/env/env.h"
+#include "quorum/membership.h"
+#include "ring/membership/feature_level.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
@@ -12,10 +17,24 @@ enum {
     RECOVERY_MS = 3000, /* After a fault, nodes start and connect again within this time. */
 };
 
+/* A replica set that some node has used. */
+struct known_set {
+    unsigned partition;
+    uint32_t nodes;  /* A bit mask. */
+    unsigned needed; /* The largest of R, W and a majority. */
+    uint64_t until_ns;
+};
+
 struct sim_refusals {
     struct sim_event event;
     /* The end of the last fault of each link, or 0. The diagonal has those of the nodes. */
     uint64_t until_ns[SIM_NODES_MAX][SIM_NODES_MAX];
+    /* When each node was last seen to delete its former copy of each partition, or 0. */
+    uint64_t cleanup_until_ns[SIM_PARTITIONS_MAX][SIM_NODES_MAX];
+    struct known_set *sets;
+    size_t sets_count;
+    /* When each client of client.h last had a command refused for lack of its quorums, or 0. */
+    uint64_t refused_ns[CLIENTS_MAX];
     uint64_t formed_ns; /* When a node was first seen to serve, or 0. */
 };
 
@@ -60,15 +79,62 @@ static bool has_fault(const struct sim *sim, unsigned index)
     return node->state != MACHINE_UP || node->damaged || has_damaged_replica(sim, index);
 }
 
-/* Return whether the requests of any node may fail now. Runs with faults move partitions faster
- * than a request can follow. */
+/* Return whether the requests of any node may fail now. */
 static bool affects_all(const struct sim *sim)
 {
     /* Excuse: In a run with faults, any request may be refused while the load exceeds the capacity
-     * or the whole network is slow. With a clone or with replicas that move at random, that holds
-     * until convergence. */
+     * or the whole network is slow. With a clone, or with replicas that move faster than a request
+     * can follow, that holds until convergence. */
     return !swarm_is_within_capacity(&sim->swarm) || sim->net.slow_until_ns > sim->now_ns ||
-           (!sim->converged && (sim->clone.made || replica_moves_enabled(sim)));
+           (!sim->converged && (sim->clone.made || swarm_moves_too_fast(&sim->swarm)));
+}
+
+/* -- Replica sets. */
+
+/* The index of a member is not that of its node if members have left. */
+static unsigned node_of_member(const struct node *core, uint16_t member)
+{
+    return (unsigned)atoi(member_table_name(&core->members, member) + 1) - 1;
+}
+
+static void note_set(struct sim *sim, const struct node *core, unsigned partition,
+                     const struct replica_set *set)
+{
+    struct sim_refusals *refusals = sim->refusals;
+    struct known_set known = {.partition = partition,
+                              .needed = MAX(MAX(set->r, set->w), set->count / 2U + 1),
+                              .until_ns = sim->now_ns};
+    size_t at = 0;
+
+    for (unsigned i = 0; i < set->count; i++) {
+        known.nodes |= 1U << node_of_member(core, set->members[i]);
+    }
+    while (at < refusals->sets_count &&
+           (refusals->sets[at].partition != partition || refusals->sets[at].nodes != known.nodes ||
+            refusals->sets[at].needed != known.needed)) {
+        at++;
+    }
+    if (at == refusals->sets_count) {
+        refusals->sets = mem_resize(refusals->sets, ++refusals->sets_count * sizeof(known));
+    }
+    refusals->sets[at] = known;
+}
+
+static void observe_replicas(struct sim *sim, unsigned node)
+{
+    const struct node *core = sim->nodes[node].core;
+    const struct env *env = state_env(sim, node);
+
+    for (uint16_t p = 0; env != NULL && env->serving && p < env->options.partitions_count; p++) {
+        const struct replica_sets *sets = &env->replica_sets[p];
+        note_set(sim, core, p, &sets->new);
+        if (sets->old.count > 0) {
+            note_set(sim, core, p, &sets->old);
+        }
+        if (quorum_transfer_reason(node_quorum(core), p) == TRANSFER_DROPPING) {
+            sim->refusals->cleanup_until_ns[p][node] = sim->now_ns;
+        }
+    }
 }
 
 void refusals_observe(struct sim *sim)
@@ -80,6 +146,7 @@ void refusals_observe(struct sim *sim)
         if (sim->refusals->formed_ns == 0 && core != NULL && core->env.state == NODE_SERVING) {
             sim->refusals->formed_ns = sim->now_ns;
         }
+        observe_replicas(sim, a);
         if (is_general || has_fault(sim, a)) {
             refusals_on_fault(sim, a, a, sim->now_ns);
         }
@@ -93,85 +160,133 @@ void refusals_observe(struct sim *sim)
 
 /* -- Quorums. */
 
-/* Return how many nodes may fail, whichever they are, so that every request of the run keeps its
- * quorums. latency.h checks the faults of whole regions. */
-static unsigned spare_nodes_count(const struct sim *sim)
-{
-    const struct swarm *swarm = &sim->swarm;
-    const struct shape *shape = &swarm->shape;
-    unsigned replicas = MIN(shape->n, shape->nodes - swarm->late - swarm->leavers);
-    unsigned needed = MAX(shape->r, shape->w);
-
-    /* Excuse: If a run raises the quorums of some requests, moves replicas or changes its regions,
-     * one fault anywhere allows any request to be refused. */
-    if (swarm->raised_percent > 0 || replica_moves_enabled(sim) ||
-        swarm->layout.change != LAYOUT_FIXED) {
-        return 0;
-    }
-    if (swarm->layout.count > 0) {
-        /* Excuse: If the first region has one replica and some nodes are no replicas, one fault
-         * allows any request to be refused. Such a node may depend on the only replica of its
-         * region. */
-        return swarm->layout.replicas[0] > 1 || shape->nodes == shape->n ? 1 : 0;
-    }
-    if (members_replicas_change(sim) && shape->nodes - swarm->leavers <= shape->n) {
-        needed++; /* The operator raises N and W, although there is no further node. */
-    }
-    return replicas > needed ? replicas - needed : 0;
-}
-
-static bool is_recent(const struct sim *sim, unsigned a, unsigned b, uint64_t sent_ns)
-{
-    uint64_t until_ns = sim->refusals->until_ns[a][b];
-
-    /* Excuse: A fault explains a refused request for RECOVERY_MS after its end. */
-    return until_ns != 0 && until_ns + RECOVERY_MS * NS_PER_MS >= sent_ns;
-}
-
 /* A request in flight. */
 struct request {
     unsigned node;
-    uint64_t sent_ns;
-    bool needs_all_replicas;
+    const struct command *command;
+    uint32_t partitions; /* A bit mask. */
 };
 
-/* The flush of a regional database needs so many replicas that any of these quorums includes a
- * majority of the client's region (rule 4 of model/region_model.py). */
-static bool needs_all_replicas(const struct sim *sim, unsigned node, const struct command *command)
+static bool is_recent(const struct request *request, uint64_t until_ns)
 {
-    /* Excuse: In a region with one replica, one fault anywhere allows the flush of a regional
-     * database to be refused. */
-    return convergent_is_flush(command) && !regions_can_lose(sim, node);
+    /* Excuse: A fault explains a refused request for RECOVERY_MS after its end. */
+    return until_ns != 0 && until_ns + RECOVERY_MS * NS_PER_MS >= request->command->sent_ns;
 }
 
-/* Add up to `spare_count` nodes, but not that of the request, to the bit mask `*failed`, so that
- * each recent fault concerns one of its nodes. Return false if that is impossible. */
-static bool find_failed(const struct sim *sim, struct request request, unsigned spare_count,
-                        uint32_t *failed)
+static bool has_link_failed(const struct sim *sim, const struct request *request, unsigned a,
+                            unsigned b)
 {
-    unsigned nodes = sim->swarm.shape.nodes;
+    return is_recent(request, MAX(sim->refusals->until_ns[a][b], sim->refusals->until_ns[b][a]));
+}
 
-    for (unsigned link = 0; link < nodes * nodes; link++) {
-        const unsigned ends[] = {link / nodes, link % nodes};
-        if ((*failed & (1U << ends[0] | 1U << ends[1])) != 0 ||
-            !is_recent(sim, ends[0], ends[1], request.sent_ns)) {
+/* Return the mask of the nodes that have had no fault, nor has their link to the client's node. */
+static uint32_t reached_nodes(const struct sim *sim, const struct request *request)
+{
+    uint32_t reached = 0;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (!has_link_failed(sim, request, i, i) &&
+            !has_link_failed(sim, request, request->node, i)) {
+            reached |= 1U << i;
+        }
+    }
+    return reached;
+}
+
+static uint32_t nodes_in_region_of(const struct sim *sim, unsigned node)
+{
+    const struct layout *layout = &sim->swarm.layout;
+    uint32_t region = 0;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        region |= (uint32_t)(layout->region_of[i] == layout->region_of[node]) << i;
+    }
+    return region;
+}
+
+/* Return whether `nodes` include the replicas of `set` that the request needs: R, W, a majority and
+ * any quorum that the command has raised. A regional request also needs a majority of its region.
+ * Its flush needs so many replicas that any of these quorums includes such a majority (rule 4 of
+ * model/region_model.py). latency.h checks that regional requests need no other region. */
+static bool has_quorum(const struct sim *sim, const struct request *request,
+                       const struct known_set *set, uint32_t nodes)
+{
+    const struct command *command = request->command;
+    unsigned count = replica_count(set->nodes);
+    unsigned needed = MAX(set->needed, MIN(command->raised_quorum, count));
+    uint32_t local = set->nodes & nodes_in_region_of(sim, request->node);
+
+    if (command->kind == COMMAND_CONVERGENT && sim->swarm.layout.count > 0 && local != 0) {
+        if (2 * replica_count(nodes & local) <= replica_count(local)) {
+            return false;
+        }
+        if (convergent_is_flush(command)) {
+            needed = MAX(needed, count - (replica_count(local) - 1) / 2);
+        }
+    }
+    return replica_count(nodes & set->nodes) >= needed;
+}
+
+/* Return whether `nodes` form a quorum of each replica set that the request may have met. */
+static bool form_quorums(const struct sim *sim, const struct request *request, uint32_t nodes)
+{
+    const struct sim_refusals *refusals = sim->refusals;
+
+    for (size_t i = 0; i < refusals->sets_count; i++) {
+        const struct known_set *set = &refusals->sets[i];
+        uint32_t able = nodes;
+        if ((request->partitions >> set->partition & 1) == 0 ||
+            !is_recent(request, set->until_ns)) {
             continue;
         }
-        for (size_t i = 0; i < ARRAY_COUNT(ends) && spare_count > 0; i++) {
-            uint32_t more = *failed | 1U << ends[i];
-            if (ends[i] != request.node && find_failed(sim, request, spare_count - 1, &more)) {
-                *failed = more;
-                return true;
+        for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+            if (is_recent(request, refusals->cleanup_until_ns[set->partition][node])) {
+                able &= ~(1U << node);
             }
         }
-        return false;
+        if (!has_quorum(sim, request, set, able)) {
+            return false;
+        }
     }
     return true;
 }
 
-/* Return whether the request must be served, and set `*failed` to the nodes that have faults. */
-static bool has_quorums(const struct sim *sim, struct request request, uint32_t *failed)
+/* Like form_quorums, but the nodes that count must also reach each other. */
+static bool form_connected_quorums(const struct sim *sim, const struct request *request,
+                                   uint32_t nodes)
 {
+    unsigned count = sim->swarm.shape.nodes;
+
+    if (!form_quorums(sim, request, nodes)) {
+        return false;
+    }
+    for (unsigned link = 0; link < count * count; link++) {
+        unsigned a = link / count, b = link % count;
+        if ((nodes >> a & nodes >> b & 1) != 0 && has_link_failed(sim, request, a, b)) {
+            return form_connected_quorums(sim, request, nodes & ~(1U << a)) ||
+                   form_connected_quorums(sim, request, nodes & ~(1U << b));
+        }
+    }
+    return true;
+}
+
+static bool has_any_fault(const struct sim *sim, const struct request *request)
+{
+    unsigned count = sim->swarm.shape.nodes;
+
+    for (unsigned link = 0; link < count * count; link++) {
+        if (has_link_failed(sim, request, link / count, link % count)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return whether the request must be served, and set `*failed` to the nodes that it cannot use. */
+static bool has_quorums(const struct sim *sim, const struct request *request, uint32_t *failed)
+{
+    const struct sim_refusals *refusals = sim->refusals;
+
     *failed = 0;
     /* Excuse: On links below 10 Mbit/s, any request may be refused until convergence. */
     if (sim->swarm.has_unsupported_links && !sim->converged) {
@@ -180,51 +295,105 @@ static bool has_quorums(const struct sim *sim, struct request request, uint32_t 
     if (!sim->swarm.faults_any) {
         return true;
     }
-    if (sim->swarm.has_victim && request.node != sim->swarm.victim) {
+    if (sim->swarm.has_victim && request->node != sim->swarm.victim) {
         *failed = 1U << sim->swarm.victim;
         return true;
     }
+    uint32_t all = (1U << sim->swarm.shape.nodes) - 1, reached = reached_nodes(sim, request);
+    *failed = all & ~reached;
+    if ((reached >> request->node & 1) == 0) {
+        return false;
+    }
     /* Excuse: A new cluster forms only when all its initial members are connected. Until then, one
      * fault anywhere allows any request to be refused. */
-    bool is_forming = sim->refusals->formed_ns == 0 || request.sent_ns < sim->refusals->formed_ns;
-    return find_failed(sim, request,
-                       is_forming || request.needs_all_replicas ? 0 : spare_nodes_count(sim),
-                       failed);
+    if (refusals->formed_ns == 0 || request->command->sent_ns < refusals->formed_ns) {
+        return !has_any_fault(sim, request);
+    }
+    /* Excuse: Before feature level 3, the replicas of a quorum must also reach each other. */
+    if (swarm_feature_level(&sim->swarm) < FEATURE_LEVEL_2_3) {
+        return form_connected_quorums(sim, request, reached);
+    }
+    return form_quorums(sim, request, reached);
 }
 
-bool refusals_are_failures(struct sim *sim, unsigned node, uint64_t sent_ns)
+static struct request request_of(const struct sim *sim, unsigned node,
+                                 const struct command *command)
 {
+    uint32_t partitions = subject_of_command(sim, command, node).partitions;
+
+    return (struct request){node, command, partitions != 0 ? partitions : UINT32_MAX};
+}
+
+bool refusals_are_failures(struct sim *sim, unsigned node, const struct command *command)
+{
+    const struct request request = request_of(sim, node, command);
     uint32_t failed;
 
     refusals_observe(sim);
-    return has_quorums(sim, (struct request){.node = node, .sent_ns = sent_ns}, &failed);
+    return has_quorums(sim, &request, &failed);
 }
 
 /* -- Replies. */
 
-/* Return whether the reply is an error that the client did not cause. A membership change moves
- * slots, so -MOVED is expected. */
-static bool is_refusal(const struct resp_value *reply)
+static bool begins_with(const struct resp_value *reply, const char *text)
 {
-    static const char *const EXPECTED[] = {"CROSSSLOT", "ERR",          "MOVED",     "EXECABORT",
-                                           "WRONGTYPE", "BUSYCONSUMER", "NOCONSUMER"};
+    return reply->text.size >= strlen(text) && memcmp(reply->text.data, text, strlen(text)) == 0;
+}
 
-    for (size_t i = 0; i < ARRAY_COUNT(EXPECTED); i++) {
-        if (resp_is_error(reply, EXPECTED[i])) {
-            return false;
-        }
+/* Return whether the error follows from the command and the data, and so is its result. */
+static bool is_caused_by_client(struct sim *sim, const struct sim_client *client,
+                                const struct command *command, const struct resp_value *reply)
+{
+    enum command_kind kind = command->kind;
+
+    if (resp_is_error(reply, "MOVED") || resp_is_error(reply, "CROSSSLOT")) {
+        return client != NULL && client->listener_mode == LISTENER_CLUSTER;
     }
-    return reply->type == RESP_ERROR;
+    if (resp_is_error(reply, "EXECABORT")) { /* The error of the queued command has been checked. */
+        return true;
+    }
+    if (kind >= COMMAND_COLLECTION && kind <= COMMAND_COLLECTION_AUDIT) {
+        return collections_is_result(sim, reply);
+    }
+    if (kind == COMMAND_CONVERGENT) {
+        return resp_is_error(reply, "WRONGTYPE");
+    }
+    if (command->is_of_consumer) { /* check/changes.h judges whether the consumer may be gone. */
+        return resp_is_error(reply, "BUSYCONSUMER") || resp_is_error(reply, "NOCONSUMER");
+    }
+    /* The connection to which a cache redirects its invalidations may have been closed. */
+    if (begins_with(reply, "ERR The client ID you want redirect to does not exist")) {
+        return true;
+    }
+    /* The caller has checked a context that is refused as far ahead against excuses.h. */
+    return (command->must_fail && resp_is_error(reply, "ERR")) ||
+           begins_with(reply, "ERR too many siblings") ||
+           (client != NULL && begins_with(reply, "ERR the context is far ahead"));
+}
+
+/* No fault of a node or a link explains a plain -ERR, which tells a client not to try again. */
+static bool is_for_retry(const struct resp_value *reply)
+{
+    return !resp_is_error(reply, "ERR") && !resp_is_error(reply, "WRONGTYPE");
+}
+
+static bool has_waited_for_refused(const struct sim *sim, const struct sim_client *client,
+                                   const struct command *command, const struct resp_value *reply)
+{
+    /* Excuse: A command may time out behind an earlier one of its connection that lacks a quorum,
+     * as when only the earlier one has raised R. */
+    return client != NULL && sim->refusals->refused_ns[client->index] >= command->sent_ns &&
+           begins_with(reply, "TRYAGAIN no quorum: this command timed out behind an earlier");
 }
 
 void refusals_check(struct sim *sim, unsigned node, const struct sim_client *client,
                     const struct command *command, const struct resp_value *reply)
 {
-    const struct request request = {node, command->sent_ns, needs_all_replicas(sim, node, command)};
+    const struct request request = request_of(sim, node, command);
     uint32_t failed;
 
-    if (!is_refusal(reply)) {
-        if (has_quorums(sim, request, &failed)) {
+    if (reply->type != RESP_ERROR || is_caused_by_client(sim, client, command, reply)) {
+        if (has_quorums(sim, &request, &failed)) {
             sim_mark(sim, failed == 0 ? MARK_SERVED_HEALTHY : MARK_SERVED_BESIDE_FAULT);
         }
         return;
@@ -237,11 +406,14 @@ void refusals_check(struct sim *sim, unsigned node, const struct sim_client *cli
                                     .reply = reply,
                                     .client = client};
     excuses_on_refusal(sim, &anomaly);
-    if (!has_quorums(sim, request, &failed)) {
+    if (!has_quorums(sim, &request, &failed) && is_for_retry(reply)) {
+        if (client != NULL) {
+            sim->refusals->refused_ns[client->index] = sim->now_ns;
+        }
         return;
     }
     excuses_on_failed_nodes(sim, failed);
-    if (excuses_allow(sim, &anomaly)) {
+    if (has_waited_for_refused(sim, client, command, reply) || excuses_allow(sim, &anomaly)) {
         return;
     }
     sim_fail(sim, failed == 0 ? CHECK_CLEAN : CHECK_BYSTANDER,
@@ -269,5 +441,6 @@ void refusals_begin(struct sim *sim)
 void refusals_release(struct sim *sim)
 {
     sim_cancel(sim, &sim->refusals->event);
+    mem_free(sim->refusals->sets);
     mem_free(sim->refusals);
 }

@@ -323,6 +323,7 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
     const struct command command = {.kind = COMMAND_OTHER,
                                     .name = scans->kind >= CONSUME ? "RF.CHANGES"
                                                                    : "the client that scans",
+                                    .is_of_consumer = scans->kind >= CONSUME,
                                     .sent_ns = scans->sent_ns};
     refusals_check(sim, scans->node, NULL, &command, reply);
     if (scans->kind == WRITE && !is_refused) {

@@ -26,7 +26,7 @@ static uint64_t outage_end(struct sim *sim)
 
 static unsigned pick_victim(struct sim *sim)
 {
-    return sim->swarm.has_victim ? sim->swarm.victim : pick_node(sim);
+    return sim->swarm.has_victim || sim->swarm.cuts_one_link ? sim->swarm.victim : pick_node(sim);
 }
 
 static void isolate_victim(struct sim *sim)
@@ -70,6 +70,10 @@ static void cut_link(struct sim *sim)
 {
     unsigned a = pick_victim(sim), b = pick_node(sim);
     bool one_way = prng_chance(&sim->prng, 2);
+    if (sim->swarm.cuts_one_link) {
+        a = (sim->swarm.victim + 1) % sim->swarm.shape.nodes;
+        b = (sim->swarm.victim + 2) % sim->swarm.shape.nodes;
+    }
     if (a == b) {
         return;
     }

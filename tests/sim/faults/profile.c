@@ -949,6 +949,24 @@ static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_
     swarm->slow_reads = false;
 }
 
+/* The replicas of some keys have no quorum, but the remaining nodes reach two of them. */
+static void profile_bridge(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (any_shape) {
+        swarm->shape = (struct shape){(unsigned)PICK(prng, 4, 4, 5), 3, 2, 2};
+    }
+    profile_bystanders(swarm, prng, false /* any_shape */);
+    swarm->has_victim = false;
+    swarm->cuts_one_link = swarm->shape.nodes > 2;
+    swarm->partitions = 16;
+    swarm->one_slot = false;
+    only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_PAUSE | 1U << FAULT_LINK);
+    swarm->faults_gap_ns = PICK(prng, 300, 1000) * NS_PER_MS;
+    swarm->outage_ns = 3000 * NS_PER_MS;
+    swarm->load_ns = 10000 * NS_PER_MS;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+}
+
 /* The disk of the victim is slow or hangs, so each quorum needs all other replicas. In most runs
  * they are short of CPU, and stand still for long enough to prompt recoveries. */
 static void profile_hung_disk(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -1217,7 +1235,6 @@ static void profile_sparse(struct swarm *swarm, struct prng *prng, bool any_shap
         draw_steady_regions(swarm, prng);
     }
     swarm_give_capacity(swarm);
-    swarm->raised_percent = 0;
     swarm->load_ns = 20 * NS_PER_SECOND;
     swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
     swarm->faults_gap_ns = 3 * NS_PER_SECOND;
@@ -1228,6 +1245,7 @@ static void profile_large_values(struct swarm *swarm, struct prng *prng, bool an
     swarm->ops_max = MIN(swarm->ops_max, 300U);
     profile_sparse(swarm, prng, any_shape);
     swarm->has_large_values = true;
+    swarm->raised_percent = 0;
     swarm->value_big_one_in = 10;
     swarm->link_bytes_per_s = SIM_SUPPORTED_BYTES_PER_S;
 }
@@ -1314,6 +1332,7 @@ static const struct {
     [PROFILE_SLOW_COMMITS] = {"commits", profile_slow_commits},
     [PROFILE_LARGE_VALUES] = {"large", profile_large_values},
     [PROFILE_SPARSE] = {"sparse", profile_sparse},
+    [PROFILE_BRIDGE] = {"bridge", profile_bridge},
     [PROFILE_UNSYNCED] = {"unsynced", profile_unsynced},
 };
 

@@ -68,6 +68,7 @@ enum profile {
     PROFILE_SPARSE,          /* Faults are so rare that most requests keep their quorums. */
     PROFILE_UNSYNCED,        /* Many machines lose power while `sync` is `interval` or `os`. */
     PROFILE_ABANDONED,       /* Clients leave while their writes wait for very slow links. */
+    PROFILE_BRIDGE,          /* One node fails, and so does the link between two others. */
     PROFILES_COUNT,
 };
 

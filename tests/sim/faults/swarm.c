@@ -25,8 +25,8 @@ static const struct shape LARGE[] = {
 
 uint8_t swarm_feature_level(const struct swarm *swarm)
 {
-    if (swarm->has_large_values) {
-        return feature_level_supported(); /* The links of earlier levels have no window. */
+    if (swarm->has_large_values || swarm->cuts_one_link) {
+        return feature_level_supported(); /* Earlier levels have no window and no relay. */
     }
     /* Three seeds in eight run a cluster whose upgrade has not been finalized. */
     if (swarm->seed % 8 == 0 || swarm->reshapes) {
@@ -182,6 +182,16 @@ bool swarm_is_within_capacity(const struct swarm *swarm)
            swarm->peer_queue_max_bytes >= 512 << 10 && longest_ns(&swarm->net) <= 20 * NS_PER_MS &&
            longest_ns(&swarm->disk_sync) <= 20 * NS_PER_MS &&
            longest_ns(&swarm->disk_read) <= 10 * NS_PER_MS && swarm->patience_ns == 0;
+}
+
+static uint64_t moves_gap_min_ns(const struct swarm *swarm)
+{
+    return 250 * NS_PER_MS / swarm->partitions;
+}
+
+bool swarm_moves_too_fast(const struct swarm *swarm)
+{
+    return swarm->moves_gap_ns > 0 && swarm->moves_gap_ns < moves_gap_min_ns(swarm);
 }
 
 void swarm_give_capacity(struct swarm *swarm)
@@ -350,7 +360,10 @@ static void draw_moves(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x4d4f564553ULL);
-    if (profile == PROFILE_RANDOM && swarm->shape.nodes > 1 && prng_chance(&prng, 3)) {
+    bool is_sparse =
+        profile == PROFILE_SPARSE && !swarm->has_large_values && swarm->layout.count == 0;
+    if ((profile == PROFILE_RANDOM || is_sparse) && swarm->shape.nodes > 1 &&
+        prng_chance(&prng, 3)) {
         swarm->moves_gap_ns = PICK(&prng, 10, 50, 200) * NS_PER_MS;
     }
     if (swarm->faults[FAULT_DATA_LOSS] || swarm->faults[FAULT_SILENT_LOSS] ||
@@ -359,8 +372,8 @@ static void draw_moves(struct swarm *swarm, enum profile profile)
     }
     /* Excuse: Where no request may fail, a partition moves at most about once a second, which is
      * still more than any operator causes. Each move restarts the requests of its partition. */
-    if (swarm->moves_gap_ns > 0 && (!swarm->faults_any || swarm->has_victim)) {
-        swarm->moves_gap_ns = MAX(swarm->moves_gap_ns, 250 * NS_PER_MS / swarm->partitions);
+    if (swarm->moves_gap_ns > 0 && (!swarm->faults_any || swarm->has_victim || is_sparse)) {
+        swarm->moves_gap_ns = MAX(swarm->moves_gap_ns, moves_gap_min_ns(swarm));
     }
 }
 
@@ -469,10 +482,10 @@ static enum profile draw_profile(const struct swarm_options *options, struct prn
 {
     /* Out of 50 seeds, these many check progress above all. */
     static const enum profile PROGRESS[50] = {
-        PROFILE_HOT_KEYS,     PROFILE_HOT_KEYS,  PROFILE_HOT_KEYS,    PROFILE_HOT_KEYS,
-        PROFILE_HOT_KEYS,     PROFILE_SPARSE,    PROFILE_SPARSE,      PROFILE_SPARSE,
-        PROFILE_SPARSE,       PROFILE_SPARSE,    PROFILE_BYSTANDERS,  PROFILE_UNSYNCED,
-        PROFILE_LARGE_VALUES, PROFILE_ABANDONED, PROFILE_SLOW_COMMITS};
+        PROFILE_HOT_KEYS,     PROFILE_HOT_KEYS,  PROFILE_HOT_KEYS,     PROFILE_HOT_KEYS,
+        PROFILE_HOT_KEYS,     PROFILE_SPARSE,    PROFILE_SPARSE,       PROFILE_SPARSE,
+        PROFILE_SPARSE,       PROFILE_SPARSE,    PROFILE_BYSTANDERS,   PROFILE_UNSYNCED,
+        PROFILE_LARGE_VALUES, PROFILE_ABANDONED, PROFILE_SLOW_COMMITS, PROFILE_BRIDGE};
     struct prng own;
 
     if (options->profile != PROFILE_RANDOM) {

@@ -150,6 +150,7 @@ struct swarm {
     bool has_victim;         /* Only the node `victim` fails, and the others must give no error. */
     bool checks_quiet_links; /* See check/quiet.h. */
     bool loses_plain_writes; /* W machines may lose their unsynced commits together. */
+    bool cuts_one_link;      /* Only `victim` fails, and the link between the next two nodes. */
     unsigned victim;
     uint64_t starved_ns; /* If not 0: nodes often stand still for up to this long. */
     bool only_slow;      /* Requests may time out, but no node or link fails. */
@@ -201,6 +202,8 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options);
 void swarm_give_capacity(struct swarm *swarm);
 /* Return whether the configuration has no such limits and delays. */
 bool swarm_is_within_capacity(const struct swarm *swarm);
+/* Return whether a partition gets new replicas more often than about once a second. */
+bool swarm_moves_too_fast(const struct swarm *swarm);
 /* Return the feature level at which the cluster is created. */
 uint8_t swarm_feature_level(const struct swarm *swarm);
 

@@ -113,7 +113,7 @@ static void give_up_run(struct sim *sim, struct sim_event *event)
     unsigned index = CONTAINER_OF(event, struct sim_client_events, give_up)->index;
     struct sim_client *client = &sim->clients.items[index];
     if (!sim->faults_ended &&
-        !refusals_are_failures(sim, client->node, client->commands[client->first].sent_ns)) {
+        !refusals_are_failures(sim, client->node, &client->commands[client->first])) {
         sim_mark(sim, MARK_CLIENT_TIMEOUT);
         client_drop(sim, index);
         return;
