@@ -14,6 +14,8 @@
 #include "quorum/record/message.h"
 #include "quorum/record/multikey_op.h"
 #include "quorum/record/replicas.h"
+#include "quorum/round/quorum_sizes.h"
+#include "quorum/round/round.h"
 #include "quorum/scan/listing.h"
 #include "quorum/scan/scan_batch.h"
 #include "quorum/scan/scan_replica.h"
@@ -125,24 +127,19 @@ static void page_verify(struct key_scans *scans, struct scan_request *request);
 
 /* -- Choosing replicas. */
 
-static unsigned read_quorum(const struct replica_set *set, unsigned r)
-{
-    return r == 0 ? set->r : MIN(r, (unsigned)set->count);
-}
-
-/* Return the replicas that must list a partition for `query`. */
+/* Return the replicas that must list a partition for `query`: those that a GET would need. */
 static struct tally quorum_of(const struct env *env, const struct list_query *query,
                               uint16_t partition)
 {
-    const struct replica_list *replicas = &env->replicas[partition];
-    const struct replica_sets *sets = &env->replica_sets[partition];
-    unsigned r = query->regional ? 0 : query->r;
-    const struct tally global = {
-        {replicas->new, replicas->old},
-        {(uint8_t)read_quorum(&sets->new, r), (uint8_t)read_quorum(&sets->old, r)}};
+    const struct round_options options = {.partition = partition,
+                                          .r = query->r,
+                                          .may_lower = !query->regional,
+                                          .scope = query->regional ? ROUND_REGIONAL : ROUND_GLOBAL,
+                                          .client_member = env->options.self};
+    struct tally r, w;
 
-    return query->regional ? tally_of_regional_read(global, sets, replicas->local, query->r)
-                           : global;
+    quorum_sizes_compute(env, &options, &r, &w);
+    return r;
 }
 
 /* Return true if `member` has refused the partition, or was too slow. */
