@@ -19,9 +19,13 @@ enum {
      * limit is large, so that its slack lets them be overwritten meanwhile. */
     LIMIT_BYTES = 12800,
     FILLER_BYTES = LIMIT_BYTES - 150,
+    /* Where errors are judged, the keys without a TTL must usually stay well below the limit. */
+    SMALL_FILLER_BYTES = 8000,
     PAUSE_MS = 8,
     SETTLE_MS = 30000,
-    REPORT_MS = 500, /* Without faults, every node knows of a delete after this time. */
+    /* Excuse: A key without a TTL may explain -OOM for REPORT_MS after its delete. A partition
+     * keeps its last size until the failure of the replica that reports it has been noticed. */
+    REPORT_MS = 2000,
 };
 
 enum step { STEP_SELECT, STEP_FILL, STEP_CREATE, STEP_OVERWRITE, STEP_READ, STEP_DELETE };
@@ -37,10 +41,14 @@ struct writer {
     bool is_doubtful; /* A write of the key has failed, and may take effect after its delete. */
 };
 
+struct deletion {
+    uint64_t at_ns, bytes;
+};
+
 /* An upper bound on the keys of a database that cannot be evicted. */
 struct kept {
     uint64_t bytes;
-    uint64_t full_until_ns; /* When they last stopped exceeding the limit, or 0. */
+    struct buf deletions; /* Of such keys: an array of struct deletion, oldest first. */
 };
 
 struct sim_evictions {
@@ -84,20 +92,19 @@ static uint64_t size_of_key(struct sim *sim, const struct writer *writer)
     return size_of(sim, arena_printf(&sim->evictions->arena, "k%u", writer->key), 1);
 }
 
-static bool is_full(struct sim *sim, const struct kept *kept)
+static int filler_bytes(const struct sim *sim)
 {
-    return size_of(sim, "filler", FILLER_BYTES) + kept->bytes > LIMIT_BYTES;
+    return swarm_is_within_capacity(&sim->swarm) ? SMALL_FILLER_BYTES : FILLER_BYTES;
 }
 
 /* Record that the writer's key, which it has overwritten, is certainly gone. */
 static void note_deleted(struct sim *sim, const struct writer *writer)
 {
     struct kept *kept = &sim->evictions->kept[writer->database - CACHE];
+    const struct deletion deletion = {sim->now_ns, size_of_key(sim, writer)};
 
-    if (is_full(sim, kept)) {
-        kept->full_until_ns = sim->now_ns;
-    }
-    kept->bytes -= size_of_key(sim, writer);
+    kept->bytes -= deletion.bytes;
+    buf_put(&kept->deletions, &deletion, sizeof(deletion));
 }
 
 static bool may_be_out_of_memory(struct sim *sim, const struct writer *writer)
@@ -109,8 +116,13 @@ static bool may_be_out_of_memory(struct sim *sim, const struct writer *writer)
         return true;
     }
     const struct kept *kept = &sim->evictions->kept[writer->database - CACHE];
-    return is_full(sim, kept) || (kept->full_until_ns != 0 &&
-                                  kept->full_until_ns + REPORT_MS * NS_PER_MS >= writer->sent_ns);
+    const struct deletion *deletions = (const void *)kept->deletions.data;
+    uint64_t bytes = size_of(sim, "filler", (size_t)filler_bytes(sim)) + kept->bytes;
+    for (size_t i = kept->deletions.size / sizeof(*deletions);
+         i-- > 0 && deletions[i].at_ns + REPORT_MS * NS_PER_MS >= writer->sent_ns;) {
+        bytes += deletions[i].bytes;
+    }
+    return bytes > LIMIT_BYTES;
 }
 
 static void check_reply(struct sim *sim, const struct writer *writer,
@@ -148,7 +160,7 @@ static void send_step(struct sim *sim, struct writer *writer)
     }
     const char *line =
         writer->step == STEP_FILL
-            ? arena_printf(&evictions->arena, "SET filler %0*d", FILLER_BYTES, 0)
+            ? arena_printf(&evictions->arena, "SET filler %0*d", filler_bytes(sim), 0)
             : arena_printf(&evictions->arena, "%s%u%s", COMMANDS[writer->step][0],
                            writer->step == STEP_SELECT ? writer->database : writer->key,
                            COMMANDS[writer->step][1]);
@@ -259,6 +271,9 @@ void evictions_begin(struct sim *sim)
     struct sim_evictions *evictions = sim->evictions = mem_alloc_zero(1, sizeof(*evictions));
     prng_init(&evictions->prng, sim->swarm.seed ^ 0x4556494354ULL);
     arena_init(&evictions->arena, 1024);
+    for (size_t i = 0; i < ARRAY_COUNT(evictions->kept); i++) {
+        buf_init(&evictions->kept[i].deletions, SIZE_MAX);
+    }
     for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
         struct writer *writer = &evictions->writers[i];
         writer->database = DATABASES[i];
@@ -330,6 +345,9 @@ void evictions_release(struct sim *sim)
     for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
         sim_cancel(sim, &evictions->writers[i].event);
         resp_client_release(&evictions->writers[i].parser);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(evictions->kept); i++) {
+        buf_release(&evictions->kept[i].deletions);
     }
     arena_release(&evictions->arena);
     mem_free(evictions);
