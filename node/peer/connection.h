@@ -40,8 +40,9 @@ struct connection {
     bool has_overflowed;    /* The backlog had no room for one, so the connection must be closed. */
     struct window window;   /* Of the large frames that this node sends. */
     uint64_t transit_ns;    /* When the requests that wait for it were last told so. */
-    uint32_t store_epoch;   /* That of this node, as of the last STORE_EPOCHS. */
-    struct buf fragments;   /* The received part of a frame that travels as FRAGMENTs. */
+    uint64_t window_probe_ns; /* When a WINDOW_PROBE or its echo last arrived, or 0. */
+    uint32_t store_epoch;     /* That of this node, as of the last STORE_EPOCHS. */
+    struct buf fragments;     /* The received part of a frame that travels as FRAGMENTs. */
     uint64_t opened_ns, sent_ns;
     uint64_t received_ns; /* When data last arrived, plus the time in which none was expected. */
     uint64_t used_ns;     /* Like `sent_ns`, but without heartbeats and reports to all members. */

@@ -77,6 +77,9 @@ struct quorum_io {
     /* Return how many more bytes would reach `member` in a fraction of request-timeout-ms, or
      * UINT64_MAX if its link has no window. May be NULL. */
     uint64_t (*link_room)(void *context, uint16_t member);
+    /* Optional: return true if large messages, in either direction, may be delaying the small ones
+     * on the link to `member`. */
+    bool (*link_is_busy)(void *context, uint16_t member);
     /* Read one record of the data family; quorum_on_read delivers the result. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
     /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. With

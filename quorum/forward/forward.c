@@ -245,6 +245,16 @@ static bool leaves_rack(const struct forward *forward, uint16_t latest, uint16_t
            !snitch_coordinates_slowly(env, next, forward->plan.partition);
 }
 
+/* Large frames delay the probes of a member that is at work. Abandoning it would leave the outcome
+ * of the request in doubt, and a repeat might wait for the same link until that can no longer be
+ * told. */
+static bool has_busy_link(const struct env *env, uint16_t member)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    return io->link_is_busy != NULL && io->link_is_busy(io->context, member);
+}
+
 /* A request that hedges does so once, as soon as it takes longer than most. Any other request
  * may be large or may wait in a queue, so its own duration only prompts a probe of the replicas. */
 static void on_wake(struct pending_request *request)
@@ -267,7 +277,7 @@ static void on_wake(struct pending_request *request)
             plan->patience_ns != 0 && env->now.ns - forward->sent_ns >= plan->patience_ns;
         snitch_probe(env, latest, plan->partition);
         if (plan->abandons && !is_repeatable(forward) &&
-            snitch_avoids(env, latest, plan->partition)) {
+            snitch_avoids(env, latest, plan->partition) && !has_busy_link(env, latest)) {
             forward_expire(forward);
             return;
         }
@@ -402,10 +412,9 @@ static void on_timeout(struct pending_request *request)
     forward_expire(forward_of(request));
 }
 
-/* A member that works on the request does not use up its patience. Nor is it abandoned, because its
- * large frames delay the probes. A write that waits for a lock, however, must reach a second
- * replica while its rank is recent. It could not be repeated if the first one failed seconds later.
- */
+/* A member that works on the request does not use up its patience. A write that waits for a lock,
+ * however, must reach a second replica while its rank is recent. It could not be repeated if the
+ * first one failed seconds later. */
 static void on_transit(struct pending_request *request, enum transit_cause cause)
 {
     struct forward *forward = forward_of(request);
@@ -413,7 +422,6 @@ static void on_transit(struct pending_request *request, enum transit_cause cause
 
     if (cause == TRANSIT_OWN_WORK) {
         forward->sent_ns = MIN(env->now.ns, request->deadline_ns);
-        forward->plan.abandons = false;
     }
     forward_note_transit(env, forward->parent, cause);
 }

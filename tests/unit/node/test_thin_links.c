@@ -641,8 +641,8 @@ TEST(a_forwarded_transaction_outlasts_its_term)
     run_command(world, host, "COPY k j#");
     run_command(world, host, "RENAME k j");
     run_command(world, host, "GET j =4000000");
-    run_command(world, 0, "SET k ~2500000");
-    run_on_one(world, host, 6, "COPY k {k}#");
+    run_command(world, 0, "SET k ~4000000");
+    run_on_one(world, host, 6, "COPY k j#");
     run_command(world, 0, "SET k ~25000000");
     send_command(world, host, "COPY k j#")->due_ns += LARGE_MAX_MS * NS_PER_MS;
     run_seconds(world, LARGE_MAX_MS / 1000);
