@@ -169,8 +169,7 @@ bool query_meets_locks(struct coordinator *coordinator, struct request *request)
         return false;
     }
     bool reads = locks_of(request) == READ_AWAITS_LOCKS && !MUTANT(txn_read_no_wait);
-    bool waits = reads || (request_writes(request) && !MUTANT(txn_write_no_wait) &&
-                           !MUTANT(txn_write_passes_shared_lock));
+    bool waits = reads || request_writes(request);
     const struct lock_filter filter =
         (reads ? lock_filter_of_read : lock_filter_of_write)(request->op.key);
     if (locks_are_blocked(coordinator->locks, &filter, &request->result.blocking_partition)) {

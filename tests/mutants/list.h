@@ -99,8 +99,6 @@
     X(window_ignored, 0, "a large frame waits for the window of its link")                         \
     X(transit_ignored, 0, "a request waits for as long as its message is in transit")              \
     X(commit_progress_not_reported, 18, "a request waits for a commit that makes progress")        \
-    X(commit_progress_not_relayed, 18, "a coordinator tells its voters of progress elsewhere")     \
-    X(recovery_is_no_progress, 18, "a request waits for the recovery of a commit")                 \
     X(old_ack_counts, 7, "a replica that may be rebuilding loses its acknowledgement")             \
     X(full_queue_drops_responses, 18, "a response waits for room in a full peer queue")            \
     X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \
@@ -552,6 +550,11 @@
     X(window_ignores_client_timeouts, 0, "the window shrinks if admitted clients give up")         \
     X(pipeline_is_refused, 0, "an overload only delays a pipeline")
 
+/* The reports of a slow commit. tests/unit/node/test_slow_commits.c kills these mutants. */
+#define MUTANT_WAIT_LIST(X)                                                                        \
+    X(commit_progress_not_relayed, 18, "a coordinator tells its voters of progress elsewhere")     \
+    X(recovery_is_no_progress, 18, "a request waits for the recovery of a commit")
+
 /* The guards of the feature level. tests/unit/node/test_feature_level.c kills these mutants. */
 #define MUTANT_LEVEL_LIST(X)                                                                       \
     X(feature_level_not_awaited, 0, "a level is adopted only after all members have stored it")    \
@@ -568,6 +571,6 @@ enum mutant {
 #define X(name, guarantee, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_NOTIFY_LIST(X)
         MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X) MUTANT_CONVERGENT_LIST(X) MUTANT_LEVEL_LIST(X)
-            MUTANT_OVERLOAD_LIST(X)
+            MUTANT_OVERLOAD_LIST(X) MUTANT_WAIT_LIST(X)
 #undef X
 };

@@ -4,6 +4,7 @@
  * Four nodes have the default timeouts, and one of them is no replica of a given key. A client of
  * n1 runs one large transaction. Once that holds locks, clients of the other nodes keep sending
  * small commands for its keys. */
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/modules.h"
 
@@ -28,6 +29,8 @@ static const char WRITES_ALL[] = "for key = 1, ARGV[1] do redis.call('SET', key,
 /* This one takes shared locks, which a read does not wait for. */
 static const char READS_ALL[] =
     "for key = 1, ARGV[1] do redis.call('GET', key) end redis.call('SET', 'done', ARGV[2])";
+
+enum mutant mutant_on = MUTANT_none;
 
 struct client {
     unsigned host;
@@ -198,6 +201,7 @@ static void start(void)
     struct cluster *cluster = &world.cluster;
 
     memset(&world, 0, sizeof(world));
+    world.allows_errors = mutant_on != MUTANT_none;
     cluster_init(cluster, NODES);
     cluster_set_members(cluster, NODES);
     cluster->hooks = (struct cluster_hooks){.route = route, .effect = observe};
@@ -238,7 +242,8 @@ static void begin_large(const char *script, unsigned keys_count, int value_size)
 }
 
 /* Run until the transaction has ended everywhere but on n1, and all clients have their replies.
- * Some command must have waited for more than `least_ms`, or the run has shown nothing. */
+ * Some command must have waited for more than `least_ms`, or the run has shown nothing. With a
+ * mutant, some command must have failed. */
 static void finish(uint64_t least_ms)
 {
     struct cluster *cluster = &world.cluster;
@@ -250,7 +255,11 @@ static void finish(uint64_t least_ms)
     }
     while (run_clients(false /* sends */) || (world.clients[0].sent_ns != 0 && !world.has_failed)) {
     }
-    ck_assert_uint_gt(world.longest_ns / NS_PER_MS, least_ms);
+    if (mutant_on == MUTANT_none) {
+        ck_assert_uint_gt(world.longest_ns / NS_PER_MS, least_ms);
+    } else {
+        ck_assert_uint_gt(world.errors_count, 0);
+    }
     for (unsigned i = 0; i < world.clients_count; i++) {
         resp_client_release(&world.clients[i].parser);
     }
@@ -292,7 +301,7 @@ TEST(requests_wait_for_a_commit_that_crosses_slow_links)
 }
 
 /* Only the coordinator and the two slow voters can tell n2 that the commit is alive. */
-TEST(requests_wait_for_voters_that_check_their_keys_slowly)
+static void check_keys_slowly(void)
 {
     start();
     world.cluster.hosts[2].read_ns = world.cluster.hosts[3].read_ns = 200 * NS_PER_MS;
@@ -300,6 +309,14 @@ TEST(requests_wait_for_voters_that_check_their_keys_slowly)
     (void)add_client(1, "GET %u");
     (void)add_client(1, "SET %u 1");
     finish(2 * timeout_ms());
+}
+
+TEST(requests_wait_for_voters_that_check_their_keys_slowly)
+{
+    check_keys_slowly();
+    mutant_on = MUTANT_commit_progress_not_relayed;
+    check_keys_slowly();
+    mutant_on = MUTANT_none;
 }
 
 TEST(transactions_wait_beyond_their_own_time_limit)
@@ -356,19 +373,26 @@ TEST(requests_wait_while_a_commit_is_applied_without_its_coordinator)
 }
 
 /* The more parts the voters have, the longer they wait for a silent coordinator. */
+static void fail_between_parts(enum failure failure)
+{
+    start();
+    set_syncs(100);
+    begin_large(WRITES_ALL, 12000, 500);
+    add_clients(READS);
+    while (locks_of(1)->count < world.keys_count / 2) {
+        (void)run_clients(true /* sends */);
+    }
+    fail_coordinator(failure);
+    finish(2 * timeout_ms());
+}
+
 TEST(requests_wait_for_the_recovery_of_a_commit)
 {
-    for (enum failure failure = 0; failure < FAILURES_COUNT; failure++) {
-        start();
-        set_syncs(100);
-        begin_large(WRITES_ALL, 12000, 500);
-        add_clients(READS);
-        while (locks_of(1)->count < world.keys_count / 2) {
-            (void)run_clients(true /* sends */);
-        }
-        fail_coordinator(failure);
-        finish(2 * timeout_ms());
-    }
+    fail_between_parts(KILL);
+    fail_between_parts(PAUSE);
+    mutant_on = MUTANT_recovery_is_no_progress;
+    fail_between_parts(PAUSE);
+    mutant_on = MUTANT_none;
 }
 
 TEST(a_stuck_commit_fails_requests_after_their_timeout)

@@ -85,11 +85,17 @@ static inline void pass(uint32_t ms)
 
 /* -- Messages. */
 
+/* Only the first 64 types have a bit. */
+static inline bool covers_type(const struct rule *rule, enum message_type type)
+{
+    return (int)type < 64 ? (rule->types >> type & 1) != 0 : rule->types == ANY;
+}
+
 static inline enum fate apply_rules(const struct txn_cluster *all, const struct envelope *e)
 {
     (void)all;
     for (const struct rule *rule = scene.rules; rule < scene.rules + scene.rules_count; rule++) {
-        if (rule->fate != FATE_DELIVER && (rule->types >> e->message->type & 1) != 0 &&
+        if (rule->fate != FATE_DELIVER && covers_type(rule, e->message->type) &&
             strchr(rule->from, 'A' + e->from) != NULL && strchr(rule->to, 'A' + e->to) != NULL) {
             return rule->fate;
         }

@@ -43,13 +43,25 @@ static struct rule *lock_a_read(void)
     return late;
 }
 
-static void overtake_a_read(const char *first, const char *second)
+/* Begin a SET of x, and hold it in its query. A SET that found a lock on its own coordinator would
+ * wait there, and would not test what the replicas do with its write. */
+static struct rule *begin_a_set(uint16_t node)
+{
+    struct rule *query = hold(M(READ_RESPONSE), ALL, ALL);
+
+    run(node, "set x");
+    return query;
+}
+
+/* A SET of x follows the lock of a read. C then runs `next`, unless that is NULL. */
+static void overtake_a_read(const char *next)
 {
     cast_two_sets();
+    struct rule *query = begin_a_set(B);
     struct rule *late = lock_a_read();
-    run(B, first);
-    if (second != NULL) {
-        run(C, second);
+    release(query);
+    if (next != NULL) {
+        run(C, next);
     }
     run(E, "get z");
     release(late);
@@ -57,12 +69,16 @@ static void overtake_a_read(const char *first, const char *second)
 
 static void a_transaction_overtakes_a_read(void)
 {
-    overtake_a_read("put x", NULL);
+    cast_two_sets();
+    struct rule *late = lock_a_read();
+    run(B, "put x");
+    run(E, "get z");
+    release(late);
 }
 
 static void two_readers_straddle_a_set(void)
 {
-    overtake_a_read("set x", "copy x y");
+    overtake_a_read("copy x y");
 }
 
 static void a_locked_value_expires(void)
@@ -928,22 +944,23 @@ static void a_scan_meets_a_lock(void)
 static void two_sets_straddle_a_transaction(void)
 {
     cast_two_sets();
+    struct rule *query = begin_a_set(A);
     advance_hlc(B, 500);
     struct rule *late = hold(M(TXN_PREPARE), "B", "DEF");
     run(B, "mset x z");
-    run(A, "set x");
+    release(query);
     run(D, "set z");
     release(late);
 }
 
 static void a_set_overtakes_a_read(void)
 {
-    overtake_a_read("set x", NULL);
+    overtake_a_read(NULL);
 }
 
 static void a_get_sees_a_set_that_overtakes_a_read(void)
 {
-    overtake_a_read("set x", "get x");
+    overtake_a_read("get x");
 }
 
 /* A plain write stays at C until a transaction on the previous version would rank above it. */
