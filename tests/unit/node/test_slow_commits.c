@@ -304,8 +304,8 @@ TEST(requests_wait_for_a_commit_that_crosses_slow_links)
 static void check_keys_slowly(void)
 {
     start();
-    world.cluster.hosts[2].read_ns = world.cluster.hosts[3].read_ns = 200 * NS_PER_MS;
-    begin_large(WRITES_ALL, 4000, 8);
+    world.cluster.hosts[2].read_ns = world.cluster.hosts[3].read_ns = 700 * NS_PER_MS;
+    begin_large(WRITES_ALL, 2000, 8);
     (void)add_client(1, "GET %u");
     (void)add_client(1, "SET %u 1");
     finish(2 * timeout_ms());
