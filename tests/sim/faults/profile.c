@@ -817,7 +817,7 @@ static void profile_settling(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)100);
 }
 
-/* A big value needs up to ten seconds for a link, and its client gives up long before. Each key is
+/* Big values wait for a link for many seconds, and their clients give up long before. Each key is
  * written only every few seconds, so that a late write is read before it is replaced. */
 static void profile_abandoned(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -833,8 +833,9 @@ static void profile_abandoned(struct swarm *swarm, struct prng *prng, bool any_s
     swarm_give_capacity(swarm);
     swarm->patience_ns = PICK(prng, 300, 1500) * NS_PER_MS;
     swarm->has_large_values = true;
-    swarm->value_big_one_in = 8;
-    swarm->link_bytes_per_s = 50 * 1000;
+    swarm->value_big_one_in = 4;
+    swarm->link_bytes_per_s = 100 * 1000;
+    swarm->peer_queue_max_bytes = 64 << 20;
     swarm->load_ns = 40 * NS_PER_SECOND;
     swarm->faults_gap_ns = 5 * NS_PER_SECOND;
     swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
