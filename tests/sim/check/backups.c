@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "node/wiring.h"
+#include "quorum/env/env.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/record/counter.h"
@@ -582,6 +583,21 @@ static void back_up(struct sim_backups *backups, struct snapshot_sources *source
     image_release(&whole);
 }
 
+static bool knows_latest_placement(const struct sim *sim, unsigned node)
+{
+    const struct env *env = state_env(sim, node);
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct env *other = state_env(sim, i);
+        for (uint32_t p = 0; other != NULL && other->serving && p < sim->swarm.partitions; p++) {
+            if (env->replicas[p].epoch < other->replicas[p].epoch) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
 /* Return whether every node that serves is a source, and one of them must serve its clients. */
 static bool must_be_possible(struct sim *sim, uint64_t left_out)
 {
@@ -593,6 +609,11 @@ static bool must_be_possible(struct sim *sim, uint64_t left_out)
             continue;
         }
         if (i == left_out || quorum_batch_is_open(core->env.quorum)) {
+            return false;
+        }
+        /* Excuse: A backup may be impossible at a moment at which a node has yet to learn of a
+         * move. A request makes such a node fetch the placement, but a snapshot cannot. */
+        if (!knows_latest_placement(sim, i)) {
             return false;
         }
         must_serve |= refusals_are_failures(
