@@ -867,7 +867,8 @@ static bool awaits_unreachable_voter(struct transaction *txn, const struct attem
 {
     struct env *env = txn->protocol->env;
 
-    if (txn->decision == NULL || txn->is_bulk || MUTANT(unreachable_voter_awaited)) {
+    if (txn->decision == NULL || txn->is_bulk || relay_choose(env, 0) == QUORUM_MEMBER_NONE ||
+        MUTANT(unreachable_voter_awaited)) {
         return false;
     }
     if (env->now.ns - txn->sent_ns >= SNITCH_VERY_SLOW_MS * NS_PER_MS) {
@@ -878,8 +879,7 @@ static bool awaits_unreachable_voter(struct transaction *txn, const struct attem
                            ((txn->votes[i] & IS_AWAITED) != 0 &&
                             !snitch_is_unresponsive(env, txn->header.voters[i].member));
         }
-        if (attempt_find_short_group(&txn->header, may_agree, 1) != NULL &&
-            relay_choose(env, 0) != QUORUM_MEMBER_NONE) {
+        if (attempt_find_short_group(&txn->header, may_agree, 1) != NULL) {
             return true;
         }
     }
