@@ -386,12 +386,30 @@ static bool has_waited_for_refused(const struct sim *sim, const struct sim_clien
            begins_with(reply, "TRYAGAIN no quorum: this command timed out behind an earlier");
 }
 
+/* Return the mask of the partition whose quorum a pipelined transaction has lacked, or 0. */
+static uint32_t partition_of_pipeline(const struct sim *sim, const struct resp_value *reply)
+{
+    static const char PREFIX[] = "TRYAGAIN no quorum: too few replicas of partition ";
+    unsigned partition = 0;
+
+    /* Excuse: The transactions of a pipeline can share a commit, and then fail together if the
+     * partition of any of them lacks a quorum. */
+    if (sim->swarm.pipeline_max == 1 || reply->type != RESP_ERROR || !begins_with(reply, PREFIX)) {
+        return 0;
+    }
+    for (size_t at = strlen(PREFIX); at < reply->text.size && reply->text.data[at] != ' '; at++) {
+        partition = 10 * partition + (unsigned)(reply->text.data[at] - '0');
+    }
+    return partition < sim->swarm.partitions ? 1U << partition : 0;
+}
+
 void refusals_check(struct sim *sim, unsigned node, const struct sim_client *client,
                     const struct command *command, const struct resp_value *reply)
 {
-    const struct request request = request_of(sim, node, command);
+    struct request request = request_of(sim, node, command);
     uint32_t failed;
 
+    request.partitions |= partition_of_pipeline(sim, reply);
     if (reply->type != RESP_ERROR || is_caused_by_client(sim, client, command, reply)) {
         if (has_quorums(sim, &request, &failed)) {
             sim_mark(sim, failed == 0 ? MARK_SERVED_HEALTHY : MARK_SERVED_BESIDE_FAULT);
