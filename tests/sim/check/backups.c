@@ -619,7 +619,9 @@ static bool must_be_possible(struct sim *sim, uint64_t left_out)
         must_serve |= refusals_are_failures(
             sim, i, &(struct command){.kind = COMMAND_OTHER, .sent_ns = sim->now_ns});
     }
-    return must_serve && sim->now_ns >= STARTED_MS * NS_PER_MS;
+    /* After convergence, faults/recover.h may destroy most members, even in a run without faults.
+     */
+    return must_serve && sim->now_ns >= STARTED_MS * NS_PER_MS && !sim->converged;
 }
 
 static void run_step(struct sim *sim, struct sim_event *event)
