@@ -229,6 +229,7 @@ class CopyAudit:
             if name == LIBRARIES
             or not (
                 name[1].startswith(b"ringfort:work-list:")
+                and entry[0] == "set"
                 and entry[2] <= {b"m" + key for key in self.keys_with_siblings()}
             )
         }
