@@ -286,10 +286,13 @@ static const char *describe_gaps(const struct task *task)
 }
 
 /* No replica has moved the cursor. The partition is sent whole only if all that are reachable have
- * said that they cannot. */
+ * said that they cannot. If one has, and another cannot tell yet, for example because it is still
+ * joining, the partition remains pending, and a later READ decides. */
 static void on_no_page(struct task *task)
 {
-    if (task->refusal != OUTCOME_DONE) {
+    if (task->gaps_count > 0 && task->refusal == OUTCOME_NO_QUORUM) {
+        task_end(task);
+    } else if (task->refusal != OUTCOME_DONE) {
         enum outcome outcome = task->refusal == OUTCOME_UNREADABLE || task->refusal == OUTCOME_BUSY
                                    ? task->refusal
                                    : OUTCOME_NO_QUORUM;
