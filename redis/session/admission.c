@@ -291,6 +291,15 @@ void admission_on_done(struct admission_ticket *ticket, uint64_t reply_size)
 
 /* ---- Commands on data ---- */
 
+/* Return true if the user's operations leave room in its own part of the window. */
+static bool has_own_room(const struct clients *clients, const struct account *account,
+                         bool is_regional)
+{
+    uint64_t parts_count = MAX(accounts_count(clients), (size_t)RESERVE_DIVISOR);
+
+    return account->admission.weights[is_regional] * parts_count < clients->admission->window;
+}
+
 /* Return the time from which the user may start a command, or UINT64_MAX if the window is full. */
 static uint64_t command_ready_ns(const struct clients *clients, const struct account *account,
                                  bool is_regional, bool is_large)
@@ -302,7 +311,8 @@ static uint64_t command_ready_ns(const struct clients *clients, const struct acc
 
     /* The operations that wait for a link hold back only large requests, which would join them. */
     load.running -= inflight_link_waits(clients, is_regional);
-    bool has_room = (is_large ? load.weight : load.running) < limit;
+    bool has_room = (is_large ? load.weight : load.running) < limit ||
+                    has_own_room(clients, account, is_regional);
     if (!account_has_rivals(clients, account)) {
         return has_room ? 0 : UINT64_MAX;
     }

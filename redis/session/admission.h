@@ -9,6 +9,10 @@
  * timeout. Latency alone is not a signal, because replicas may be far away. An unused window decays
  * (RFC 7661).
  *
+ * One user's operations can exceed the window by any amount: the window may have shrunk since they
+ * began, and coalesced reads may each continue as a transaction. So every user has an equal part of
+ * the window, at most a quarter, in which it finds room whatever the others have in flight.
+ *
  * **Queues.** Users are served round-robin, and so are the queues of each user. Sessions with a
  * single request, with a pipeline, and with a large request have separate FIFO queues, so that
  * light clients do not wait behind heavy ones. Large requests are admitted by weight (inflight.h)
@@ -96,6 +100,7 @@ struct account_admission {
     unsigned last_served;
     uint32_t queued_count;
     struct admission_turns turns[2][2]; /* By whether the commands are regional, and large. */
+    uint32_t weights[2];                /* The user's part of inflight_load, by `is_regional`. */
     uint64_t polled_ns, busy_ns;        /* The time of an event, and what the user has had of it. */
     uint64_t full_ns;                   /* When the token bucket is full again. */
     uint32_t *learned_us; /* By command: 1 + its cost apart from the request, or 0. May be NULL. */

@@ -1,6 +1,7 @@
 #include "redis/session/inflight.h"
 
 #include "base/time_units.h"
+#include "redis/session/account.h"
 #include "redis/session/call.h"
 
 enum {
@@ -73,6 +74,7 @@ struct inflight_entry *inflight_add(struct call *call, uint32_t part, size_t val
     };
     table->count++;
     table->loads[entry->is_regional].weight += entry->weight;
+    call->account->admission.weights[entry->is_regional] += entry->weight;
     table->loads[entry->is_regional].running++;
     table->running_by_age[entry->is_regional][AGE_THIS_INTERVAL]++;
     call->pending++;
@@ -104,6 +106,7 @@ struct inflight_entry inflight_remove(struct clients *clients, struct inflight_e
     table->first_free = (uint32_t)(entry - table->entries);
     table->count--;
     table->loads[removed.is_regional].weight -= removed.weight;
+    removed.call->account->admission.weights[removed.is_regional] -= removed.weight;
     table->loads[removed.is_regional].running -= removed.weight != 0;
     table->running_by_age[removed.is_regional][age_of(table, &removed)] -= removed.weight != 0;
     return removed;
@@ -116,6 +119,7 @@ void inflight_set_weight(struct clients *clients, struct inflight_entry *entry, 
     uint32_t change = (uint32_t)(weight != 0) - (uint32_t)(entry->weight != 0);
 
     load->weight += weight - entry->weight;
+    entry->call->account->admission.weights[entry->is_regional] += weight - entry->weight;
     load->running += change;
     table->running_by_age[entry->is_regional][age_of(table, entry)] += change;
     entry->weight = weight;

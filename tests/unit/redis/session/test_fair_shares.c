@@ -98,6 +98,39 @@ TEST(a_lone_user_gets_the_whole_window_and_another_user_still_starts_at_once)
 }
 END_TEST
 
+/* The flood is four times the window, which has shrunk. It does not matter whether its user still
+ * counts as active. */
+TEST(a_user_keeps_its_part_of_a_window_that_another_user_exceeds)
+{
+    for (unsigned idle_seconds = 0; idle_seconds <= 3; idle_seconds += 3) {
+        struct fake *fake = node_with_users();
+        fake->later = true;
+        flood(fake);
+        unsigned flood_count = inflight_count(fake->clients);
+        for (unsigned i = 0; i < 2; i++) {
+            pass(fake, fake->options.request_timeout_ms * NS_PER_MS);
+            expect(fake, "PING", "+PONG\r\n"); /* An event tells the node the time. */
+            admission_on_result(fake->clients, fake->options.request_timeout_ms);
+        }
+        ck_assert_uint_eq(admission_window(fake->clients), flood_count / 4);
+        fake_send(fake, HEAVY_END - 1, "GET k\r\n");
+        pass(fake, idle_seconds * NS_PER_SECOND);
+
+        send_gets(fake, LIGHT, 100);
+        const struct account *light =
+            accounts_open(fake->clients, acl_find(fake->clients->acl, BYTES_LITERAL("light")));
+        ck_assert(account_has_rivals(fake->clients, light) == (idle_seconds == 0));
+        unsigned part = admission_window(fake->clients) / 4;
+        ck_assert_uint_eq(inflight_count(fake->clients), flood_count + part);
+        fake_answer(fake, fake->pending_count - part);
+        ck_assert_str_eq(fake_read(fake, LIGHT), "$-1\r\n");
+        pass(fake, 1);
+        ck_assert_uint_eq(inflight_count(fake->clients), flood_count + part);
+        fake_free(fake);
+    }
+}
+END_TEST
+
 TEST(a_user_pauses_after_each_turn_in_proportion_to_its_work_in_flight)
 {
     struct fake *fake = shared_node();
@@ -506,6 +539,7 @@ TEST(only_rf_users_shows_the_limits)
 END_TEST
 
 UNIT_MAIN(a_lone_user_gets_the_whole_window_and_another_user_still_starts_at_once,
+          a_user_keeps_its_part_of_a_window_that_another_user_exceeds,
           a_user_pauses_after_each_turn_in_proportion_to_its_work_in_flight,
           a_user_whose_work_is_done_waits_only_for_the_event_loop,
           spare_time_lengthens_the_turns_and_ends_the_pauses,

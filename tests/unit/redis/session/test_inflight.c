@@ -1,4 +1,5 @@
 /* tests/unit/redis/session/test_inflight.c - the table of operations in flight, on its own. */
+#include "redis/session/account.h"
 #include "redis/session/call.h"
 #include "redis/session/inflight.h"
 #include "tests/lib/unit.h"
@@ -12,7 +13,8 @@ TEST(a_token_does_not_match_a_reused_entry)
 {
     struct options options = {.requests_max = 1};
     struct clients clients = {.options = &options};
-    struct call call = {.clients = &clients};
+    struct account account = {0};
+    struct call call = {.clients = &clients, .account = &account};
     uint64_t first, second;
 
     clients.inflight = inflight_new(&clients);
@@ -34,7 +36,8 @@ TEST(an_entry_without_weight_does_not_count_as_running)
 {
     struct options options = {.requests_max = 4};
     struct clients clients = {.options = &options};
-    struct call call = {.clients = &clients};
+    struct account account = {0};
+    struct call call = {.clients = &clients, .account = &account};
     uint64_t token;
 
     clients.inflight = inflight_new(&clients);
@@ -42,12 +45,14 @@ TEST(an_entry_without_weight_does_not_count_as_running)
     struct inflight_entry *small = inflight_add(&call, 0, 1, &token);
     ck_assert_uint_eq(inflight_load(&clients, false).weight, 4);
     inflight_set_weight(&clients, small, 0);
+    ck_assert_uint_eq(account.admission.weights[false], 3);
     ck_assert_uint_eq(inflight_count(&clients), 2);
     ck_assert_uint_eq(inflight_load(&clients, false).running, 1);
     inflight_remove(&clients, small);
     ck_assert_uint_eq(inflight_load(&clients, false).running, 1);
     inflight_remove(&clients, large);
     ck_assert_uint_eq(inflight_load(&clients, false).weight, 0);
+    ck_assert_uint_eq(account.admission.weights[false], 0);
     inflight_free(&clients, count_abandoned);
     ck_assert_uint_eq(call.value_bytes, 0);
 }
