@@ -92,9 +92,12 @@ static bool affects_all(const struct sim *sim)
 /* -- Replica sets. */
 
 /* The index of a member is not that of its node if members have left. */
+/* The nodes are named n1 to n9, and nx10 to nx12. */
 static unsigned node_of_member(const struct node *core, uint16_t member)
 {
-    return (unsigned)atoi(member_table_name(&core->members, member) + 1) - 1;
+    const char *name = member_table_name(&core->members, member);
+
+    return (unsigned)atoi(name + strspn(name, "nx")) - 1;
 }
 
 static void note_set(struct sim *sim, const struct node *core, unsigned partition,
