@@ -131,6 +131,13 @@ bool env_is_overdue(const struct env *env, uint64_t arrived_ns)
     return arrived_ns < env->long_pause_end_ns;
 }
 
+uint8_t env_feature_level(const struct env *env)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    return io->feature_level != NULL ? io->feature_level(io->context) : 0;
+}
+
 void env_on_resume(struct env *env, uint64_t paused_ns)
 {
     if (env_pause_is_long(paused_ns)) {

@@ -106,6 +106,8 @@ void env_on_resume(struct env *env, uint64_t paused_ns);
 bool env_pause_is_long(uint64_t paused_ns);
 /* Return true if such a pause has ended since the monotonic time `arrived_ns`. */
 bool env_is_overdue(const struct env *env, uint64_t arrived_ns);
+/* Return the feature level that the cluster has adopted (ring/membership/feature_level.h). */
+uint8_t env_feature_level(const struct env *env);
 /* Begin a graceful shutdown: every request must end by `until_ns`. */
 void env_drain(struct env *env, uint64_t until_ns);
 /* Set the actor under which this node issues dots. */

@@ -12,18 +12,11 @@
 
 /* -- The choice of a relay. */
 
-static bool is_adopted(const struct env *env)
-{
-    const struct quorum_io *io = &env->options.io;
-
-    return io->feature_level != NULL && io->feature_level(io->context) >= FEATURE_LEVEL_2_3;
-}
-
 uint16_t relay_choose(const struct env *env, uint32_t turn)
 {
     uint16_t count = env->options.members_count, self = env->options.self;
 
-    if (!is_adopted(env) || MUTANT(recovery_not_relayed)) {
+    if (env_feature_level(env) < FEATURE_LEVEL_2_3 || MUTANT(recovery_not_relayed)) {
         return QUORUM_MEMBER_NONE;
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -40,7 +33,7 @@ uint32_t relay_reachable_replicas(const struct env *env, uint16_t partition)
     const struct replica_list *replicas = &env->replicas[partition];
     uint32_t reachable = 0;
 
-    if (!is_adopted(env) || MUTANT(round_not_relayed)) {
+    if (env_feature_level(env) < FEATURE_LEVEL_2_3 || MUTANT(round_not_relayed)) {
         return 0;
     }
     for (unsigned i = 0; i < replicas->count; i++) {

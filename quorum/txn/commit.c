@@ -559,7 +559,6 @@ static struct part encode_part(struct transaction *txn, uint32_t last)
 static bool may_recheck_alone(const struct transaction *txn, unsigned self)
 {
     const struct attempt_header *header = &txn->header;
-    const struct quorum_io *io = &txn->protocol->env->options.io;
 
     if (!txn->needs_recheck || txn->awaits_time || txn->parts_count > 0 ||
         txn->next < txn->accesses.count || txn->votes[self] != SAID_YES) {
@@ -571,7 +570,7 @@ static bool may_recheck_alone(const struct transaction *txn, unsigned self)
             return false;
         }
     }
-    return io->feature_level != NULL && io->feature_level(io->context) >= FEATURE_LEVEL_2_2;
+    return env_feature_level(txn->protocol->env) >= FEATURE_LEVEL_2_2;
 }
 
 /* Return true if a voter has made its last check, although this node's voter has not. */
