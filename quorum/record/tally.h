@@ -57,8 +57,8 @@ static inline struct tally tally_of_r_and_w(const struct replica_list *list,
 struct tally tally_of_count(struct tally tally, unsigned count);
 /* Return the quorum of a majority in each set of `tally`. */
 struct tally tally_of_majority(struct tally tally);
-/* Return the quorum of so many replicas that any which meet it include, in each set, a member of
- * every quorum of `tally`. */
+/* Return the smallest quorum that overlaps every quorum of `tally` in each set. For example, if
+ * `tally` needs two of four replicas, the result needs three. */
 struct tally tally_blocking(struct tally tally);
 /* Return the regional quorum for the replicas in the mask `region`: `count` of them in each set, or
  * all if they are fewer, or their majority if `count` is 0. A set that has none of them keeps the

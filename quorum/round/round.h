@@ -138,7 +138,7 @@ struct round_write {
  * counts. */
 struct round_move {
     bool has_first_set;    /* The old replica set is the one in which the write began. */
-    struct tally blocking; /* So many replicas of each set include a voter of every transaction. */
+    struct tally blocking; /* Replicas that meet it include a voter of every transaction. */
     bool is_unskippable;   /* In an earlier epoch, the acknowledgements have met `blocking`. */
     uint32_t late;         /* The replicas whose REFUSE_LATE has been counted. */
 };
