@@ -1,6 +1,7 @@
 /* tests/unit/node/test_slices.c - large work is spread over many iterations of the event loop. */
 #include "base/time_units.h"
 #include "quorum/modules.h"
+#include "ring/membership/feature_level.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
@@ -30,7 +31,7 @@ static bool count_records(struct cluster *unused, unsigned index, struct effect 
     return true;
 }
 
-static void start(uint32_t partitions_count)
+static void start_at_level(uint32_t partitions_count, uint8_t feature_level)
 {
     cluster_init(&cluster, NODES);
     cluster_set_members(&cluster, NODES);
@@ -40,10 +41,16 @@ static void start(uint32_t partitions_count)
     for (unsigned i = 0; i < NODES; i++) {
         struct host *host = &cluster.hosts[i];
         host->turn_ns = host->sync_ns = host->read_ns = host->scan_ns = TICK_NS;
+        host->feature_level = feature_level;
         cluster_start(&cluster, i);
     }
     cluster_run(&cluster, 3000 * NS_PER_MS);
     records_max = 0;
+}
+
+static void start(uint32_t partitions_count)
+{
+    start_at_level(partitions_count, feature_level_supported());
 }
 
 static const struct quorum_stats *stats_of(unsigned index)
@@ -86,6 +93,19 @@ TEST(a_large_transaction_is_checked_and_applied_in_slices)
     set_all_keys();
     ck_assert_uint_le(records_max, 512);
     cluster_release(&cluster);
+}
+
+/* Without a reservation, a node of 2.2 would fail the requests that wait for the commit's locks. */
+TEST(a_large_commit_reserves_its_keys_only_while_a_node_may_run_2_2)
+{
+    for (uint8_t level = FEATURE_LEVEL_2_2; level <= FEATURE_LEVEL_2_3; level++) {
+        start_at_level(16, level);
+        (void)cluster_call(&cluster, 0, 0, "MSET 1 v 2 v");
+        ck_assert_uint_eq(stats_of(0)->txn_reservations, 0);
+        set_all_keys();
+        ck_assert_uint_eq(stats_of(0)->txn_reservations, level == FEATURE_LEVEL_2_2);
+        cluster_release(&cluster);
+    }
 }
 
 TEST(the_tombstones_of_one_partition_are_collected_in_slices)
@@ -297,6 +317,40 @@ TEST(no_transaction_holds_a_read_only_key_beyond_the_limit)
     arena_release(&arena);
 }
 
+/* The user's own MULTI keeps its keys locked for many seconds. Its SUNIONSTORE waits for those
+ * locks. It is large and has `victim`, so an INCR would wait behind it in the queue. */
+TEST(the_wait_for_a_commit_gives_no_time_to_the_holder_of_a_read_only_key)
+{
+    enum { SYNC_MS = 150 };
+    const struct locks *locks;
+
+    start(4);
+    locks = &node_quorum(cluster.hosts[0].core)->vnode.locks;
+    (void)cluster_call(&cluster, 0, 0, "ACL SETUSER app on nopass +@all ~own:* %%R~victim");
+    (void)cluster_call(&cluster, 0, 0, "CONFIG SET txn-max-time-ms %d", BOUND_MS);
+    cluster_run(&cluster, 1000 * NS_PER_MS);
+    for (unsigned node = 0; node < NODES; node++) {
+        cluster.hosts[node].sync_ns = SYNC_MS * NS_PER_MS;
+    }
+    cluster_send(
+        &cluster, 1, cluster_connect(&cluster, 1, LISTENER_STANDALONE),
+        bytes_of(arena_printf(&cluster.arena, "AUTH app x\r\n%s\r\n",
+                              repeated(&cluster.arena, "MULTI\r\n", "SET own:", " v\r\n", 55000))));
+    while (locks->count < 100) {
+        ck_assert(cluster_step(&cluster, 60 * NS_PER_SECOND));
+    }
+    cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                 bytes_of(arena_printf(
+                     &cluster.arena, "AUTH app x\r\n%s\r\n",
+                     repeated(&cluster.arena, "SUNIONSTORE own:all victim", " own:", "", 2000))));
+    cluster_run(&cluster, (BOUND_MS - SYNC_MS) * NS_PER_MS);
+    uint64_t asked_ns = cluster.now_ns;
+    ck_assert_int_eq(cluster_call(&cluster, 0, 0, "INCR victim").integer, 1);
+    ck_assert_uint_le((cluster.now_ns - asked_ns) / NS_PER_MS, BOUND_MS);
+    ck_assert_uint_ge(locks->count, 100);
+    cluster_release(&cluster);
+}
+
 /* The script may take long, because its user may write its keys. The MULTI waits for it, and so
  * connects it to `victim`. A writer of `own:queue` must still wait for the script. */
 TEST(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass)
@@ -320,6 +374,8 @@ TEST(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass)
 
 UNIT_MAIN(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass,
           no_transaction_holds_a_read_only_key_beyond_the_limit,
+          the_wait_for_a_commit_gives_no_time_to_the_holder_of_a_read_only_key,
+          a_large_commit_reserves_its_keys_only_while_a_node_may_run_2_2,
           the_scripts_of_readers_give_each_other_no_time,
           a_script_gains_time_unless_its_transaction_has_a_read_only_key,
           declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,
