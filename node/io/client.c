@@ -16,6 +16,10 @@
 enum {
     BACKLOG_DIVISOR = 8, /* All backlogs may use this fraction of maxmemory-clients. */
     BACKLOG_CHECK_MS = 100,
+    WAITING_MS = 500, /* A paused client that gets no reply for this long is read again. */
+    /* Waiting clients are read only while all backlogs hold less than this. During an overload
+     * every client waits, and more input would only take memory. */
+    WAITING_BYTES_MAX = 16 << 20,
     BACKLOG_TIMEOUTS = 60, /* A stuck client is closed after this many request timeouts. */
     HANDSHAKE_TIMEOUT_MS = 10000,
     HANDSHAKES_MIN = 16, /* TLS handshakes in progress, if file descriptors are scarce. */
@@ -36,12 +40,14 @@ struct client {
     uint64_t message_bytes;   /* Extra output limit for the pub/sub messages that are queued. */
 
     struct list backlog_link; /* In set->backlogged. */
-    struct buf backlog;       /* Requests that arrived while the client was stuck. */
+    struct buf backlog;       /* Requests that arrived while the client was stuck or waiting. */
     size_t backlog_at;        /* Bytes of `backlog` that the core has received. */
     size_t last_pending;      /* Unsent reply bytes at the last check. */
     size_t last_backlog;      /* The size of `backlog` at the last check. */
     uint64_t next_check_ms;   /* Time of the next check. */
     bool is_stuck;            /* The client read no reply between two checks. */
+    uint64_t progress_ms;     /* When the core last paused the client, or replied during a pause. */
+    bool is_waiting;          /* The client is paused, and WAITING_MS have passed since then. */
     uint64_t full_since_ns;   /* Start of the time for which the backlog has been full, or 0. */
     bool has_eof;             /* EOF follows the backlog. */
 };
@@ -59,7 +65,7 @@ static uint64_t pause_bytes(const struct client_set *set)
 static void backlog_unwatch(struct client *client)
 {
     list_remove(&client->backlog_link);
-    client->is_stuck = false;
+    client->is_stuck = client->is_waiting = false;
 }
 
 /* Close the connection now, and log the reason. */
@@ -75,9 +81,20 @@ static void client_abort(struct client *client, const char *why)
     loop_defer_event(set->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id = id;
 }
 
-/* --- The backlog of a client that reads no replies -------------------------------------------- */
+/* --- The backlog of a client that reads no replies, or gets none ------------------------------ */
 
 static void backlog_on_timer(uv_timer_t *timer);
+static void report_hang_ups(struct client_set *set);
+
+/* Return whether input is read into the backlog, although the core takes none.
+ *
+ * A stuck client may read no reply until it has sent its whole pipeline. A waiting client may have
+ * closed its connection, and TCP delivers that close only after all earlier input. A client that
+ * gets replies need not be read for that, because a closed socket answers a reply with a reset. */
+static bool reads_ahead(const struct client *client)
+{
+    return client->is_stuck || client->is_waiting;
+}
 
 static bool backlog_has_space(const struct client *client)
 {
@@ -97,7 +114,9 @@ static void update_reading(struct client *client)
         uv_timer_start(&client->set->backlog_timer, backlog_on_timer, 0, 0);
         accepts = false;
     }
-    tcp_stream_read(&client->stream, accepts || (client->is_stuck && backlog_has_space(client)));
+    bool wants_more =
+        client->is_stuck || (client->is_waiting && client->set->backlog_bytes < WAITING_BYTES_MAX);
+    tcp_stream_read(&client->stream, accepts || (wants_more && backlog_has_space(client)));
 }
 
 static void backlog_free(struct client *client)
@@ -154,16 +173,19 @@ static bool backlog_timed_out(struct client *client, size_t pending)
 static void backlog_check(struct client *client)
 {
     size_t pending = tcp_stream_pending(&client->stream);
+    uint64_t now_ms = uv_now(&client->set->loop->uv);
 
     if (!client->is_overflowing) {
-        if (client->backlog.size == 0 && !client->has_eof) {
+        if (client->is_paused) {
+            client->is_waiting = now_ms >= client->progress_ms + WAITING_MS;
+            update_reading(client);
+        } else if (client->backlog.size == 0 && !client->has_eof) {
             list_remove(&client->backlog_link);
-        } else if (!client->is_paused) {
+        } else {
             backlog_deliver(client);
         }
         return;
     }
-    uint64_t now_ms = uv_now(&client->set->loop->uv);
     if (now_ms < client->next_check_ms) {
         return; /* The timer fired for another client. */
     }
@@ -195,6 +217,7 @@ static void backlog_on_timer(uv_timer_t *timer)
     struct client_set *set = timer->data;
     struct list seen;
 
+    report_hang_ups(set); /* The core must know of a close before it gets older requests. */
     list_init(&seen);
     while (!list_empty(&set->backlogged)) {
         struct list *link = set->backlogged.next;
@@ -225,13 +248,11 @@ static void backlog_init(struct client *client)
     buf_init(&client->backlog, SIZE_MAX);
 }
 
-/* Start checking a client that has just begun to overflow. */
+/* Start checking a client that has just been paused, or has just begun to overflow. */
 static void backlog_watch(struct client *client)
 {
     struct client_set *set = client->set;
 
-    client->last_pending = SIZE_MAX;
-    client->next_check_ms = 0;
     if (list_empty(&client->backlog_link)) {
         list_push_back(&set->backlogged, &client->backlog_link);
     }
@@ -240,10 +261,18 @@ static void backlog_watch(struct client *client)
     }
 }
 
-/* Add `bytes` to the backlog if the client is stuck. Return whether they were added. */
+/* Restore the back-pressure on a client for which the core has done something. */
+static void backlog_on_progress(struct client *client)
+{
+    client->progress_ms = uv_now(&client->set->loop->uv);
+    client->is_waiting = false;
+    update_reading(client);
+}
+
+/* Add `bytes` to the backlog if the client is stuck or waiting. Return whether they were added. */
 static bool backlog_append(struct client *client, struct bytes bytes)
 {
-    if (client->is_stuck) {
+    if (reads_ahead(client)) {
         client->set->backlog_bytes += bytes.size;
         if (client->backlog_at > client->backlog.size / 2) {
             client->set->backlog_bytes -= client->backlog_at;
@@ -253,13 +282,13 @@ static bool backlog_append(struct client *client, struct bytes bytes)
         buf_put_bytes(&client->backlog, bytes);
         update_reading(client);
     }
-    return client->is_stuck;
+    return reads_ahead(client);
 }
 
 static bool backlog_append_eof(struct client *client)
 {
-    client->has_eof = client->is_stuck;
-    return client->is_stuck;
+    client->has_eof = reads_ahead(client);
+    return client->has_eof;
 }
 
 /* --- Clients that leave ----------------------------------------------------------------------- */
@@ -620,9 +649,14 @@ static void client_send(struct client *client, const struct effect_client_send *
         client_abort(client, "more than client-output-max-bytes of unread replies");
         return;
     }
+    if (client->is_paused) {
+        backlog_on_progress(client);
+    }
     bool overflows = !client->is_overflowing && tcp_stream_pending(stream) > pause_bytes(set);
     if (overflows) {
         client->is_overflowing = true;
+        client->last_pending = SIZE_MAX;
+        client->next_check_ms = 0;
         backlog_watch(client);
         update_reading(client);
     }
@@ -648,7 +682,10 @@ void client_set_execute(struct client_set *set, const struct effect *effect)
         client_send(client, &effect->client_send);
     } else if (effect->type == EFFECT_CLIENT_PAUSE) {
         client->is_paused = effect->client_pause.paused;
-        update_reading(client);
+        if (client->is_paused) {
+            backlog_watch(client);
+        }
+        backlog_on_progress(client);
     } else {
         ASSERT(effect->type == EFFECT_CLIENT_CLOSE);
         (void)map_remove(&set->clients, id);

@@ -12,7 +12,9 @@
  *
  * The end of a stream can lie behind megabytes of unread requests, but the core must learn at once
  * that a client has left (guarantee 16). An epoll instance of this module therefore watches every
- * connection for its close, whether it is being read or not. */
+ * connection for its close, whether it is being read or not. The close cannot arrive while the
+ * socket buffers are full, so a client that the core has paused, and that has got no reply for
+ * 500 ms, is also read into its backlog, while all backlogs hold less than 16 MB. */
 #pragma once
 
 #include "base/map.h"

@@ -14,6 +14,7 @@ from tests.support.waiting import wait_until
 
 CUTOFF_S = 3
 NOTICE_S = 1.5  # HTTP connections are examined once a second.
+TCP_FIN_WAIT2 = 5  # The state of a socket whose close has been acknowledged.
 
 
 def hold_writes(operator):
@@ -41,6 +42,25 @@ def a_close_behind_unread_requests_is_noticed(cluster):
         check_equal(operator.call("DBSIZE"), 0, "the number of keys")
 
 
+def has_delivered_its_close(client):
+    return client.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_FIN_WAIT2
+
+
+def a_close_behind_more_requests_than_the_sockets_hold_is_noticed(cluster):
+    count = 2000
+    with cluster[0].connect() as operator, cluster[0].connect() as client:
+        hold_writes(operator)
+        client.send(b"".join(encode("SET", "key", "v" * 1000) + encode("ECHO", i) for i in range(count)))
+        client.socket.shutdown(socket.SHUT_WR)
+        wait_until(lambda: has_delivered_its_close(client), "the close has reached the node")
+        release_writes_after_the_cutoff(operator)
+        for i in range(count):
+            reply = client.read()
+            check(str(reply).startswith("TRYAGAIN the client has closed"), f"a write is answered with {reply}")
+            check_equal(int(client.read()), i, "the order of the replies")
+        check_equal(operator.call("EXISTS", "key"), 0, "the key")
+
+
 def the_close_of_an_http_client_is_noticed(cluster):
     address = ("127.0.0.1", cluster[0].port + 2000)
     with cluster[0].connect() as operator, socket.create_connection(address, 60) as client:
@@ -57,7 +77,12 @@ def the_close_of_an_http_client_is_noticed(cluster):
 def body():
     with Cluster(arguments().ringfort, nodes=1) as cluster:
         cluster.wait_all_live()
-        run_steps([a_close_behind_unread_requests_is_noticed, the_close_of_an_http_client_is_noticed], cluster)
+        steps = [
+            a_close_behind_unread_requests_is_noticed,
+            a_close_behind_more_requests_than_the_sockets_hold_is_noticed,
+            the_close_of_an_http_client_is_noticed,
+        ]
+        run_steps(steps, cluster)
 
 
 if __name__ == "__main__":
