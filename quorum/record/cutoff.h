@@ -19,8 +19,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The cut-off comes so long after the request timeout. Guarantee 16 allows five seconds. Of the
- * rest, a later transaction can rank RANK_GAP_MS behind its clock, and the clocks can differ. */
+/* The time from the close to the cut-off is the request timeout plus this margin: three seconds by
+ * default. Guarantee 16 protects a write that begins six seconds after the close. The three seconds
+ * in between are needed because a transaction can get a rank that is up to RANK_GAP_MS older than
+ * its node's clock, and because the clocks of two nodes can differ. */
 enum { CUTOFF_MARGIN_MS = 2000 };
 
 /* The cut-off of one command. It belongs to the caller of an operation or a transaction, and must

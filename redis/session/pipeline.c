@@ -19,7 +19,7 @@ enum {
     RETAINED_BYTES = 4096, /* Memory that an empty input buffer keeps. */
     ARENA_RESET_BYTES = 64 * 1024,
     SLICE_NS = 10 * NS_PER_MS, /* A pipeline yields to the event loop after this time. */
-    /* A client that closes its socket after this much silence no longer wants its replies. */
+    /* A client that closes its socket after this much silence has probably timed out. */
     GIVE_UP_NS = NS_PER_SECOND,
     WITH_WORDS_MAX = 20, /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
@@ -384,6 +384,7 @@ void pipeline_publish_earlier(const struct call *call)
     while ((message = key_order_first_message(call->session)) != NULL &&
            message->request_start < call->request_start) {
         key_order_take(message);
+        message->cutoff.at_ns = UINT64_MAX; /* The cut-off has not stopped the later write. */
         call->clients->hooks.resume(message);
     }
 }
@@ -464,13 +465,11 @@ static uint64_t silent_ns(const struct session *session)
 
 /* A half-close, as by `printf 'GET k\r\n' | nc -N`, looks the same as a client that has timed out
  * and closed its socket. The first follows the last request at once, and the second comes much
- * later. An overloaded node must not start requests for the second kind. Admission control decides
- * the cases in between, by the state of its queues. The writes of both kinds have a cut-off. */
+ * later. The writes of both kinds have a cut-off, but the second kind starts no further write. A
+ * request that waits for admission keeps its place, unless admission control sheds it. */
 void pipeline_on_end(struct session *session)
 {
-    bool gave_up = silent_ns(session) >= GIVE_UP_NS;
-
-    if (gave_up) {
+    if (silent_ns(session) >= GIVE_UP_NS) {
         lifecycle_on_gave_up(session);
     } else {
         lifecycle_on_left(session, session->clients->now.ns, true /* wants_replies */);
@@ -478,8 +477,8 @@ void pipeline_on_end(struct session *session)
     admission_on_end(session, silent_ns(session));
     /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
      * queue. */
-    if ((gave_up && session->block == BLOCK_ADMISSION) || session->wait.call != NULL ||
-        session->block == BLOCK_PAUSE || session->block == BLOCK_LOGIN) {
+    if (session->wait.call != NULL || session->block == BLOCK_PAUSE ||
+        session->block == BLOCK_LOGIN) {
         lifecycle_close_after_replies(session);
         return;
     }

@@ -14,8 +14,7 @@
  * afterwards. */
 void pipeline_on_bytes(struct session *session, struct bytes bytes);
 /* Handle the end of the client's stream: answer the complete requests, then close. If the client
- * was silent for a second before, assume that it gave up waiting: refuse its further writes, and
- * start no further request if it waits for admission. */
+ * was silent for a second before, assume that it gave up waiting, and refuse its further writes. */
 void pipeline_on_end(struct session *session);
 /* End a session whose connection no longer exists. */
 void pipeline_on_closed(struct session *session);

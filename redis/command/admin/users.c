@@ -10,6 +10,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/operation.h"
+#include "redis/session/outcome.h"
 #include "redis/tracking/tracking.h"
 #include "redis/types/program.h"
 
@@ -223,11 +224,17 @@ static struct bytes failure_text(const struct call *call, enum outcome outcome)
 static void on_committed(struct call *call, const void *answer)
 {
     const struct txn_result *result = answer;
+    const bool *is_partly_applied = call->state;
     struct program_output output;
     struct program_result applied;
 
+    if (result->outcome == OUTCOME_CLIENT_LEFT && !*is_partly_applied) {
+        struct reply reply = call_reply(call);
+        outcome_reply_txn_error(&reply, call->clients, result);
+        finish(call);
+        return;
+    }
     if (result->outcome != OUTCOME_DONE) {
-        const bool *is_partly_applied = call->state;
         fail(call, failure_text(call, *is_partly_applied ? OUTCOME_UNCERTAIN : result->outcome));
         return;
     }

@@ -9,6 +9,7 @@
 #include "redis/session/limits.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/operation.h"
+#include "redis/session/outcome.h"
 #include "redis/session/output.h"
 #include "redis/session/pipeline.h"
 #include "redis/types/connection.h"
@@ -232,6 +233,12 @@ static void on_delivered(struct call *call, const void *answer)
 enum run run_publish(struct invocation *in)
 {
     if (!connection_check_channel(&in->reply, in->clients->options, in->argv[1])) {
+        return RUN_REPLIED;
+    }
+    /* The message could announce an earlier write that the cut-off has stopped. */
+    if (cutoff_has_passed(&in->call->cutoff, in->clients->now.ns)) {
+        outcome_reply_txn_error(&in->reply, in->clients,
+                                &(struct txn_result){.outcome = OUTCOME_CLIENT_LEFT});
         return RUN_REPLIED;
     }
     struct publication publication = {

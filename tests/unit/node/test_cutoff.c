@@ -213,9 +213,12 @@ TEST(a_write_that_uploads_past_the_cut_off_fails_with_the_writes_behind_it)
         send_command(world, COMMANDS[i / 2]);
         send_command(world, "SET plain 1");
         send_command(world, "INCR counter");
+        send_command(world, "PUBLISH channel written");
+        send_command(world, "ACL SETUSER late");
+        send_command(world, "CONFIG SET txn-max-time-ms 9000");
         send_command(world, "GET plain");
         half_close(world);
-        for (unsigned write = 0; write < 3; write++) {
+        for (unsigned write = 0; write < 6; write++) {
             expect_cut_off(world);
         }
         ck_assert_int_eq(await_reply(world).type, RESP_NIL);

@@ -256,6 +256,20 @@ TEST(a_short_queue_survives_a_stall_and_a_late_half_close)
 }
 END_TEST
 
+TEST(a_queued_client_that_half_closes_after_a_silence_gets_its_replies)
+{
+    struct fake *fake = full_node();
+
+    fake_send(fake, 2, "GET k\r\nSET k v\r\n");
+    advance(fake, 1500);
+    clients_on_ended(fake->clients, fake->now, 2);
+    fake_answer_all(fake);
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "$-1\r\n-TRYAGAIN the client has closed"));
+    ck_assert(fake->of[2].closed);
+    fake_free(fake);
+}
+END_TEST
+
 UNIT_MAIN(a_full_window_admits_sessions_round_robin, config_set_narrows_and_widens_the_window,
           large_requests_are_weighted_and_do_not_delay_small_ones,
           timeouts_halve_the_window_once_per_round,
@@ -263,4 +277,5 @@ UNIT_MAIN(a_full_window_admits_sessions_round_robin, config_set_narrows_and_wide
           the_wait_is_bounded_and_a_refusal_applies_nothing, large_requests_may_wait_longer,
           an_overload_refuses_no_pipeline_and_no_silent_command,
           a_long_queue_starts_nothing_for_clients_that_have_left,
-          a_short_queue_survives_a_stall_and_a_late_half_close)
+          a_short_queue_survives_a_stall_and_a_late_half_close,
+          a_queued_client_that_half_closes_after_a_silence_gets_its_replies)
