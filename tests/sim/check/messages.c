@@ -82,6 +82,17 @@ static void publish(struct sim *sim, unsigned index)
                   : arena_printf(&messages->arena, "EVAL \"%s\" 1 %u %s", SCRIPT, series, time));
 }
 
+/* On a link below 10 Mbit/s, one large frame can silence a node that has no fault. */
+static void watch_silenced_nodes(struct sim *sim, unsigned observer)
+{
+    for (unsigned i = 0; sim->swarm.has_unsupported_links && i < sim->swarm.shape.nodes; i++) {
+        if (i != observer && !sim->nodes[observer].core->links.peers[i].live) {
+            excuses_note(sim, EXCUSE_NODE_CONSIDERED_DOWN, (struct subject){.nodes = 1U << i},
+                         sim->now_ns, sim->now_ns);
+        }
+    }
+}
+
 static void watch_victim(struct sim *sim)
 {
     struct sim_messages *messages = sim->messages;
@@ -96,6 +107,7 @@ static void watch_victim(struct sim *sim)
             excuses_note(sim, EXCUSE_NODE_CONSIDERED_DOWN, victim, sim->now_ns, sim->now_ns);
         }
         messages->changed_ns[i] = link->changed_ns;
+        watch_silenced_nodes(sim, i);
     }
 }
 

@@ -389,21 +389,36 @@ static bool has_waited_for_refused(const struct sim *sim, const struct sim_clien
            begins_with(reply, "TRYAGAIN no quorum: this command timed out behind an earlier");
 }
 
-/* Return the mask of the partition whose quorum a pipelined transaction has lacked, or 0. */
-static uint32_t partition_of_pipeline(const struct sim *sim, const struct resp_value *reply)
+/* Return the mask of the partition whose number follows `prefix` in an error, or 0. */
+static uint32_t partition_after(const struct sim *sim, const struct resp_value *reply,
+                                const char *prefix)
 {
-    static const char PREFIX[] = "TRYAGAIN no quorum: too few replicas of partition ";
     unsigned partition = 0;
 
-    /* Excuse: The transactions of a pipeline can share a commit, and then fail together if the
-     * partition of any of them lacks a quorum. */
-    if (sim->swarm.pipeline_max == 1 || reply->type != RESP_ERROR || !begins_with(reply, PREFIX)) {
+    if (reply->type != RESP_ERROR || !begins_with(reply, prefix)) {
         return 0;
     }
-    for (size_t at = strlen(PREFIX); at < reply->text.size && reply->text.data[at] != ' '; at++) {
+    for (size_t at = strlen(prefix); at < reply->text.size && reply->text.data[at] != ' '; at++) {
         partition = 10 * partition + (unsigned)(reply->text.data[at] - '0');
     }
     return partition < sim->swarm.partitions ? 1U << partition : 0;
+}
+
+/* Return the mask of the partition whose quorum another transaction has lacked, or 0. */
+static uint32_t partition_of_other(const struct sim *sim, const struct resp_value *reply)
+{
+    /* Excuse: The keys of an unfinished transaction stay locked while any of its partitions lacks a
+     * quorum. */
+    uint32_t blocking = partition_after(
+        sim, reply,
+        "TRYAGAIN blocked: a key belongs to an unfinished transaction that also uses partition ");
+
+    /* Excuse: The transactions of a pipeline can share a commit, and then fail together if the
+     * partition of any of them lacks a quorum. */
+    if (blocking != 0 || sim->swarm.pipeline_max == 1) {
+        return blocking;
+    }
+    return partition_after(sim, reply, "TRYAGAIN no quorum: too few replicas of partition ");
 }
 
 void refusals_check(struct sim *sim, unsigned node, const struct sim_client *client,
@@ -412,7 +427,7 @@ void refusals_check(struct sim *sim, unsigned node, const struct sim_client *cli
     struct request request = request_of(sim, node, command);
     uint32_t failed;
 
-    request.partitions |= partition_of_pipeline(sim, reply);
+    request.partitions |= partition_of_other(sim, reply);
     if (reply->type != RESP_ERROR || is_caused_by_client(sim, client, command, reply)) {
         if (has_quorums(sim, &request, &failed)) {
             sim_mark(sim, failed == 0 ? MARK_SERVED_HEALTHY : MARK_SERVED_BESIDE_FAULT);
