@@ -36,6 +36,7 @@ PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
 QUALIFICATION = "docs/internals/qualification.md"
+EXCUSES = "docs/internals/excuses.md"
 README_WORDS_MAX = 1000  # Five minutes of reading.
 
 # Pages whose names belong to other programs, are examples, or are generated from the source.
@@ -149,7 +150,7 @@ class Checker:
 
 def main():
     checker, pages = Checker(pathlib.Path(sys.argv[1])), read_pages()
-    pages[QUALIFICATION] += "\n".join(excuses.section(ROOT))  # The next report must pass too.
+    pages[EXCUSES] += excuses.page(ROOT)  # The next edition of this page must pass too.
     found = checker.document_problems(pages)
     if "--negative" in sys.argv:
         errors = [

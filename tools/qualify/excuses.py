@@ -1,4 +1,4 @@
-"""Lists what the checkers let pass, for the report of a qualification: `python3 -m tools.qualify.excuses`.
+"""Lists what the checkers let pass, as the page docs/internals/excuses.md: `python3 -m tools.qualify.excuses`.
 
 A checker marks each of its excuses with a comment that begins with `Excuse:`. Three checkers are driven by a table
 instead, which is read here as it is. The list thus has no text of its own that could become outdated.
@@ -93,22 +93,23 @@ TABLES = [
 ]
 
 
-def section(root):
-    """Return the lines of the report's section. Raise ValueError if an excuse cannot be read."""
+def page(root):
+    """Return the text of the page. Raise ValueError if an excuse cannot be read."""
     lines = [
-        "## Excuses",
+        "# Excuses",
         "",
-        "An *excuse* is a case in which a checker accepts a result that it otherwise rejects, or omits a check. A step that has",
-        "passed says nothing about these cases. The lists are [generated from the checkers](releasing.md#excuses).",
+        "An *excuse* is a case in which a checker accepts a result that it otherwise rejects, or omits a check. A step of the",
+        "[qualification](qualification.md) that has passed says nothing about these cases. `./dev qualify` has",
+        "[generated the lists from the checkers](releasing.md#excuses) of the commit that its report names at the top.",
         "",
-        "### In the code of the checkers",
+        "## In the code of the checkers",
         "",
         *marked_comments(root),
     ]
     for title, name, read in TABLES:
-        lines += ["", f"### {title}", "", f"The source is `{name}`.", "", *read(root / name)]
-    return lines
+        lines += ["", f"## {title}", "", f"The source is `{name}`.", "", *read(root / name)]
+    return "\n".join(lines) + "\n"
 
 
 if __name__ == "__main__":
-    print("\n".join(section(pathlib.Path.cwd())))
+    print(page(pathlib.Path.cwd()), end="")

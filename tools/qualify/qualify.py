@@ -23,10 +23,12 @@ from tools.qualify import campaigns, excuses, report
 from tools.qualify.record import Record
 
 PAGE = "docs/internals/qualification.md"
+EXCUSES = "docs/internals/excuses.md"
 RECORD = PAGE.removesuffix(".md") + ".json"
 # What the project's own measurements write is not code: these files, and these blocks of any page.
 MEASURED_FILES = (
-    rf"{PAGE}|{RECORD}|docs/internals/bad-week-report.md|docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
+    rf"{PAGE}|{RECORD}|{EXCUSES}|docs/internals/bad-week-report.md|"
+    r"docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
 )
 MEASURED_BLOCK = r"(?s)<!-- bench:\w+ -->.*?<!-- /bench -->"
 MARK = "RINGFORT_QUALIFICATION"  # The processes of a step inherit this variable.
@@ -86,7 +88,7 @@ class Qualification:
         self.path = root / RECORD
         self.record = None
         try:
-            self.excuses = excuses.section(root)
+            self.excuses = excuses.page(root)
         except (OSError, ValueError) as problem:
             raise Refusal(f"cannot list the excuses of the checkers: {problem}") from problem
 
@@ -232,7 +234,8 @@ class Qualification:
 
     def save(self):
         self.record.save(self.path)
-        (self.root / PAGE).write_text(report.page(self.record, self.steps, self.excuses))
+        (self.root / PAGE).write_text(report.page(self.record, self.steps))
+        (self.root / EXCUSES).write_text(self.excuses)
 
 
 def arguments(words):

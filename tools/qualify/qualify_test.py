@@ -130,8 +130,9 @@ class QualifyTest(unittest.TestCase):
         self.commit("README.md", readme.format("Faster", 2))
         self.assertEqual(self.qualify([GOOD]), 2)
 
-    def test_the_report_lists_each_kind_of_excuse(self):
+    def test_a_page_lists_each_kind_of_excuse(self):
         self.assertEqual(self.qualify([GOOD]), 0)
+        listed = (self.root / qualify.EXCUSES).read_text()
         for row in (
             "| `tests/check.c` | A read may be stale. |",
             "| `model/check.py` | A key may expire. |",
@@ -141,8 +142,9 @@ class QualifyTest(unittest.TestCase):
             "| `KEYS` | Valkey | By slot. |",
             "| 2 | There is no SWAPDB. |",
         ):
-            self.assertIn(row, self.page())
-        self.assertNotIn("Another comment", self.page())
+            self.assertIn(row, listed)
+            self.assertNotIn(row, self.page())
+        self.assertNotIn("Another comment", listed)
 
     def test_an_excuse_that_cannot_be_listed_prevents_the_start(self):
         for name, addition in (
@@ -157,7 +159,7 @@ class QualifyTest(unittest.TestCase):
 
     def test_every_excuse_of_the_real_simulator_is_listed(self):
         root = qualify.campaigns.ROOT
-        listed = "\n".join(excuses.section(root))
+        listed = excuses.page(root)
         names = re.findall(r"(?m)^    EXCUSE_(\w+),", (root / SIMULATOR).with_suffix(".h").read_text())
         self.assertTrue(names)
         for name in names:
@@ -166,7 +168,7 @@ class QualifyTest(unittest.TestCase):
     def test_the_report_gives_the_coverage(self):
         step, record = next(step for step in STEPS if step.name == "coverage"), Record("", "", "")
         self.assertFalse(record.add(step, step.command, 1, "", coverage_output()).failures)
-        page = report.page(record, [step], [])
+        page = report.page(record, [step])
         self.assertRegex(page, r"\nring +2 +50.0% +1\n```")
         self.assertIn("ring/ring.c:7 unused\n      It needs a disk.\n```", page)
         self.assertTrue(record.add(step, step.command, 1, "", coverage_output().splitlines()[-1]).failures)

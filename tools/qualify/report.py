@@ -57,13 +57,13 @@ def excerpts(record):
     return lines
 
 
-def page(record, steps, excuses):
-    """Return the report. `excuses` has the lines of its last section."""
+def page(record, steps):
     lines = [
         "# Qualification",
         "",
         "Before a release, all test campaigns run on one commit, one after another. `./dev qualify` has written this page",
         "from their results. [Making a release](releasing.md#qualification) describes the procedure.",
+        "The [excuses](excuses.md) are the cases that the checkers let pass.",
         "",
         f"* **Commit:** {record.commit[:12]}",
         f"* **Machine:** {record.machine}",
@@ -88,4 +88,4 @@ def page(record, steps, excuses):
             failure.text.replace("```", "'''"),
             "```",
         ]
-    return "\n".join([*lines, *excerpts(record), "", *excuses]) + "\n"
+    return "\n".join([*lines, *excerpts(record)]) + "\n"
