@@ -27,6 +27,10 @@ if(TARGET ringfort-sim)
   set_tests_properties(sim_excuses_negative PROPERTIES
     PASS_REGULAR_EXPRESSION "FAILED cleanup: operating/scale.md does not say")
   add_test(NAME sim_deterministic COMMAND ringfort-sim --seed 5000 --runs 5 --verify)
+  # A campaign that has no time must still run one seed of every profile.
+  add_test(NAME sim_all_profiles COMMAND ringfort-sim --seed 1 --minutes 0.001 --jobs 1 --ops 10)
+  set_tests_properties(sim_all_profiles PROPERTIES TIMEOUT 600
+    PASS_REGULAR_EXPRESSION "seeds of each profile:([ \n]+[a-z]+ +1)+\n[^ ].* runs, 0 failed")
 
   # Regressions that need the simulator; prefer a transcript or a unit test. A seed alone pins nothing,
   # because any change of event order gives it another run. Each test therefore runs seeds of a fault

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -9,33 +10,53 @@
 #include <unistd.h>
 
 #include "tests/sim/check/totals.h"
+#include "tests/sim/faults/profile.h"
 #include "tests/sim/minimise.h"
 #include "tests/sim/trial.h"
 
-enum { FAILURES_MAX = 5, PROGRESS_S = 10, POLL_MS = 200 };
+enum { FAILURES_MAX = 5, PROGRESS_S = 10, POLL_MS = 200, PROFILES_PER_LINE = 5 };
 
 /* One worker process. The struct is in shared memory, and each field has a single writer. */
 struct worker {
     pid_t child;
     uint64_t seed; /* The seed that is running. */
-    uint64_t next; /* The next seed to run. */
     bool stop;     /* Set by the parent to end the campaign early. */
     bool failed;   /* `seed` failed with `failure`, and the child has exited. */
     struct sim_result failure;
     struct sim_totals totals;
+    uint64_t seeds_by_profile[PROFILES_COUNT];
 };
 
 struct campaign {
     const char *program;
     const struct sim_arguments *arguments;
     struct worker *workers;
+    _Atomic uint64_t *runs_begun; /* In shared memory. Each worker takes its next seed from it. */
     time_t begun, until, printed;
     unsigned failures;
 };
 
+/* Return whether the campaign chooses the profiles. Many profiles need their own shapes and faults,
+ * so it does not if the options prescribe either. */
+static bool tries_all_profiles(const struct campaign *campaign)
+{
+    const struct swarm_options *swarm = &campaign->arguments->run.swarm;
+    return !campaign->arguments->aim_given && swarm->shape.nodes == 0 && swarm->with == 0;
+}
+
+/* Return whether the time is up and every profile that is due has had a seed. */
+static bool is_over(const struct campaign *campaign)
+{
+    bool lacks_profile = tries_all_profiles(campaign) && *campaign->runs_begun < PROFILES_COUNT;
+    return time(NULL) >= campaign->until && !lacks_profile;
+}
+
 static struct sim_run_options options_of(const struct campaign *campaign, uint64_t seed)
 {
     struct sim_run_options options = campaign->arguments->run;
+    if (tries_all_profiles(campaign)) {
+        options.swarm.profile = profile_of_run(seed - campaign->arguments->run.swarm.seed);
+    }
     options.swarm.seed = seed;
     return options;
 }
@@ -47,9 +68,10 @@ static void work(const struct campaign *campaign, struct worker *worker)
     trial_quiet();
     do { /* Run at least one seed. */
         struct sim_result result;
-        struct sim_run_options options = options_of(campaign, worker->next);
-        worker->seed = worker->next;
-        worker->next += campaign->arguments->jobs;
+        worker->seed =
+            campaign->arguments->run.swarm.seed + atomic_fetch_add(campaign->runs_begun, 1);
+        struct sim_run_options options = options_of(campaign, worker->seed);
+        worker->seeds_by_profile[options.swarm.profile]++;
         trial_watch();
         sim_run(&options, &worker->totals.marks, &result);
         totals_add(&worker->totals, &result);
@@ -59,7 +81,7 @@ static void work(const struct campaign *campaign, struct worker *worker)
             worker->failed = true;
             _exit(0);
         }
-    } while (time(NULL) < campaign->until && !worker->stop);
+    } while (!is_over(campaign) && !worker->stop);
     _exit(0);
 }
 
@@ -99,6 +121,22 @@ static void print_progress(struct campaign *campaign)
                  totals.runs, totals.failed, totals_seeds_per_hour(&totals),
                  totals_times_real(&totals));
     (void)fflush(stdout);
+}
+
+static void print_seeds_by_profile(const struct campaign *campaign)
+{
+    (void)printf("seeds of each profile:");
+    for (enum profile profile = 0; profile < PROFILES_COUNT; profile++) {
+        uint64_t seeds = 0;
+        for (unsigned i = 0; i < campaign->arguments->jobs; i++) {
+            seeds += campaign->workers[i].seeds_by_profile[profile];
+        }
+        if (profile % PROFILES_PER_LINE == 0) {
+            (void)printf("\n");
+        }
+        (void)printf(" %12s %5" PRIu64, profile_name(profile), seeds);
+    }
+    (void)printf("\n");
 }
 
 static void append(const char *path, const char *text)
@@ -153,7 +191,7 @@ static bool on_end(struct campaign *campaign, struct worker *worker, int status)
         failure = (struct sim_result){.failed = check};
     }
     campaign->failures++;
-    bool more = campaign->failures < FAILURES_MAX && time(NULL) < campaign->until;
+    bool more = campaign->failures < FAILURES_MAX && !is_over(campaign);
     uint64_t seed = worker->seed;
     if (more) {
         start(campaign, worker);
@@ -182,13 +220,13 @@ int campaign_run(const char *program, const struct sim_arguments *arguments)
         .program = program,
         .arguments = arguments,
         .workers = trial_shared(arguments->jobs * sizeof(struct worker)),
+        .runs_begun = trial_shared(sizeof(*campaign.runs_begun)),
         .begun = time(NULL),
     };
     campaign.printed = campaign.begun;
     campaign.until = campaign.begun + (time_t)(arguments->minutes * 60);
     (void)printf("first seed: %" PRIu64 " on\n", arguments->run.swarm.seed);
     for (unsigned i = 0; i < arguments->jobs; i++) {
-        campaign.workers[i].next = arguments->run.swarm.seed + i;
         start(&campaign, &campaign.workers[i]);
     }
     while (active > 0) {
@@ -201,6 +239,9 @@ int campaign_run(const char *program, const struct sim_arguments *arguments)
             (void)poll(NULL, 0, POLL_MS);
         }
         print_progress(&campaign);
+    }
+    if (tries_all_profiles(&campaign)) {
+        print_seeds_by_profile(&campaign);
     }
     struct sim_totals totals = totals_of(&campaign);
     return totals_print(&totals, arguments->marks) ? 0 : 1;

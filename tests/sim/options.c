@@ -18,7 +18,8 @@ static const char USAGE[] =
     "usage: %s [--seed S] [--runs N | --minutes M] [OPTIONS]\n"
     "  --seed S          first seed (default 1, random with --minutes); alone, run only this seed\n"
     "  --runs N          number of consecutive seeds to run (default 100)\n"
-    "  --minutes M       run seeds in parallel for M minutes\n"
+    "  --minutes M       run seeds in parallel for M minutes. Without --aim, --shape and --with,\n"
+    "                    they are divided among all fault profiles\n"
     "  --jobs J          processes for --minutes and --mutants, 1..64 (default: all cores)\n"
     "  --failures FILE   where --minutes appends failing seeds (default sim-failures.txt)\n"
     "  --nodes K         cluster size, 1..12; requires --shape\n"
@@ -30,7 +31,8 @@ static const char USAGE[] =
     "                    transactions, recovery, isolation, ballots, outages, overload,\n"
     "                    collections, settling, caches, scans, convergent, regions, outdated,\n"
     "                    bystanders, hung, changes, racks, transfers, undo, quiet, overwrites,\n"
-    "                    hot, sparse, unsynced, abandoned, bridge\n"
+    "                    hot, sparse, unsynced, abandoned, bridge, flushes, evictions, copysets,\n"
+    "                    commits, large, or random, with which the seed decides\n"
     "  --with A,B,...    add these faults if the cluster can tolerate them: kill, power,\n"
     "                    power-all, stop, pause, partition, link, reset, half-open, stall,\n"
     "                    latency, clock, disk-slow, disk-read, disk-commit, client, clone,\n"
@@ -194,6 +196,7 @@ static bool parse_one(int c, struct sim_arguments *out)
     case 'h':
         return parse_shape(optarg, &swarm->shape);
     case 'i':
+        out->aim_given = true;
         return parse_profile(optarg, &swarm->profile);
     case 'W':
         return parse_kinds(optarg, &swarm->with);

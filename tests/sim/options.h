@@ -14,7 +14,7 @@ struct sim_arguments {
     uint64_t runs;
     double minutes; /* 0 if --minutes was not given. */
     unsigned jobs;
-    bool runs_given, seed_given, verify, marks, mutants;
+    bool runs_given, seed_given, aim_given, verify, marks, mutants;
     const char *mutant_names;  /* Comma-separated; NULL selects all mutants. */
     const char *required_mark; /* The coverage mark of --require, or NULL. */
     const char *manual;        /* The directory of --excuses, or NULL. */

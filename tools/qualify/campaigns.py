@@ -53,17 +53,6 @@ def counted(name):
     return rf"^COUNT {name} (\d+)$"
 
 
-def sim(name, subject, words, minutes):
-    return Step(
-        name,
-        subject,
-        f"./dev sim --minutes {{minutes}} --seed {{seed}} {words}".strip(),
-        minutes,
-        counts={"seeds": counted("sim_runs")},
-        failure=r"^SEED=.*\n  replay: .*",
-    )
-
-
 def chaos(name, subject, words, minutes):
     return Step(
         name,
@@ -88,12 +77,17 @@ STEPS = [
     Step(
         "build/release",
         "The release build, with its test programs",
-        "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt",
+        "./dev build release ringfort check_history skew crash_shim ringfort-crash-mutants store_corrupt",
         7,
     ),
-    sim("sim", "The simulator", "", 7),
-    sim("sim/changes", "The simulator with a consumer of the change stream", "--aim changes", 2),
-    sim("sim/scans", "The simulator with a client that scans keys", "--aim scans", 1),
+    Step(
+        "sim",
+        "The simulator, with all fault profiles",
+        "./dev sim --minutes {minutes} --seed {seed}",
+        10,
+        counts={"seeds": counted("sim_runs")},
+        failure=r"^SEED=.*\n  replay: .*",
+    ),
     chaos(
         "bad-week",
         "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs",

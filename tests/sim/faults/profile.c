@@ -1273,68 +1273,75 @@ static void profile_unsynced(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->outage_ns = PICK(prng, 20, 500) * NS_PER_MS;
 }
 
+/* The weight of a profile is its share of the seeds of a campaign, and is at least 1.
+ *
+ * `random` has the largest share, because only its runs combine all workloads with large clusters,
+ * long runs and every kind of hardware. It also chooses some of the other profiles by itself
+ * (draw_profile in swarm.c). The profiles of the commit protocol, which it never chooses, count
+ * twice. Scans and changes have checkers that few other runs use. */
 static const struct {
     const char *name;
+    unsigned weight;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
 } PROFILES[PROFILES_COUNT] = {
-    [PROFILE_RANDOM] = {"random", NULL},
-    [PROFILE_RESEND] = {"resend", profile_resend},
-    [PROFILE_HOLES] = {"holes", profile_holes},
-    [PROFILE_TIES] = {"ties", profile_ties},
-    [PROFILE_LOGS] = {"logs", profile_logs},
-    [PROFILE_VERSION_VECTORS] = {"clocks", profile_version_vectors},
-    [PROFILE_CRASH] = {"crash", profile_crash},
-    [PROFILE_BLACKOUT] = {"blackout", profile_blackout},
-    [PROFILE_RESTART] = {"restart", profile_restart},
-    [PROFILE_DELETES] = {"deletes", profile_deletes},
-    [PROFILE_UNREADABLE] = {"unreadable", profile_unreadable},
-    [PROFILE_EXPIRY] = {"expiry", profile_expiry},
-    [PROFILE_SLOPPY] = {"sloppy", profile_sloppy},
-    [PROFILE_HANDOFF] = {"moves", profile_handoff},
-    [PROFILE_FLUSHES] = {"flushes", profile_flushes},
-    [PROFILE_STRICT] = {"strict", profile_strict},
-    [PROFILE_DATA_LOSS] = {"forget", profile_data_loss},
-    [PROFILE_STALE_DISK] = {"old", profile_stale_disk},
-    [PROFILE_REBUILD_ERRORS] = {"rot", profile_rebuild_errors},
-    [PROFILE_MEMBERS] = {"members", profile_members},
-    [PROFILE_COUNTERS] = {"count", profile_counters},
-    [PROFILE_CORRUPTION] = {"heal", profile_corruption},
-    [PROFILE_SILENT_LOSS] = {"vanish", profile_silent_loss},
-    [PROFILE_CLONE] = {"clone", profile_clone},
-    [PROFILE_PIPELINE] = {"pipeline", profile_pipeline},
-    [PROFILE_SIBLINGS] = {"siblings", profile_siblings},
-    [PROFILE_ACTOR_GC] = {"retire", profile_actor_gc},
-    [PROFILE_MSETS] = {"msets", profile_msets},
-    [PROFILE_TRANSACTIONS] = {"transactions", profile_transactions},
-    [PROFILE_ISOLATION] = {"isolation", profile_isolation},
-    [PROFILE_BALLOTS] = {"ballots", profile_ballots},
-    [PROFILE_OUTAGES] = {"outages", profile_outages},
-    [PROFILE_ABANDONED] = {"abandoned", profile_abandoned},
-    [PROFILE_SETTLING] = {"settling", profile_settling},
-    [PROFILE_OVERLOAD] = {"overload", profile_overload},
-    [PROFILE_RECOVERY] = {"recovery", profile_recovery},
-    [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */
-    [PROFILE_CACHES] = {"caches", profile_caches},
-    [PROFILE_CONVERGENT] = {"convergent", profile_convergent},
-    [PROFILE_REGIONS] = {"regions", profile_regions},
-    [PROFILE_OUTDATED] = {"outdated", profile_outdated},
-    [PROFILE_UNDO] = {"undo", profile_undo},
-    [PROFILE_SCANS] = {"scans", profile_transactions},
-    [PROFILE_CHANGES] = {"changes", profile_transactions},
-    [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
-    [PROFILE_HUNG_DISK] = {"hung", profile_hung_disk},
-    [PROFILE_QUIET] = {"quiet", profile_quiet},
-    [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
-    [PROFILE_TRANSFERS] = {"transfers", profile_transfers},
-    [PROFILE_COPYSETS] = {"copysets", profile_copysets},
-    [PROFILE_RACKS] = {"racks", profile_racks},
-    [PROFILE_OVERWRITES] = {"overwrites", profile_overwrites},
-    [PROFILE_HOT_KEYS] = {"hot", profile_hot_keys},
-    [PROFILE_SLOW_COMMITS] = {"commits", profile_slow_commits},
-    [PROFILE_LARGE_VALUES] = {"large", profile_large_values},
-    [PROFILE_SPARSE] = {"sparse", profile_sparse},
-    [PROFILE_BRIDGE] = {"bridge", profile_bridge},
-    [PROFILE_UNSYNCED] = {"unsynced", profile_unsynced},
+    [PROFILE_RANDOM] = {"random", 48, NULL},
+    [PROFILE_RESEND] = {"resend", 1, profile_resend},
+    [PROFILE_HOLES] = {"holes", 1, profile_holes},
+    [PROFILE_TIES] = {"ties", 1, profile_ties},
+    [PROFILE_LOGS] = {"logs", 1, profile_logs},
+    [PROFILE_VERSION_VECTORS] = {"clocks", 1, profile_version_vectors},
+    [PROFILE_CRASH] = {"crash", 1, profile_crash},
+    [PROFILE_BLACKOUT] = {"blackout", 1, profile_blackout},
+    [PROFILE_RESTART] = {"restart", 1, profile_restart},
+    [PROFILE_DELETES] = {"deletes", 1, profile_deletes},
+    [PROFILE_UNREADABLE] = {"unreadable", 1, profile_unreadable},
+    [PROFILE_EXPIRY] = {"expiry", 1, profile_expiry},
+    [PROFILE_SLOPPY] = {"sloppy", 1, profile_sloppy},
+    [PROFILE_HANDOFF] = {"moves", 1, profile_handoff},
+    [PROFILE_FLUSHES] = {"flushes", 1, profile_flushes},
+    [PROFILE_STRICT] = {"strict", 1, profile_strict},
+    [PROFILE_DATA_LOSS] = {"forget", 1, profile_data_loss},
+    [PROFILE_STALE_DISK] = {"old", 1, profile_stale_disk},
+    [PROFILE_REBUILD_ERRORS] = {"rot", 1, profile_rebuild_errors},
+    [PROFILE_MEMBERS] = {"members", 1, profile_members},
+    [PROFILE_COUNTERS] = {"count", 1, profile_counters},
+    [PROFILE_CORRUPTION] = {"heal", 1, profile_corruption},
+    [PROFILE_SILENT_LOSS] = {"vanish", 1, profile_silent_loss},
+    [PROFILE_CLONE] = {"clone", 1, profile_clone},
+    [PROFILE_PIPELINE] = {"pipeline", 1, profile_pipeline},
+    [PROFILE_SIBLINGS] = {"siblings", 1, profile_siblings},
+    [PROFILE_ACTOR_GC] = {"retire", 1, profile_actor_gc},
+    [PROFILE_MSETS] = {"msets", 1, profile_msets},
+    [PROFILE_TRANSACTIONS] = {"transactions", 1, profile_transactions},
+    [PROFILE_ISOLATION] = {"isolation", 2, profile_isolation},
+    [PROFILE_BALLOTS] = {"ballots", 2, profile_ballots},
+    [PROFILE_OUTAGES] = {"outages", 2, profile_outages},
+    [PROFILE_ABANDONED] = {"abandoned", 1, profile_abandoned},
+    [PROFILE_SETTLING] = {"settling", 1, profile_settling},
+    [PROFILE_OVERLOAD] = {"overload", 1, profile_overload},
+    [PROFILE_RECOVERY] = {"recovery", 2, profile_recovery},
+    [PROFILE_COLLECTIONS] = {"collections", 1, profile_transactions}, /* See draw_collections. */
+    [PROFILE_CACHES] = {"caches", 1, profile_caches},
+    [PROFILE_CONVERGENT] = {"convergent", 1, profile_convergent},
+    [PROFILE_REGIONS] = {"regions", 1, profile_regions},
+    [PROFILE_OUTDATED] = {"outdated", 1, profile_outdated},
+    [PROFILE_UNDO] = {"undo", 1, profile_undo},
+    [PROFILE_SCANS] = {"scans", 3, profile_transactions},
+    [PROFILE_CHANGES] = {"changes", 6, profile_transactions},
+    [PROFILE_BYSTANDERS] = {"bystanders", 1, profile_bystanders},
+    [PROFILE_HUNG_DISK] = {"hung", 1, profile_hung_disk},
+    [PROFILE_QUIET] = {"quiet", 1, profile_quiet},
+    [PROFILE_EVICTIONS] = {"evictions", 1, profile_evictions},
+    [PROFILE_TRANSFERS] = {"transfers", 1, profile_transfers},
+    [PROFILE_COPYSETS] = {"copysets", 1, profile_copysets},
+    [PROFILE_RACKS] = {"racks", 1, profile_racks},
+    [PROFILE_OVERWRITES] = {"overwrites", 1, profile_overwrites},
+    [PROFILE_HOT_KEYS] = {"hot", 1, profile_hot_keys},
+    [PROFILE_SLOW_COMMITS] = {"commits", 1, profile_slow_commits},
+    [PROFILE_LARGE_VALUES] = {"large", 1, profile_large_values},
+    [PROFILE_SPARSE] = {"sparse", 1, profile_sparse},
+    [PROFILE_BRIDGE] = {"bridge", 1, profile_bridge},
+    [PROFILE_UNSYNCED] = {"unsynced", 1, profile_unsynced},
 };
 
 const char *profile_name(enum profile profile)
@@ -1350,6 +1357,27 @@ enum profile profile_by_name(const char *name)
         profile++;
     }
     return profile;
+}
+
+enum profile profile_of_run(uint64_t run_index)
+{
+    unsigned cycle_length = 0;
+    for (enum profile profile = 0; profile < PROFILES_COUNT; profile++) {
+        ASSERT(PROFILES[profile].weight > 0);
+        cycle_length += PROFILES[profile].weight;
+    }
+    uint64_t position = run_index % cycle_length;
+    for (unsigned pass = 0;; pass++) {
+        for (enum profile profile = 0; profile < PROFILES_COUNT; profile++) {
+            if (PROFILES[profile].weight <= pass) {
+                continue;
+            }
+            if (position == 0) {
+                return profile;
+            }
+            position--;
+        }
+    }
 }
 
 void profile_apply(enum profile profile, struct swarm *swarm, struct prng *prng, bool any_shape)

@@ -1,11 +1,13 @@
 /* tests/sim/faults/profile.h - fault profiles: run configurations that target one rare scenario.
  *
  * A profile is applied after the seed has generated the configuration, and overrides only some
- * fields. Some seeds choose a profile at random. `--aim NAME` selects one for every run, and
- * tests/sim/mutants.c selects one per mutant. */
+ * fields. `--aim NAME` selects a profile for every run, tests/sim/mutants.c selects one per mutant,
+ * and a campaign gives each profile its share of the seeds. Without any of these, the seed decides,
+ * but it can choose only about half of the profiles. */
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct prng;
 struct swarm;
@@ -76,6 +78,10 @@ enum profile {
 const char *profile_name(enum profile profile);
 /* Return the profile with this command-line name, or PROFILES_COUNT if there is none. */
 enum profile profile_by_name(const char *name);
+/* Return the profile for a run of a campaign. The runs repeat a cycle, in which each profile occurs
+ * as often as its weight says. With the weights a = 3, b = 1 and c = 2, the cycle is a b c a c a.
+ * The first PROFILES_COUNT runs thus have every profile once. */
+enum profile profile_of_run(uint64_t run_index);
 /* Apply a profile to a generated configuration. With `any_shape`, the profile may also choose the
  * cluster size, N, R and W. */
 void profile_apply(enum profile profile, struct swarm *swarm, struct prng *prng, bool any_shape);

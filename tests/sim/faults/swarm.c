@@ -477,7 +477,8 @@ static void draw_damage(struct swarm *swarm)
                                        !swarm->faults[FAULT_CORRUPTION] && prng_chance(&prng, 8);
 }
 
-/* Return the profile of a run. */
+/* Return the profile of a run. The fixed seeds of the tests and of the mutants depend on these
+ * choices, so do not add a new profile here. Campaigns try it by its weight (profile_of_run). */
 static enum profile draw_profile(const struct swarm_options *options, struct prng *prng)
 {
     /* Out of 50 seeds, these many check progress above all. */
