@@ -2,19 +2,20 @@
 
     python3 -m tools.qualify.bad_week DIRECTORY
 
-DIRECTORY is that of --report. The runs must have been made on this machine and with the current commit.
+DIRECTORY is that of --report, and is named after the commit of its runs. They must have been made on this machine.
 """
 
 import argparse
 import collections
 import json
 import pathlib
+import re
 import tempfile
 
 from tests.chaos.bad_week import pairs_of
 from tests.console.browser import Browser
 from tools.qualify.campaigns import ROOT
-from tools.qualify.qualify import git, machine
+from tools.qualify.qualify import machine
 from tools.qualify.report import duration
 
 PAGE = ROOT / "docs/internals/bad-week-report.md"
@@ -42,10 +43,10 @@ def check_lines(runs):
         yield f"| {name[0].upper()}{name[1:]} | {count:,} | {violations[name]:,} |"
 
 
-def page_lines(runs):
+def page_lines(runs, commit):
     yield "# Report of the bad week\n"
     yield "This page is generated from runs of the [bad week](bad-week.md). `./dev chaos bad-week --seed SEED` repeats one.\n"
-    yield f"* **Commit:** {git(ROOT, 'rev-parse', '--short=12', 'HEAD')}"
+    yield f"* **Commit:** {commit}"
     yield f"* **Machine:** {machine()}"
     yield f"* **Date:** {runs[0]['started'][:10]}\n"
     yield "Each run plays the eight troubles alone, and then four pairs. The counts and the plots cover the clients of strings,"
@@ -61,6 +62,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("directory", type=pathlib.Path)
     directory = parser.parse_args().directory.absolute()
+    if not re.fullmatch(r"[0-9a-f]{12,}", commit := directory.name):
+        parser.error(f"{directory} must be named after a commit, as the folders of build/qualify/bad-week are")
     paths = sorted(directory.rglob("report.json"))
     runs = [json.loads(path.read_text()) for path in paths]
     if {run["script"] for run in runs} != {"bad-week"}:
@@ -70,7 +73,7 @@ def main():
         browser.call("Page.navigate", url=paths[0].with_suffix(".html").as_uri())
         browser.wait_for("h1", runs[0]["verdict"].capitalize())
         browser.screenshot(PICTURE, width=1400, selector="#plots")
-    PAGE.write_text("\n".join(page_lines(runs)) + "\n")
+    PAGE.write_text("\n".join(page_lines(runs, commit)) + "\n")
     print(f"The report is {PAGE.relative_to(ROOT)}.")
 
 

@@ -1,14 +1,15 @@
 """The steps of `./dev qualify`, in the order in which they run.
 
 A step is one shell command, which anybody can repeat from the root of the repository. Every step runs once. The timed
-steps, which search with random seeds, then run again for as long as time remains. A fix restarts the qualification, so the
-steps that find the most bugs for their time come first.
+steps, which search with random seeds, then run again for as long as time remains. The steps that find the most
+bugs for their time come first, so that most of the others run on the fixed code.
 """
 
 import dataclasses
 import pathlib
 
 from tests.compat.differential.reference import REDIS_7, VALKEY_9
+from tools.qualify.changes import Change
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FUZZERS = (ROOT / "tests/fuzz/CMakeLists.txt").read_text().count("\nfuzzer(")
@@ -20,6 +21,9 @@ THREADED_TESTS = (
     "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced"
 )
 TOTALS = r"^[1-9]\d* passed, .*failed$"
+CTEST_TOTALS = r"\d+ tests failed out of [1-9]\d*$"
+CTEST_FAILURE = r"^\s+\d+ - \w+ \(.*"
+NOT_PASSED = r"^  NOT PASSED: .*"
 APPS_TOTALS = r"^[1-9]\d* passed, \d+ failed, 0 skipped$"
 PLATFORM_TESTS = {"tests": r"^(\d+) passed, \d+ failed$"}  # As `./dev test` prints them there.
 CASES = {"cases": r"^ok \w+ \("}  # As tests/support/cases.py prints them.
@@ -31,6 +35,8 @@ class Step:
     subject: str
     command: str  # A timed step has {minutes} or {seconds}, and may have {seed}.
     minutes: float  # The length of a timed step, or the expected duration of another on two cores.
+    repeats_after: Change | None = None  # The kind of change after which the step is repeated even if it has passed.
+    repeats_last: bool = False  # A repetition waits until all other steps have passed.
     is_alone: bool = False  # The step waits until the machine is idle.
     programs: tuple = ()  # What must be on the PATH, because `./dev` does not install it.
     parts: int = 1  # {seconds} is the length of the run divided by this.
@@ -39,6 +45,7 @@ class Step:
     summary: str = ""  # Or a pattern for the line that says how much has run. It must not match if that is nothing.
     excerpts: tuple = ()  # Patterns for the parts of the output that the report quotes. Each must match.
     failure: str = r"^(FAILED|  FAILED)\b.*(\n  .*){0,3}"  # A pattern for the report of one failure.
+    test_time: str = ""  # A pattern for the name and the seconds of one test.
 
     def is_timed(self):
         return "{minutes}" in self.command or "{seconds}" in self.command
@@ -53,12 +60,13 @@ def counted(name):
     return rf"^COUNT {name} (\d+)$"
 
 
-def chaos(name, subject, words, minutes):
+def chaos(name, subject, words, minutes, repeats_after=None):
     return Step(
         name,
         subject,
         f"./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(),
         minutes,
+        repeats_after=repeats_after,
         counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")},
     )
 
@@ -81,32 +89,50 @@ STEPS = [
         7,
     ),
     Step(
+        "test/short", "The short suite", "./dev test", 5, repeats_after=Change.CODE, summary=TOTALS, failure=NOT_PASSED
+    ),
+    Step(
         "sim",
         "The simulator, with all fault profiles",
         "./dev sim --minutes {minutes} --seed {seed}",
         10,
+        repeats_after=Change.CODE,
         counts={"seeds": counted("sim_runs")},
         failure=r"^SEED=.*\n  replay: .*",
     ),
     chaos(
         "bad-week",
         "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs",
-        "--report build/qualify/bad-week bad-week",
+        "--report build/qualify/bad-week/$(git rev-parse --short=12 HEAD) bad-week",
         10,
+        repeats_after=Change.CODE,
     ),
     Step(
         "test",
         "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer",
         "./dev test --all",
         40,
+        repeats_after=Change.CODE,
+        repeats_last=True,
         summary=TOTALS,
-        failure=r"^  NOT PASSED: .*",
+        failure=NOT_PASSED,
+        test_time=r"^ *\d+/\d+ Test +#\d+: (\S+) .* ([\d.]+) sec$",
+    ),
+    Step(
+        "test/manual",
+        "The tests that read the manual",
+        "./dev test 'docs_*' bench_published chaos_language install sim_excuses versions",
+        5,
+        repeats_after=Change.MANUAL,
+        summary=CTEST_TOTALS,
+        failure=CTEST_FAILURE,
     ),
     Step(
         "upgrade",
         "A rolling upgrade from the last release, its downgrade and its finalization, under load",
         "./dev upgrade",
         7,
+        repeats_after=Change.FORMAT,
         counts={"operations": counted("upgrade_operations")},
     ),
     Step(
@@ -200,8 +226,8 @@ STEPS = [
         "The tests with threads, under ThreadSanitizer",
         f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'",
         5,
-        summary=r"\d+ tests failed out of [1-9]\d*$",
-        failure=r"^\s+\d+ - \w+ \(.*",
+        summary=CTEST_TOTALS,
+        failure=CTEST_FAILURE,
     ),
     Step(
         "scale",

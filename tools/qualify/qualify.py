@@ -1,9 +1,9 @@
-"""Runs every campaign on one commit, and writes docs/internals/qualification.md.
+"""Runs every campaign, and writes docs/internals/qualification.md.
 
 The same command resumes after an interruption, also in another clone if the report and its record were committed. A
 larger --minutes continues a finished run.
-After any change of the code, the qualification must begin again.
-The exit status is 0 if every step has run and none has failed.
+After a commit, it repeats the steps that have failed, and those that --list shows for that kind of change.
+The exit status is 0 if every step has passed, and none is left to repeat.
 """
 
 import argparse
@@ -19,18 +19,13 @@ import subprocess
 import sys
 import time
 
-from tools.qualify import campaigns, excuses, report
-from tools.qualify.record import Record
+from tools.qualify import campaigns, changes, excuses, report
+from tools.qualify.changes import Change, git
+from tools.qualify.record import Record, State
 
 PAGE = "docs/internals/qualification.md"
 EXCUSES = "docs/internals/excuses.md"
 RECORD = PAGE.removesuffix(".md") + ".json"
-# What the project's own measurements write is not code: these files, and these blocks of any page.
-MEASURED_FILES = (
-    rf"{PAGE}|{RECORD}|{EXCUSES}|docs/internals/bad-week-report.md|"
-    r"docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
-)
-MEASURED_BLOCK = r"(?s)<!-- bench:\w+ -->.*?<!-- /bench -->"
 MARK = "RINGFORT_QUALIFICATION"  # The processes of a step inherit this variable.
 RUN_MIN_S = 60
 IDLE_WINDOW_S, IDLE_CORES = 5, 0.25
@@ -41,10 +36,6 @@ STOP_S = 20
 
 class Refusal(Exception):
     pass
-
-
-def git(root, *words):
-    return subprocess.run(["git", "-C", root, *words], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
 def machine():
@@ -87,71 +78,90 @@ class Qualification:
         self.directory = root / "build/qualify"
         self.path = root / RECORD
         self.record = None
+        self.changes = {}  # For each earlier commit of the record, the kinds of change since.
         try:
             self.excuses = excuses.page(root)
         except (OSError, ValueError) as problem:
             raise Refusal(f"cannot list the excuses of the checkers: {problem}") from problem
 
-    # -- The commit.
+    # -- The commits.
 
-    def is_code(self, commit, path):
-        """Return whether a file differs from its state in `commit` by more than measured results."""
-        if re.fullmatch(MEASURED_FILES, path):
-            return False
-        if not path.endswith(".md") or not (self.root / path).exists() or not git(self.root, "ls-tree", commit, path):
-            return True
-        before, now = git(self.root, "show", f"{commit}:{path}"), (self.root / path).read_text().strip()
-        return re.sub(MEASURED_BLOCK, "", before) != re.sub(MEASURED_BLOCK, "", now)
-
-    def check_tree(self, commit):
-        paths = (
-            git(self.root, "diff", "--name-only", "--no-renames", commit).splitlines()
-            + git(self.root, "ls-files", "--others", "--exclude-standard").splitlines()
-        )
-        changed = [path for path in paths if self.is_code(commit, path)]
-        if changed:
+    def require_tree_of(self, commit):
+        """Refuse to go on unless the working tree is that of `commit`, so that a run is recorded for the code that it ran."""
+        if paths := changes.changed_paths(self.root, commit):
             raise Refusal(
-                f"the working tree differs from commit {commit[:12]} in {', '.join(changed[:10])}. "
-                + ("Undo that, or commit it and use --restart." if self.record else "Commit or undo that first.")
+                f"the working tree differs from commit {commit[:12]} in {', '.join(paths[:10])}. "
+                "Commit or undo that, and run the command again."
             )
 
     def begin(self):
         """Start a new record of the current commit."""
         head = git(self.root, "rev-parse", "HEAD")
-        self.check_tree(head)
+        self.require_tree_of(head)
         shutil.rmtree(self.directory, ignore_errors=True)
         self.record = Record(head, machine(), datetime.date.today().isoformat())
 
     def load(self):
+        """Continue the record on the current commit."""
+        head = git(self.root, "rev-parse", "HEAD")
+        self.require_tree_of(head)
         try:
             self.record = Record.load(self.path)
-        except (OSError, TypeError, ValueError) as problem:
-            raise Refusal(f"cannot read the record ({problem}); --restart begins a new one") from problem
+            commits = {self.record.commit, *(run.commit for run in self.record.runs)}
+            self.changes = {commit: changes.since(self.root, commit) for commit in commits}
+        except (OSError, TypeError, ValueError, subprocess.CalledProcessError) as problem:
+            raise Refusal(f"cannot read the record or its commits ({problem}); --restart begins a new one") from problem
+        if any(Change.VERSION in kinds for kinds in self.changes.values()):
+            raise Refusal("the record is that of another version; --restart begins a new one")
+        if self.changes[self.record.commit]:  # A commit that only adds the report is not another candidate.
+            self.record.commit = head
+
+    def changes_since(self, run):
+        return set() if run.commit == self.record.commit else self.changes[run.commit]
+
+    def state(self, step):
+        """Return what the runs of a step say about the current commit."""
+        runs = self.record.runs_of(step)
+        if not runs:
+            return State.NOT_RUN
+        if any(run.failures and not self.changes_since(run) for run in runs):
+            return State.FAILED
+        if runs[-1].failures or step.repeats_after in self.changes_since(runs[-1]):
+            return State.OUTDATED
+        return State.PASSED
+
+    def states(self):
+        return {step.name: self.state(step) for step in self.steps}
 
     # -- The schedule.
 
+    def due_steps(self):
+        return [step for step in self.steps if self.state(step) in (State.NOT_RUN, State.OUTDATED)]
+
     def next_run(self, total_s):
         """Return the next step and its expected seconds, or None if the work is done."""
-        for step in self.steps:
-            if not self.record.runs_of(step):
+        due = self.due_steps()
+        postponed = [step for step in due if step.repeats_last and self.record.runs_of(step)]
+        for step in due:
+            if step not in postponed:
                 return step, 60 * step.minutes
         left_s = total_s - self.record.seconds()
         # A step that fails at once would otherwise repeat until the time is up.
-        timed = [
-            step
-            for step in self.steps
-            if step.is_timed() and not any(run.failures for run in self.record.runs_of(step))
-        ]
-        if left_s <= 0 or not timed:
-            return None
-        step = min(timed, key=lambda step: len(self.record.runs_of(step)))
-        return step, min(60 * step.minutes, max(left_s, RUN_MIN_S))
+        timed = [step for step in self.steps if step.is_timed() and self.state(step) == State.PASSED]
+        if left_s > 0 and timed:
+            step = min(timed, key=lambda step: len(self.record.runs_of(step)))
+            return step, min(60 * step.minutes, max(left_s, RUN_MIN_S))
+        if postponed and State.FAILED not in self.states().values():  # Otherwise another fix is still to come.
+            return postponed[0], 60 * postponed[0].minutes
+        return None
+
+    def seed_for(self, step):
+        """Return a new seed, or that of the last run if it has failed. A new seed could pass without any fix."""
+        runs = self.record.runs_of(step)
+        return runs[-1].seed if runs and runs[-1].failures else random.randrange(1 << 30)
 
     def remaining(self, total_s):
-        return max(
-            total_s - self.record.seconds(),
-            sum(60 * step.minutes for step in self.steps if not self.record.runs_of(step)),
-        )
+        return max(total_s - self.record.seconds(), sum(60 * step.minutes for step in self.due_steps()))
 
     # -- Running.
 
@@ -199,14 +209,14 @@ class Qualification:
             self.kill_leftovers()
 
     def run(self, total_s):
-        self.check_tree(self.record.commit)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.kill_leftovers()
         while (planned := self.next_run(total_s)) is not None:
             step, seconds = planned
             if missing := [program for program in step.programs if not shutil.which(program)]:
                 raise Refusal(f"the step {step.name} needs {', '.join(missing)}; add that to the PATH, and resume")
-            command = step.command_for(seconds, random.randrange(1 << 30))
+            seed = self.seed_for(step)
+            command = step.command_for(seconds, seed)
             log = self.directory / f"{len(self.record.runs) + 1:03}-{step.name.replace('/', '-')}.log"
             left_s = self.remaining(total_s)
             print(
@@ -218,9 +228,9 @@ class Qualification:
             began = time.monotonic()
             problem = self.execute(command, log, seconds, left_s)
             took = time.monotonic() - began
-            self.check_tree(self.record.commit)
+            self.require_tree_of(self.record.commit)
             run = self.record.add(
-                step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", "")
+                step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", ""), seed
             )
             if machine() not in self.record.machine:
                 self.record.machine += f"; from the step {step.name} also {machine()}"
@@ -234,7 +244,7 @@ class Qualification:
 
     def save(self):
         self.record.save(self.path)
-        (self.root / PAGE).write_text(report.page(self.record, self.steps))
+        (self.root / PAGE).write_text(report.page(self.record, self.steps, self.states()))
         (self.root / EXCUSES).write_text(self.excuses)
 
 
@@ -252,7 +262,9 @@ def arguments(words):
     action.add_argument(
         "--restart", action="store_true", help="discard the record, and begin again on the current commit"
     )
-    action.add_argument("--list", action="store_true", help="show the steps and their commands")
+    action.add_argument(
+        "--list", action="store_true", help="show the steps, the change after which each repeats, and their commands"
+    )
     return parser.parse_args(words)
 
 
@@ -260,7 +272,8 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
     given = arguments(words)
     if given.list:
         for step in steps:
-            print(f"{step.name:24} {step.minutes:2g} min  {step.command_for(60 * step.minutes, 'SEED')}")
+            change = step.repeats_after.name.lower() if step.repeats_after else ""
+            print(f"{step.name:24} {step.minutes:2g} min  {change:6}  {step.command_for(60 * step.minutes, 'SEED')}")
         print(
             f"The steps take about {sum(step.minutes for step in steps):g} minutes on two cores, "
             f"of which {sum(step.minutes for step in steps if step.is_timed()):g} are for the timed ones."
@@ -280,7 +293,7 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
         print("\nInterrupted. The same command resumes with this step.", file=sys.stderr)
         return 130
     qualification.save()
-    sentence, has_passed = report.verdict(qualification.record, steps)
+    sentence, has_passed = report.verdict(qualification.record, qualification.states())
     print(f"{sentence} See {PAGE}.")
     return 0 if has_passed else 1
 

@@ -1,6 +1,7 @@
 """Tests `./dev qualify` in a scratch repository, with steps that end at once."""
 
 import contextlib
+import dataclasses
 import io
 import pathlib
 import re
@@ -12,7 +13,7 @@ from unittest import mock
 from tools import coverage
 from tools.qualify import excuses, qualify, report
 from tools.qualify.campaigns import STEPS, Step
-from tools.qualify.record import Record
+from tools.qualify.record import Record, State
 
 GOOD = Step("good/one", "Passes", "echo ran >>build/good; echo 3 passed, 0 failed", 1, summary=r"^\d+ passed.*")
 FIXABLE = Step("fixable", "Needs a fix", "test -f fix || (echo FAILED: a; echo FAILED: b; exit 1)", 1)
@@ -21,6 +22,19 @@ IDLE = Step("idle", "Does nothing", "true", 1, counts={"seeds": r"(\d+) seeds"})
 INTERRUPTED = Step(
     "interrupted", "Is interrupted once", "test -f build/once || (touch build/once; kill -INT $PPID; sleep 60)", 1
 )
+ALL_STEPS = [step.name for step in STEPS]
+# The real steps with their rules of repetition. Each only notes that it has run, and fails if a file has its name.
+STAND_INS = [
+    Step(
+        step.name,
+        "Subject",
+        f"echo {step.name} >>build/ran; ! test -f broken/{step.name}",
+        step.minutes,
+        repeats_after=step.repeats_after,
+        repeats_last=step.repeats_last,
+    )
+    for step in STEPS
+]
 SIMULATOR, ACCEPTED, SKIPPED = (name for _, name, _ in excuses.TABLES)
 CHECKERS = {
     SIMULATOR: """#define PAGE "errors.md"
@@ -59,14 +73,28 @@ class QualifyTest(unittest.TestCase):
         self.commit(".gitignore", "build\n")
 
     def commit(self, name, text=""):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
         (self.root / name).write_text(text)
         qualify.git(self.root, "add", "-A")
         qualify.git(
             self.root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", f"add {name}"
         )
+        return qualify.git(self.root, "rev-parse", "HEAD")[:12]
 
     def qualify(self, steps, *words):
         return qualify.main(list(words), self.root, steps)
+
+    def steps_that_run(self, status=0):
+        """Qualify with the stand-ins, and return the names of those that have run."""
+        ran = self.root / "build/ran"
+        ran.unlink(missing_ok=True)
+        self.assertEqual(self.qualify(STAND_INS), status)
+        return ran.read_text().split() if ran.exists() else []
+
+    def rows(self, name):
+        """Return the commit and the result of each row that the report has for a step."""
+        rows = [line.strip("| ").split(" | ") for line in self.page().splitlines() if line.startswith(f"| {name} |")]
+        return [(row[2], row[-1]) for row in rows]
 
     def page(self):
         return (self.root / qualify.PAGE).read_text()
@@ -102,18 +130,88 @@ class QualifyTest(unittest.TestCase):
         self.assertFalse((self.root / "build/good").exists())
         self.assertIn("from the step fixable also a laptop", self.page())
 
-    def test_a_change_of_the_code_needs_a_new_record(self):
-        steps = [GOOD, FIXABLE]
+    def test_a_fix_repeats_the_failed_step_and_those_that_find_most_bugs(self):
+        first = self.commit("broken/crash")
+        self.assertEqual(self.steps_that_run(status=1), ALL_STEPS)
+        self.assertEqual(self.steps_that_run(status=1), [])
+        (self.root / "broken/crash").unlink()
+        second = self.commit("node/loop.c", "int fixed;")
+        self.assertEqual(self.steps_that_run(), ["test/short", "sim", "bad-week", "crash", "test"])
+        self.assertEqual(self.rows("crash"), [(first, "**Failed:** [1](#failure-1)"), (second, "Passed")])
+        self.assertEqual(self.rows("sim"), [(first, "Passed"), (second, "Passed")])
+        self.assertEqual(self.rows("fuzz"), [(first, "Passed")])
+        for text in (f"**Commit:** {second}", f"{len(STEPS) - 5} ran only on earlier", f"crash, on commit {first}"):
+            self.assertIn(text, self.page())
+
+    def test_a_changed_page_repeats_only_the_tests_of_the_manual(self):
+        first = self.commit("docs/guide.md", "A sentence.")
+        self.steps_that_run()
+        second = self.commit("docs/guide.md", "A better sentence.")
+        self.assertEqual(self.steps_that_run(), ["test/manual"])
+        self.assertEqual(self.rows("test/manual"), [(first, "Passed"), (second, "Passed")])
+        self.assertEqual(self.rows("test"), [(first, "Passed")])
+
+    def test_a_changed_format_also_repeats_the_upgrade(self):
+        self.commit("gossip/datagram.c", "buf_put_be32(out, LIMIT);")
+        self.steps_that_run()
+        for name, text in (
+            ("quorum/record/meta.h", "A file of a folder of formats"),
+            ("gossip/datagram.h", "The header of an encoder"),
+            ("gossip/datagram.c", "The encoder is gone"),
+        ):
+            self.commit(name, text)
+            self.assertEqual(self.steps_that_run(), ["test/short", "sim", "bad-week", "upgrade", "test"], name)
+
+    def test_the_whole_suite_is_repeated_only_when_nothing_else_fails(self):
+        first = self.commit("node/loop.c")
+        self.steps_that_run()
+        self.commit("broken/sim")
+        self.assertEqual(self.steps_that_run(status=1), ["test/short", "sim", "bad-week"])
+        self.assertEqual(self.rows("test"), [(first, "Passed"), ("", "**To be repeated**")])
+        self.assertIn("must be repeated: test.", self.page())
+        (self.root / "broken/sim").unlink()
+        self.commit("node/loop.c", "int fixed;")
+        self.assertEqual(self.steps_that_run(), ["test/short", "sim", "bad-week", "test"])
+
+    def test_a_failed_step_is_repeated_with_its_seed(self):
+        steps = [Step("search", "", "echo {seed} >>build/seeds; test -f fix", 1)]
         self.assertEqual(self.qualify(steps), 1)
-        first = qualify.git(self.root, "rev-parse", "HEAD")[:12]
-        (self.root / "fix").touch()
-        self.assertEqual([self.qualify(steps), self.qualify(steps, "--restart")], [2, 2])
         self.commit("fix")
-        self.assertEqual([self.qualify(steps), self.qualify(steps, "--restart")], [2, 0])
-        self.assertEqual((self.root / "build/good").read_text(), "ran\nran\n")
-        self.assertIn(f"**Commit:** {qualify.git(self.root, 'rev-parse', 'HEAD')[:12]}", self.page())
-        for text in (first, "Failure"):
-            self.assertNotIn(text, self.page())
+        self.assertEqual(self.qualify(steps), 0)
+        failed, repeated = (self.root / "build/seeds").read_text().split()
+        self.assertEqual(repeated, failed)
+
+    def test_a_failure_counts_again_if_its_fix_is_reverted(self):
+        self.assertEqual(self.qualify([FIXABLE]), 1)
+        self.commit("fix")
+        self.assertEqual(self.qualify([FIXABLE]), 0)
+        (self.root / "fix").unlink()
+        self.commit(qualify.PAGE, self.page())
+        self.assertEqual(self.qualify([FIXABLE]), 1)
+
+    def test_a_fix_must_be_committed(self):
+        self.assertEqual(self.qualify([FIXABLE]), 1)
+        (self.root / "fix").touch()
+        self.assertEqual([self.qualify([FIXABLE]), self.qualify([FIXABLE], "--restart")], [2, 2])
+
+    def test_another_version_needs_a_new_record(self):
+        first = self.commit("CMakeLists.txt", "project(ringfort VERSION 2.2.0)")
+        self.assertEqual(self.qualify([GOOD]), 0)
+        second = self.commit("CMakeLists.txt", "project(ringfort VERSION 2.3.0)")
+        self.assertEqual([self.qualify([GOOD]), self.qualify([GOOD], "--restart")], [2, 0])
+        self.assertEqual(self.rows(GOOD.name), [(second, "Passed")])
+        self.assertNotIn(first, self.page())
+
+    def test_the_record_has_the_time_of_each_test_and_the_report_the_slowest(self):
+        lines = [f"{i:3}/30 Test  #{i}: case_{i} ......   Passed  {i:3}.25 sec" for i in range(1, 30)]
+        lines += [" 30/30 Test #30: hung ......***Timeout 420.00 sec", "29 passed, 1 failed"]
+        self.commit("output", "\n".join(lines))
+        suite = next(step for step in STEPS if step.name == "test")
+        self.qualify([dataclasses.replace(suite, command="cat output")])
+        times = Record.load(self.root / qualify.RECORD).runs[0].test_seconds
+        self.assertEqual((len(times), times["case_1"]), (30, 1.25))
+        self.assertIn("| hung | 420 s |\n| case_29 | 29 s |\n", self.page())
+        self.assertNotIn("| case_1 |", self.page())
 
     def test_a_step_during_which_the_code_changes_does_not_count(self):
         self.assertEqual(self.qualify([GOOD, Step("edit", "", "echo x >>.gitignore", 1)]), 2)
@@ -121,14 +219,15 @@ class QualifyTest(unittest.TestCase):
 
     def test_measured_results_are_not_code(self):
         readme = "{}\n<!-- bench:summary -->\n{}\n<!-- /bench -->\n"
-        self.commit("README.md", readme.format("Fast", 1))
-        self.assertEqual(self.qualify([GOOD]), 0)
+        first = self.commit("README.md", readme.format("Fast", 1))
+        self.assertEqual(self.steps_that_run(), ALL_STEPS)
         self.commit("README.md", readme.format("Fast", 2))
         for name in ("docs/benchmarks.json", "docs/images/bench-keys.svg", "docs/images/console.png"):
             self.commit(name)
-        self.assertEqual(self.qualify([GOOD]), 0)
+        self.assertEqual(self.steps_that_run(), [])
+        self.assertIn(f"**Commit:** {first}", self.page())
         self.commit("README.md", readme.format("Faster", 2))
-        self.assertEqual(self.qualify([GOOD]), 2)
+        self.assertEqual(self.steps_that_run(), ["test/manual"])
 
     def test_a_page_lists_each_kind_of_excuse(self):
         self.assertEqual(self.qualify([GOOD]), 0)
@@ -168,7 +267,7 @@ class QualifyTest(unittest.TestCase):
     def test_the_report_gives_the_coverage(self):
         step, record = next(step for step in STEPS if step.name == "coverage"), Record("", "", "")
         self.assertFalse(record.add(step, step.command, 1, "", coverage_output()).failures)
-        page = report.page(record, [step])
+        page = report.page(record, [step], {step.name: State.PASSED})
         self.assertRegex(page, r"\nring +2 +50.0% +1\n```")
         self.assertIn("ring/ring.c:7 unused\n      It needs a disk.\n```", page)
         self.assertTrue(record.add(step, step.command, 1, "", coverage_output().splitlines()[-1]).failures)

@@ -1,12 +1,22 @@
 """What a qualification has run so far. The record is a JSON file, which is replaced after each run."""
 
 import dataclasses
+import enum
 import json
 import os
 import re
 
 FAILURE_LINES_MAX = 12
 LINE_MAX = 200
+
+
+class State(enum.Enum):
+    """What the runs of a step say about the latest commit of the record."""
+
+    NOT_RUN = enum.auto()
+    PASSED = enum.auto()  # On that commit, or on an earlier one if no change since calls for a repetition.
+    FAILED = enum.auto()
+    OUTDATED = enum.auto()  # The step must be repeated.
 
 
 @dataclasses.dataclass
@@ -20,17 +30,20 @@ class Run:
     """One execution of a step's command."""
 
     step: str
+    commit: str
     command: str
     seconds: float
     counts: dict
     summary: str
     excerpts: list
     failures: list
+    seed: int = 0  # The value of {seed}, if the command has one.
+    test_seconds: dict = dataclasses.field(default_factory=dict)  # The duration of each test, by its name.
 
 
 @dataclasses.dataclass
 class Record:
-    commit: str
+    commit: str  # The latest commit, on which further steps run.
     machine: str
     date: str
     runs: list = dataclasses.field(default_factory=list)
@@ -57,7 +70,7 @@ class Record:
     def failures(self):
         return [(run, failure) for run in self.runs for failure in run.failures]
 
-    def add(self, step, command, seconds, problem, output):
+    def add(self, step, command, seconds, problem, output, seed=0):
         """Record a run with this output. `problem` says how the command has failed, or is empty. Return the run."""
         counts = {unit: total(pattern, output) for unit, pattern in step.counts.items()}
         summaries = [match[0] for match in re.finditer(step.summary, output, re.MULTILINE)] if step.summary else []
@@ -71,8 +84,20 @@ class Record:
             texts = ["The command has succeeded, but its output lacks a part that the report quotes."]
         first = len(self.failures()) + 1
         failures = [Failure(first + i, shortened(text)) for i, text in enumerate(dict.fromkeys(texts))]
+        times = re.findall(step.test_time, output, re.MULTILINE) if step.test_time else []
         self.runs.append(
-            Run(step.name, command, round(seconds, 1), counts, "".join(summaries[-1:]), excerpts, failures)
+            Run(
+                step=step.name,
+                commit=self.commit,
+                command=command,
+                seconds=round(seconds, 1),
+                counts=counts,
+                summary="".join(summaries[-1:]),
+                excerpts=excerpts,
+                failures=failures,
+                seed=seed,
+                test_seconds={name: float(time) for name, time in sorted(times)},
+            )
         )
         return self.runs[-1]
 
