@@ -243,7 +243,9 @@ set_tests_properties(tidy PROPERTIES REQUIRED_FILES $<TARGET_FILE:ringfort>)
 python_test(tidy_negative tools/tidy_test.py)
 python_test(incomplete_type tests/unit/redis/types/incomplete_type.py ${CMAKE_BINARY_DIR})
 add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/tools/format.sh)
-set_tests_properties(format PROPERTIES COST 15)
+busy(60 format)
+add_test(NAME format_changed COMMAND ${CMAKE_SOURCE_DIR}/tools/format.sh --changed) # For the short suite.
+python_test(format_negative tools/format_test.py)
 python_test(python_style tools/python_style.py)
 busy(60 python_style)
 python_test(python_style_changed tools/python_style.py --changed) # For the short suite.

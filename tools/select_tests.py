@@ -31,7 +31,7 @@ SHORT_SUITE = (
     "transcripts",
     "sim_smoke",
     "tidy",
-    "format",
+    "format_changed",
     "python_style_changed",
     "docs_references",
     "docs_generated",

@@ -42,7 +42,7 @@ README_WORDS_MAX = 1000  # Five minutes of reading.
 # Pages whose names belong to other programs, are examples, or are generated from the source.
 NAMES_UNCHECKED = {"docs/clients/libraries.md", "docs/internals/style.md", "docs/reference/configuration.md"}
 # Scripts that contain invented paths or path prefixes.
-SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py", "qualify_test.py"}
+SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py", "qualify_test.py", "format_test.py"}
 
 
 def read_pages():
