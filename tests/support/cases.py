@@ -22,11 +22,9 @@ import sys
 import time
 import traceback
 
+from tests.support.checks import Finished
+
 SELECTION = "RINGFORT_CASE"
-
-
-class SelectionDone(BaseException):
-    """The selected case has run, so the script can end. This is no failure."""
 
 
 class Progress:
@@ -67,7 +65,7 @@ class Progress:
             elif not self.attempt(case, given) and are_steps:
                 self.spoiled.append(state)
             if is_selected:
-                raise SelectionDone
+                raise Finished
 
 
 _progress = None  # main() creates it, because only main() turns a failed case into an exit status.
@@ -102,7 +100,7 @@ def main(body):
         body()
         if _progress.selected:
             _progress.failures.append(f"this test has not run a case named {_progress.selected}")
-    except SelectionDone:
+    except Finished:
         pass
     except Exception as problem:
         traceback.print_exc(file=sys.stdout)

@@ -5,6 +5,10 @@ class Failed(Exception):
     """A test assertion failed."""
 
 
+class Finished(BaseException):
+    """The program ends early, because it has done all that was asked, such as one selected case. This is no failure."""
+
+
 def check(condition, message):
     """Fail the test with `message` unless the condition holds."""
     if not condition:

@@ -7,8 +7,7 @@ import shutil
 import subprocess
 import tempfile
 
-from tests.support.cases import SelectionDone
-from tests.support.checks import Failed, check, check_equal
+from tests.support.checks import Failed, Finished, check, check_equal
 from tests.support.node import Node, remove_data
 from tests.support.ports import reserve_ports
 from tests.support.processes import read_text, spawn, stop, tail
@@ -102,7 +101,7 @@ class Cluster:
 
     def __exit__(self, kind, *_):
         try:
-            if kind in (None, SelectionDone):
+            if kind in (None, Finished):
                 self.stop()
             else:
                 self.print_logs()
