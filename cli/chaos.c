@@ -29,7 +29,7 @@ static bool find_tests(const char *program, char launcher[PATH_SIZE], char check
 {
     if (find_beside(program, "CMakeCache.txt", launcher)) {
         /* The tests explain how to build a missing checker, and --list needs none. */
-        (void)find_beside(program, "tests/chaos/check_history", checker);
+        (void)find_beside(program, "chaos/check_history", checker);
         return find_beside(program, "../../packaging/ringfort-chaos", launcher);
     }
     return find_beside(program, "../libexec/ringfort/chaos/check_history", checker) &&

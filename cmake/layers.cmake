@@ -30,6 +30,7 @@ endfunction()
 # CORE_FILES are the sources of a node without its shell, with the storage interface.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS cmake/layers.txt)
 file(STRINGS cmake/layers.txt lines REGEX "^[a-z]")
+list(FILTER lines EXCLUDE REGEX "^chaos/") # They are no part of the program.
 list(TRANSFORM lines REPLACE "[ :].*" "" OUTPUT_VARIABLE listed)
 set(layers)
 foreach(line ${lines})

@@ -30,7 +30,7 @@ endfunction()
 # tests/unit mirrors the source tree. Each test_NAME.c is one program; names are unique. It links the
 # library of its folder, and the whole node only if it includes a test library or a higher folder.
 file(GLOB_RECURSE TESTLIB_FILES CONFIGURE_DEPENDS tests/lib/*.c)
-folder_library(rf_testlib FILES ${TESTLIB_FILES} LINK rf_node)
+folder_library(rf_testlib FILES ${TESTLIB_FILES} LINK rf_chaos_checkers rf_node)
 
 function(unit_test file)
   get_filename_component(name ${file} NAME_WE)

@@ -1,12 +1,12 @@
 # The rules of `cmake --install`, and the Debian package that CPack makes from them. See README.md.
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
-set(chaos libexec/ringfort/chaos) # tests/chaos/base.py finds bin/ringfort relative to this directory.
+set(chaos libexec/ringfort/chaos) # chaos/base.py finds bin/ringfort relative to this directory.
 set(doc share/doc/ringfort)
 
 add_custom_command(OUTPUT ${generated}/ringfort.conf
   COMMAND ${PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py ${generated} ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:ringfort>
-  DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/tests/chaos/__main__.py ${CMAKE_SOURCE_DIR}/tests/chaos/scripts.py
-          ${CMAKE_SOURCE_DIR}/tests/chaos/examples
+  DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/chaos/__main__.py ${CMAKE_SOURCE_DIR}/chaos/scripts.py
+          ${CMAKE_SOURCE_DIR}/chaos/examples
   WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
   COMMENT "Generating the configuration file, the manual pages and the shell completion")
 add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history list_pages skew crash_shim)
@@ -27,13 +27,11 @@ install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
 
 install(TARGETS check_history list_pages skew crash_shim DESTINATION ${chaos})
 install(PROGRAMS ringfort-chaos DESTINATION ${chaos})
-install(FILES ../tests/__init__.py DESTINATION ${chaos}/tests)
-foreach(package chaos support)
-  file(GLOB modules CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/${package}/*.py)
-  list(FILTER modules EXCLUDE REGEX "/(alarms|long_cut|smoke|[a-z_]+_test)\\.py$") # The tests of these packages.
-  install(FILES ${modules} DESTINATION ${chaos}/tests/${package})
+foreach(package chaos chaos/support)
+  file(GLOB modules CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${package}/*.py)
+  install(FILES ${modules} DESTINATION ${chaos}/${package})
 endforeach()
-install(DIRECTORY ../tests/chaos/examples ../tests/chaos/page DESTINATION ${chaos}/tests/chaos)
+install(DIRECTORY ../chaos/examples ../chaos/page DESTINATION ${chaos}/chaos)
 file(REAL_PATH ${CHART_JS} chart_js) # Each report of a chaos test contains a copy.
 install(FILES ${chart_js} DESTINATION ${chaos} RENAME chart.min.js)
 file(CREATE_LINK ../${chaos}/ringfort-chaos ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos SYMBOLIC)

@@ -188,7 +188,7 @@ def ringfort_page(program):
 
 
 def chaos_page(program):
-    run = [sys.executable, "-B", "-m", "tests.chaos"]
+    run = [sys.executable, "-B", "-m", "chaos"]
     usage, description, *groups = output_of(*run, "--help").split("\n\n")
     options = re.findall(r"^  (\S.*?)(?:  +|\n +)(\S.*(?:\n {3,}.*)*)", "\n".join(groups), re.MULTILINE)
     return manual_page(

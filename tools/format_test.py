@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 import unittest
 
-from tests.support.processes import ROOT
+from chaos.support.processes import ROOT
 
 GOOD, BAD = "int a;\n", "int    a;\n"
 

@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-FOLDERS = ("docs", "model", "packaging", "tests", "tools")
+FOLDERS = ("chaos", "docs", "model", "packaging", "tests", "tools")
 WITHOUT_SUFFIX = ("packaging/ringfort-chaos", "tests/packaging/machine/systemctl")
 BLACK_VERSION = "23"
 

@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 import unittest
 
-from tests.support.processes import ROOT, module_command
+from chaos.support.processes import ROOT, module_command
 
 
 def check_style(text):

@@ -19,12 +19,12 @@ import subprocess
 import sys
 import tempfile
 
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import run
 from tests.packaging.images import Store
 from tests.packaging.machines import ROOT
 from tests.packaging.roots import KEPT, NATIVE, Builder, bare_debian, build_package
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.processes import run
 
 VERSION = "".join(
     re.search(

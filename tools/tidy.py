@@ -19,7 +19,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "config", "redis", "node", "cli", "tests")
+TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "config", "redis", "node", "cli", "chaos", "tests")
 
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
@@ -109,7 +109,8 @@ class Source:
         self.path = path
         self.text = pathlib.Path(path).read_text()
         self.code = COMMENT_OR_LITERAL.sub(lambda found: " " + "\n" * found[0].count("\n"), self.text)
-        self.is_product = not path.startswith("tests/")
+        self.has_layer = not path.startswith("tests/")
+        self.is_product = not path.startswith(("chaos/", "tests/"))  # The file is part of the program ringfort.
 
     def line_at(self, offset):
         return self.code.count("\n", 0, offset) + 1
@@ -199,7 +200,7 @@ def check_includes(source, layers):
             yield number, f'include "{own[1]}" does not name its folder'
         elif own and (source.path, own[1]) == ("base/mutant.h", "tests/mutants/list.h"):
             continue  # Only test programs are built with this line.
-        elif own and source.is_product and not layers.allows(source.path, own[1]):
+        elif own and source.has_layer and not layers.allows(source.path, own[1]):
             yield number, f"{os.path.dirname(source.path)}/ must not include {own[1]}"
         elif library and source.is_product:
             for pattern, homes in LIBRARIES:
@@ -261,9 +262,7 @@ def check_self_assignments(source):
             yield source.line_at(found.start(1)), f"{target} is assigned to itself by `?:`; use if, MIN or MAX"
 
 
-def check_product(source, layers):
-    if os.path.dirname(source.path) not in layers.below:
-        yield 1, "the folder is not listed in cmake/layers.txt"
+def check_product(source):
     for call in re.finditer(r"(?<![\w.>])(\w+)\s*\(", source.code):
         if call[1] in BANNED:
             yield source.line_at(call.start()), f"{call[1]} is banned: {BANNED[call[1]]}"
@@ -317,8 +316,10 @@ def violations(sources, symbols, layers):
             *check_macro_arguments(source),
             *check_self_assignments(source),
         ]
+        if source.has_layer and os.path.dirname(path) not in layers.below:
+            found.append((1, "the folder is not listed in cmake/layers.txt"))
         if source.is_product:
-            found += check_product(source, layers)
+            found += check_product(source)
         if source.is_product and path.endswith(".c"):
             if path not in symbols:
                 found.append((1, "the file has not been built"))

@@ -43,6 +43,8 @@ CASES = [
     ({"redis/acl/a.h": '#include "node/peer/wire.h"'}, "redis/acl/a.h:1: redis/acl/ must not include node/peer/"),
     ({"node/a.h": '#include "node/io/disk.h"'}, "node/a.h:1: node/ must not include node/io/"),
     ({"cli/a.h": '#include "tests/lib/unit.h"'}, "cli/a.h:1: cli/ must not include tests/"),
+    ({"cli/lin.h": '#include "chaos/checkers/lin.h"'}, "cli/lin.h:1: cli/ must not include chaos/"),
+    ({"chaos/checkers/a.h": '#include "tests/lib/unit.h"'}, "chaos/checkers/a.h:1: chaos/checkers/ must not include"),
     ({"ring/a.h": '#include "slot.h"'}, 'ring/a.h:1: include "slot.h" does not name its folder'),
     ({"node/new/a.h": "\n"}, "node/new/a.h:1: the folder is not listed"),
     (calls("quorum/vnode/upward", "request"), "quorum/vnode/upward.c:1: quorum/vnode/ must not call quorum/coord"),

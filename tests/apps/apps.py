@@ -14,14 +14,14 @@ import sys
 import tempfile
 import time
 
+from chaos.support.checks import Failed, check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, tail
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 from tests.apps.kill import kill_each_node
 from tests.apps.programs import HERE, Installation, Unavailable, process_group
 from tests.support.cases import main
-from tests.support.checks import Failed, check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text, tail
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
 
 CASE_S = 180  # The deadline only detects a hang.
 

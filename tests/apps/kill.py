@@ -16,11 +16,11 @@ import subprocess
 import tempfile
 import threading
 
+from chaos.support.checks import check_equal
+from chaos.support.processes import read_text
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 from tests.apps.programs import process_group
-from tests.support.checks import check_equal
-from tests.support.processes import read_text
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
 
 BACKLOG_JOBS = 40  # The producers keep this many jobs in the queue, so that the workers are always busy.
 PHASE_JOBS = 60  # The number of jobs before the kill, during the outage and after the restart.

@@ -12,7 +12,7 @@ import shutil
 import signal
 import subprocess
 
-from tests.support.processes import END_WITH_PARENT, read_text, run
+from chaos.support.processes import END_WITH_PARENT, read_text, run
 
 HERE = pathlib.Path(__file__).resolve().parent
 INSTALL_S = 900

@@ -12,11 +12,11 @@ import argparse
 import os
 import time
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import cpu_seconds, run
+from chaos.support.waiting import wait_until
 from tests.support.cases import main
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import cpu_seconds, run
-from tests.support.waiting import wait_until
 
 VALUE = "." * 100
 TURN_S = 0.02

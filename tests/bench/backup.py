@@ -19,12 +19,12 @@ import socket
 import threading
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import ROOT, cpu_seconds, module_command, run
+from chaos.support.waiting import wait_until
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
 from tests.support.load import Load
-from tests.support.processes import ROOT, cpu_seconds, module_command, run
-from tests.support.waiting import wait_until
 
 KEYS_PER_SECOND_MIN = {"backup": 50000, "export": 50000, "restore": 100000}
 

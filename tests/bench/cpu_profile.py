@@ -26,10 +26,10 @@ import sys
 import tempfile
 import time
 
+from chaos.support.checks import check
+from chaos.support.processes import run
 from tests.bench.systems import Kvrocks, Ringfort, cpu_seconds, io_bytes, wait_quiet
 from tests.support.cases import main
-from tests.support.checks import check
-from tests.support.processes import run
 
 BY_FUNCTION = [
     ("RocksDB flush", r"BGWorkFlush"),

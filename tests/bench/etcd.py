@@ -17,13 +17,13 @@ import os
 import shutil
 import tempfile
 
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import cpu_seconds, run, spawn, stop
+from chaos.support.waiting import wait_until
 from tests.bench.open_loop import OpenLoop, Workload
 from tests.support.cases import main
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.ports import reserve_ports
-from tests.support.processes import cpu_seconds, run, spawn, stop
-from tests.support.waiting import wait_until
 
 # (writes per second, clients) of `etcdctl check perf`.
 LOADS = {"s": (150, 50), "m": (1000, 200), "l": (8000, 500)}

@@ -35,13 +35,13 @@ import subprocess
 import sys
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.processes import END_WITH_PARENT, ROOT, module_command, own_command, run
+from chaos.support.waiting import wait_until
 from tests.bench.open_loop import OpenLoop, Workload
 from tests.bench.shares import Shares
 from tests.support.cases import main
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster, DemoNode
-from tests.support.processes import END_WITH_PARENT, ROOT, module_command, own_command, run
-from tests.support.waiting import wait_until
 
 FAULTS = ["none", "stop", "slow", "deaf", "mute", "disk", "join"]
 WINDOW_S = 0.25
@@ -112,7 +112,7 @@ class FaultyNode:
         """Make the other nodes reconnect to the fifth node through the proxy."""
         port = self.node.peer_port
         self.proxy = subprocess.Popen(
-            [*END_WITH_PARENT, *module_command("tests.chaos.proxy")],
+            [*END_WITH_PARENT, *module_command("chaos.proxy")],
             cwd=ROOT,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

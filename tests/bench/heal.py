@@ -15,10 +15,10 @@ one-time key count at startup is reported separately.
 import argparse
 import time
 
+from chaos.support.checks import check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import main
-from tests.support.checks import check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.waiting import wait_until
 
 VALUE_SIZE = 100
 HEALED_S = 10

@@ -10,11 +10,11 @@ import os
 import random
 import time
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import start_redis, stop
+from chaos.support.resp import Connection
 from tests.support.cases import main
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import start_redis, stop
-from tests.support.resp import Connection
 
 BATCH = 20
 

@@ -25,13 +25,13 @@ import os
 import shutil
 import time
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import cpu_seconds
+from chaos.support.waiting import wait_until
 from tests.bench import open_loop
 from tests.e2e.cluster.topology import join, status
 from tests.support.cases import main
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import cpu_seconds
-from tests.support.waiting import wait_until
 
 VALUE_SIZE = 100
 VERSION_SIZE = 40 + 9  # What transfer_bytes_received counts per key besides its name and value.

@@ -26,12 +26,12 @@ import tempfile
 import threading
 import time
 
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.processes import cpu_seconds, start_redis, stop
+from chaos.support.resp import Connection, encode
 from tests.bench.open_loop import OpenLoop, Workload
 from tests.support.cases import main
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.processes import cpu_seconds, start_redis, stop
-from tests.support.resp import Connection, encode
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.normpath(os.path.join(HERE, "..", ".."))

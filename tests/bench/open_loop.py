@@ -8,8 +8,8 @@ import subprocess
 import tempfile
 import time
 
-from tests.support.checks import check
-from tests.support.processes import END_WITH_PARENT, run
+from chaos.support.checks import check
+from chaos.support.processes import END_WITH_PARENT, run
 
 TIMEOUT_S = 60
 

@@ -14,13 +14,13 @@ import sys
 import tempfile
 import time
 
+from chaos.support.processes import run
+from chaos.support.resp import encode
 from tests.bench.retrying_clients import Clients, Tally
 from tests.bench.shares import Shares
 from tests.bench.suite.svg import Axis, draw
 from tests.bench.systems import Redis, Ringfort
 from tests.support.cases import main
-from tests.support.processes import run
-from tests.support.resp import encode
 
 TIMEOUT_S, TRIES = 0.8, 3
 HALF_BURST_S, RECOVERY_S, AFTER_S = 5, 2, 2

@@ -14,13 +14,13 @@ import shutil
 import statistics
 import time
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, run, spawn
+from chaos.support.resp import encode, served
+from chaos.support.waiting import wait_until
 from tests.e2e.cluster.topology import join, status
 from tests.support.cases import main
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text, run, spawn
-from tests.support.resp import encode, served
-from tests.support.waiting import wait_until
 
 LIMIT_S = 900
 POLL_S = 1  # Each poll costs the node CPU time, which is part of the result.

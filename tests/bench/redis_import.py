@@ -8,12 +8,12 @@ import os
 import resource
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import cpu_seconds, run, start_redis, stop
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import cpu_seconds, run, start_redis, stop
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
 
 KEYS_PER_SECOND_MIN = 100000
 FILLS = {

@@ -12,10 +12,10 @@ import os
 import statistics
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.resp import Connection, Error
 from tests.bench.systems import Ringfort, wait_quiet
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.resp import Connection, Error
 
 LATENCY_TARGET = 1.2
 REPORTS_TARGET = 0.25

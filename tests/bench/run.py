@@ -9,12 +9,12 @@ import os
 import pathlib
 import shutil
 
+from chaos.support.checks import check
+from chaos.support.processes import run
 from tests.bench.suite import interference, plots, publish, results, scaling, tables, zones
 from tests.bench.suite.runner import Runner
 from tests.bench.suite.sections import SECTIONS, STORED_SIZES, TARGET_SECTIONS
 from tests.support.cases import main
-from tests.support.checks import check
-from tests.support.processes import run
 
 # The sections that start their own clusters, and the functions that return their rows.
 OWN_CLUSTERS = {"interference": interference.rows, "nodes": scaling.rows, "zones": zones.rows}

@@ -6,7 +6,7 @@ each other, and a joining node adds capacity as a new machine would.
 
 import os
 
-from tests.support.checks import check
+from chaos.support.checks import check
 
 TREES = ["/sys/fs/cgroup", "/sys/fs/cgroup/cpu"]  # Version 2 and version 1 of cgroups.
 # The kernel's minimum. A process that exceeds it is throttled until the period ends.

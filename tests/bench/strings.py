@@ -13,10 +13,10 @@ import random
 import statistics
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.resp import Connection
 from tests.bench.systems import Ringfort, cpu_seconds, io_bytes, wait_quiet
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.resp import Connection
 
 TARGET = 3
 # The bits of each bitmap, and whether it is dense. The first one is the baseline.

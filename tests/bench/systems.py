@@ -13,11 +13,11 @@ import tempfile
 import threading
 import time
 
-from tests.support.cluster import Cluster
-from tests.support.ports import reserve_ports
-from tests.support.processes import run, spawn, stop
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
+from chaos.support.cluster import Cluster
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import run, spawn, stop
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 
 QUIET_WINDOW_S = 0.1
 QUIET_FRACTION = 0.05  # The share of one core below which a process counts as idle.

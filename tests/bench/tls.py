@@ -11,11 +11,11 @@ import os
 import statistics
 import tempfile
 
+from chaos.support.checks import check
+from chaos.support.processes import run
 from tests.bench.systems import Ringfort, cpu_seconds, wait_quiet
 from tests.support.cases import main
 from tests.support.certificates import Authority
-from tests.support.checks import check
-from tests.support.processes import run
 
 TARGET = 1.25
 KEYS = 20000

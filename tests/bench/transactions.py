@@ -13,12 +13,12 @@ import os
 import statistics
 import time
 
+from chaos.support.checks import Failed, check
+from chaos.support.processes import run, spawn, stop
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.bench.systems import Ringfort, cpu_seconds, wait_quiet
 from tests.support.cases import main
-from tests.support.checks import Failed, check
-from tests.support.processes import run, spawn, stop
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
 
 CONNECTIONS = 50
 KEYS = 20000

@@ -19,11 +19,11 @@ import statistics
 import subprocess
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import END_WITH_PARENT, run
+from chaos.support.resp import Connection
 from tests.bench.systems import Ringfort
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.processes import END_WITH_PARENT, run
-from tests.support.resp import Connection
 
 TARGET = 3
 ACTIVE_S = 2.6  # A user counts as active for this long after its last request.

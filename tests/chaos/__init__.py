@@ -1,1 +1,1 @@
-"""Real nodes under network partitions, pauses and crashes."""
+"""The tests of the chaos tool, which also run its partition scripts against real nodes."""

@@ -9,7 +9,7 @@ import math
 import os
 import types
 
-from tests.chaos.audit import (
+from chaos.audit import (
     check_linearizable,
     check_phases,
     disagreement,
@@ -17,13 +17,13 @@ from tests.chaos.audit import (
     judge_counter,
     judge_member,
 )
-from tests.chaos.client import OK, REFUSED, Operation
-from tests.chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
-from tests.chaos.errors import check_errors
-from tests.chaos.finding import Finding
-from tests.chaos.records import Members
-from tests.chaos.regional import Request, check_elements, check_total
-from tests.chaos.transactions import check_holds, check_ids, check_totals
+from chaos.client import OK, REFUSED, Operation
+from chaos.collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
+from chaos.errors import check_errors
+from chaos.finding import Finding
+from chaos.records import Members
+from chaos.regional import Request, check_elements, check_total
+from chaos.transactions import check_holds, check_ids, check_totals
 
 LIES = []
 

@@ -14,11 +14,11 @@ import sys
 import tempfile
 import types
 
-from tests.chaos.application import Application
+from chaos.application import Application
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import END_WITH_PARENT, ROOT, read_text, run
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.processes import END_WITH_PARENT, ROOT, read_text, run
-from tests.support.waiting import wait_until
 
 SETTINGS = "nodes 3\noption partitions 32\n"
 CLI = 'env -u REDISCLI_AUTH redis-cli --no-auth-warning -u "$REDIS_URL"'

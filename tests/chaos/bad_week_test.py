@@ -9,18 +9,18 @@ import random
 import tempfile
 from unittest import mock
 
-from tests.chaos.bad_week import ROUNDS, TROUBLES, pairs_of, text_of
-from tests.chaos.chaos import Chaos
-from tests.chaos.client import OK, REFUSED, UNCERTAIN
-from tests.chaos.disk import DamagedFile
-from tests.chaos.errors import Faults, is_allowed
-from tests.chaos.finding import Finding
-from tests.chaos.language import read_plan
-from tests.chaos.player import inject, wrong_alerts
-from tests.chaos.services import Entry, check_jobs
+from chaos.bad_week import ROUNDS, TROUBLES, pairs_of, text_of
+from chaos.chaos import Chaos
+from chaos.client import OK, REFUSED, UNCERTAIN
+from chaos.disk import DamagedFile
+from chaos.errors import Faults, is_allowed
+from chaos.finding import Finding
+from chaos.language import read_plan
+from chaos.player import inject, wrong_alerts
+from chaos.services import Entry, check_jobs
+from chaos.support.checks import Failed, check, check_equal
+from chaos.support.processes import exit_of
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import Failed, check, check_equal
-from tests.support.processes import exit_of
 
 SHORT_WEEK = """
 nodes 3
@@ -148,7 +148,7 @@ def a_burst_without_requests_is_a_failure(_):
 
 def a_changed_bit_that_stays_is_a_failure(_):
     chaos = chaos_without_processes()
-    with tempfile.NamedTemporaryFile() as file, mock.patch("tests.chaos.chaos.WHOLE_S", 0.1):
+    with tempfile.NamedTemporaryFile() as file, mock.patch("chaos.chaos.WHOLE_S", 0.1):
         damaged = chaos.damaged[0] = DamagedFile(file.name)
         check_does_not_settle(chaos, "n1 has replaced its damaged file")
     check(damaged.is_gone(), "a deleted file is gone")

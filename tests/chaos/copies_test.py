@@ -9,14 +9,14 @@ import glob
 import os
 import sys
 
-from tests.chaos.copy_checks import check_banks, check_equal_contents, check_recent
-from tests.chaos.copy_load import BANK_CASH, BANK_HASHES, KEPT
-from tests.chaos.finding import Finding
-from tests.chaos.lab import enter_user_namespace
-from tests.chaos.rdb import read_rdb
-from tests.chaos.runner import own_cluster, run_script
-from tests.chaos.scripts import SCRIPTS
-from tests.support.checks import Failed, check, count
+from chaos.copy_checks import check_banks, check_equal_contents, check_recent
+from chaos.copy_load import BANK_CASH, BANK_HASHES, KEPT
+from chaos.finding import Finding
+from chaos.lab import enter_user_namespace
+from chaos.rdb import read_rdb
+from chaos.runner import own_cluster, run_script
+from chaos.scripts import SCRIPTS
+from chaos.support.checks import Failed, check, count
 
 SEED = 1
 PHASE_S = 2.5

@@ -6,12 +6,12 @@
 import random
 import tempfile
 
-from tests.chaos.lab import CLIENTS
-from tests.chaos.language import FORMS, BadScript, read_plan
-from tests.chaos.scripts import EXAMPLES
+from chaos.lab import CLIENTS
+from chaos.language import FORMS, BadScript, read_plan
+from chaos.scripts import EXAMPLES
+from chaos.support.checks import Failed, check, check_equal
+from chaos.support.processes import ROOT, exit_of
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import Failed, check, check_equal
-from tests.support.processes import ROOT, exit_of
 
 # A script with semicolons for line breaks, the line of its only mistake, and a part of the message.
 MISTAKES = [

@@ -12,10 +12,10 @@ import os
 import sys
 import time
 
-from tests.chaos.lab import enter_user_namespace
-from tests.chaos.nodes import Cluster
-from tests.support.checks import Failed, check, count
-from tests.support.waiting import wait_until
+from chaos.lab import enter_user_namespace
+from chaos.nodes import Cluster
+from chaos.support.checks import Failed, check, count
+from chaos.support.waiting import wait_until
 
 CUT_S = 14
 SERVES_S = 9  # Shorter than the wait for the next TCP retransmission.

@@ -12,16 +12,16 @@ import sys
 import tempfile
 import types
 
-from tests.chaos.audit import STRICT, Terms, check_linearizable, judge_causal, judge_counter, judge_member
-from tests.chaos.chaos import Chaos
-from tests.chaos.client import OK, REFUSED, Operation
-from tests.chaos.consistency import Consistency, check_weak_registers
-from tests.chaos.counters import FIELDS, Sample, counts_between
-from tests.chaos.finding import Finding
-from tests.chaos.folder import page_of, relocate
-from tests.chaos.records import Causal, Counter, Members, Sequence
+from chaos.audit import STRICT, Terms, check_linearizable, judge_causal, judge_counter, judge_member
+from chaos.chaos import Chaos
+from chaos.client import OK, REFUSED, Operation
+from chaos.consistency import Consistency, check_weak_registers
+from chaos.counters import FIELDS, Sample, counts_between
+from chaos.finding import Finding
+from chaos.folder import page_of, relocate
+from chaos.records import Causal, Counter, Members, Sequence
+from chaos.support.checks import check, check_equal
 from tests.support.cases import main, run_cases
-from tests.support.checks import check, check_equal
 
 ENDED = 1000  # Reads from this time on follow convergence.
 WEAK = Terms(slack_ns=5, may_lose=False, prefix=())

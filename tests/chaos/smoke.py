@@ -10,14 +10,14 @@ import sys
 import tempfile
 import time
 
+from chaos.audit import audit_members, check_linearizable, converge, read_all
+from chaos.finding import Finding
+from chaos.folder import save
+from chaos.lab import enter_user_namespace
+from chaos.runner import own_cluster, run_script
+from chaos.scripts import SCRIPTS
+from chaos.support.checks import Failed, check, check_equal, count
 from tests.chaos.alarms import inject_all
-from tests.chaos.audit import audit_members, check_linearizable, converge, read_all
-from tests.chaos.finding import Finding
-from tests.chaos.folder import save
-from tests.chaos.lab import enter_user_namespace
-from tests.chaos.runner import own_cluster, run_script
-from tests.chaos.scripts import SCRIPTS
-from tests.support.checks import Failed, check, check_equal, count
 
 SEED = 20
 PHASE_S = 2.5

@@ -12,13 +12,13 @@ import signal
 import subprocess
 import sys
 
-from tests.chaos.lab import Namespace, enter_user_namespace, set_namespace
-from tests.chaos.users import UsersCluster
+from chaos.lab import Namespace, enter_user_namespace, set_namespace
+from chaos.support.checks import check, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import ROOT, module_command
+from chaos.support.waiting import wait_until
+from chaos.users import UsersCluster
 from tests.support.cases import main, run_steps
-from tests.support.checks import check, count
-from tests.support.cluster import Cluster
-from tests.support.processes import ROOT, module_command
-from tests.support.waiting import wait_until
 
 
 class Demo:
@@ -34,7 +34,7 @@ class Demo:
 
     def run(self, *arguments):
         result = subprocess.run(
-            module_command("tests.chaos", *arguments, *self.tools),
+            module_command("chaos", *arguments, *self.tools),
             cwd=ROOT,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

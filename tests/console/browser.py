@@ -6,9 +6,9 @@ import os
 import select
 import subprocess
 
-from tests.support.checks import Failed, check
-from tests.support.processes import stop
-from tests.support.waiting import wait_until
+from chaos.support.checks import Failed, check
+from chaos.support.processes import stop
+from chaos.support.waiting import wait_until
 
 REPLY_S = 120
 MARGIN = 8  # Pixels around the picture of one element.

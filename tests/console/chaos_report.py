@@ -7,14 +7,14 @@ import json
 import pathlib
 import tempfile
 
-from tests.chaos.audit import read_all
-from tests.chaos.folder import save
-from tests.chaos.lab import enter_user_namespace
-from tests.chaos.runner import own_cluster, run_script
-from tests.chaos.scripts import SCRIPTS, Script
+from chaos.audit import read_all
+from chaos.folder import save
+from chaos.lab import enter_user_namespace
+from chaos.runner import own_cluster, run_script
+from chaos.scripts import SCRIPTS, Script
+from chaos.support.checks import check, check_equal
 from tests.console.browser import Browser
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
 
 SEED = 20
 PHASE_S = 3

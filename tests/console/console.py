@@ -7,12 +7,12 @@ import os
 import pathlib
 import re
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.processes import run, spawn, stop
+from chaos.support.waiting import wait_until
 from tests.console.browser import Browser
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster, DemoNode
-from tests.support.processes import run, spawn, stop
-from tests.support.waiting import wait_until
 
 PASSWORD = "correct horse \u00e9"
 HOSTILE_KEY = b"<img src=x onerror=alert(1)>\xff\0"

@@ -10,12 +10,12 @@ import re
 import tempfile
 import time
 
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.processes import ROOT, run, spawn, stop
+from chaos.support.resp import Error
 from tests.console.browser import Browser
 from tests.support.cases import arguments, main
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.processes import ROOT, run, spawn, stop
-from tests.support.resp import Error
 
 SHOTS = pathlib.Path(arguments("directory").directory)
 CHART_S = 60

@@ -14,9 +14,9 @@ import subprocess
 import tempfile
 import time
 
+from chaos.support.checks import Failed
 from tests.crash import cuts, faults
 from tests.crash.rig import Rig
-from tests.support.checks import Failed
 
 TOLD_S = 30
 FAULTS_PER_STORY = 100

@@ -12,11 +12,11 @@ import os
 import shutil
 import tempfile
 
+from chaos.support.checks import Failed, check, count
 from tests.crash import cuts, faults
 from tests.crash.campaign import Campaign, Record
 from tests.crash.rig import DELETE_SHARE, Broken, Rig
 from tests.support.cases import main
-from tests.support.checks import Failed, check, count
 
 IN_MEMORY = "/dev/shm"
 STORIES = 2

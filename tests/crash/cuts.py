@@ -9,10 +9,10 @@ recovery.
 
 import random
 
+from chaos.support.checks import check
+from chaos.support.resp import Connection
 from tests.crash import powercut
 from tests.crash.rig import BLOBS, LARGE, LARGE_OPTIONS, PATIENCE_S, Load, Truth, Write, number_of, read_all
-from tests.support.checks import check
-from tests.support.resp import Connection
 
 STORY_ROUNDS = 60
 BLOB_ROUNDS = 6

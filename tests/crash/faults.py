@@ -13,10 +13,10 @@ import random
 import re
 import subprocess
 
+from chaos.support.checks import Failed, check, check_equal
+from chaos.support.processes import tail
 from tests.crash.cuts import SMALL
 from tests.crash.rig import BLOBS, CLASSES, ERRORS, FAULTS, LARGE, LARGE_OPTIONS, PATIENCE_S, Broken, Load, Truth
-from tests.support.checks import Failed, check, check_equal
-from tests.support.processes import tail
 
 # A failure of these calls must stop the node; for the first pattern, before it acknowledges another
 # write. The node may survive other failures: OPTIONS and LOG are informational, preallocation and

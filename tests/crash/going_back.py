@@ -12,10 +12,10 @@ import os
 import random
 import tempfile
 
+from chaos.support.checks import check
 from tests.crash import cuts
 from tests.crash.rig import Load, Rig, Truth
 from tests.support.cases import main
-from tests.support.checks import check
 
 ZEROS = bytes(4096)
 

@@ -15,13 +15,13 @@ import re
 import shutil
 import time
 
+from chaos.support.checks import Failed, check, shown
+from chaos.support.node import LOG_ALARMS, Node, remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, tail
+from chaos.support.resp import Connection, Error, encode
+from chaos.support.shim import Control
 from tests.crash import powercut
-from tests.support.checks import Failed, check, shown
-from tests.support.node import LOG_ALARMS, Node, remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, tail
-from tests.support.resp import Connection, Error, encode
-from tests.support.shim import Control
 
 CLASSES = ("write", "sync", "name")
 FAULTS = ("error", "short", "full", "stays")

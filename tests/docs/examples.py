@@ -25,7 +25,7 @@ import sys
 import tempfile
 import time
 
-from tests.support.processes import ROOT, own_command
+from chaos.support.processes import ROOT, own_command
 
 DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
 DEV_RUN = "./dev run"

@@ -15,11 +15,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
+from chaos.support.waiting import START_S
 from tests.support.cases import arguments, main
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import run
-from tests.support.waiting import START_S
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RECIPES = ROOT / "docs/recipes"

@@ -11,7 +11,7 @@ import re
 import subprocess
 import sys
 
-from tests.chaos.scripts import SCRIPTS
+from chaos.scripts import SCRIPTS
 from tools.qualify import excuses
 from tools.select_tests import read_tests
 
@@ -27,12 +27,14 @@ FOLDERS = [
     "redis",
     "node",
     "cli",
+    "chaos",
     "model",
     "tests",
     "tools",
     "cmake",
 ]
-PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
+# libexec/ringfort/chaos/ is a directory of the installation.
+PATH = rf"(?<![\w-])(?<!libexec/ringfort/)((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
 QUALIFICATION = "docs/internals/qualification.md"

@@ -7,14 +7,14 @@ import shutil
 import signal
 import time
 
+from chaos.support.checks import Failed, check
+from chaos.support.node import note_of
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.drill.dataset import DATABASES, QUORUM, keys_of
 from tests.drill.reading import advice_in
 from tests.drill.recovery import MARKER, Operator
 from tests.drill.scene import COMMAND_S
-from tests.support.checks import Failed, check
-from tests.support.node import note_of
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 FLUSHES = ("flushall", "flushdb")
 DISKS = ("lose-one-disk", "lose-several-disks", "lose-all-disks")

@@ -9,8 +9,8 @@ import collections
 import hashlib
 import time
 
-from tests.support.checks import Failed, check
-from tests.support.resp import Error, fields, served
+from chaos.support.checks import Failed, check
+from chaos.support.resp import Error, fields, served
 
 LIBRARIES, USERS = -1, -2
 QUORUM = 5  # This database has `consistency = quorum`.

@@ -12,11 +12,11 @@ import sys
 import time
 import traceback
 
+from chaos.support.checks import Failed, check, count
+from chaos.support.processes import read_text
 from tests.drill import accidents
 from tests.drill.scene import Scene
 from tests.support.cases import main
-from tests.support.checks import Failed, check, count
-from tests.support.processes import read_text
 
 
 def play(given, seed):

@@ -1,10 +1,10 @@
 """Checks that the drill can fail: each kind of false report must be noticed, and a true one must pass."""
 
+from chaos.support.checks import Failed, check, check_equal, count
 from tests.drill.dataset import FAR_MS, LIBRARIES, NEVER, USERS, Entry, slot_of
 from tests.drill.recovery import Operator
 from tests.drill.scene import Result, Scene
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import Failed, check, check_equal, count
 
 
 def findings_after(scene, command, status=0, text="", database=0):

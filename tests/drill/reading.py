@@ -5,8 +5,8 @@ import pathlib
 import re
 import shlex
 
+from chaos.support.checks import check
 from tests.drill.dataset import LIBRARIES, USERS, slot_of
-from tests.support.checks import check
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/operating/backup-and-restore.md"
 

@@ -6,12 +6,12 @@ subcommand that moves data, the whole cluster is read and compared with what tha
 
 import re
 
+from chaos.support.checks import Failed, check
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.drill.dataset import ALL_DATABASES, SLOTS, USERS, described, differences, keys_of, slot_of
 from tests.drill.reading import Losses, Manual, advice_in, option, slots_in, with_options
 from tests.drill.scene import COMMAND_S, TIME
-from tests.support.checks import Failed, check
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 MARKER = b"ringfort:restore-in-progress"
 ATTEMPTS_MAX = 10

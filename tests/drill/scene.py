@@ -12,11 +12,11 @@ import subprocess
 import tempfile
 import time
 
+from chaos.support.checks import Failed, check
+from chaos.support.cluster import Cluster
+from chaos.support.node import LOG_ALARMS
+from chaos.support.processes import read_text, run, spawn
 from tests.drill.dataset import QUORUM, Application, now_ms, read_state
-from tests.support.checks import Failed, check
-from tests.support.cluster import Cluster
-from tests.support.node import LOG_ALARMS
-from tests.support.processes import read_text, run, spawn
 
 COMMAND_S = 300  # A subcommand that takes longer hangs.
 REPLY_S = 120

@@ -1,5 +1,5 @@
 # End-to-end tests with real processes and unmodified clients. Each script receives the built
-# binary, starts its own clusters on free ports and cleans up; see tests/support/. A missing
+# binary, starts its own clusters on free ports and cleans up; see chaos/support/. A missing
 # dependency fails the test.
 if(TARGET ringfort)
   add_executable(hiredis_client clients/hiredis_client.c)

@@ -13,7 +13,7 @@ add_custom_command(OUTPUT ${SEEDS}/stamp
   COMMAND ${PYTHON} -B -m tests.fuzz.corpus ${SEEDS}
   COMMAND ${CMAKE_COMMAND} -E touch ${SEEDS}/stamp
   WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
-  DEPENDS corpus.py ../compat/differential/rdb.py ../docs/peer_protocol.py ../support/resp.py
+  DEPENDS corpus.py ../compat/differential/rdb.py ../docs/peer_protocol.py ${CMAKE_SOURCE_DIR}/chaos/support/resp.py
           ${CMAKE_SOURCE_DIR}/quorum/record/message_table.h ${CMAKE_SOURCE_DIR}/node/peer/control_table.h)
 add_custom_target(fuzz_seeds ALL DEPENDS ${SEEDS}/stamp)
 

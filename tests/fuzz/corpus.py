@@ -8,9 +8,9 @@ import itertools
 import os
 import sys
 
+from chaos.support.resp import encode
 from tests.compat.differential import rdb
 from tests.docs.peer_protocol import MESSAGES, STRUCTS
-from tests.support.resp import encode
 
 SEEDS = {}
 RUNS = 4  # Option bit of fuzz_resp: the input is run-length encoded.

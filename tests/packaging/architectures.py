@@ -5,12 +5,12 @@ import contextlib
 import os
 import re
 
-from tests.chaos.nodes import Cluster
-from tests.chaos.runner import run_script
-from tests.chaos.scripts import Script
-from tests.support.checks import check, check_equal
-from tests.support.processes import END_WITH_PARENT, run
-from tests.support.resp import served
+from chaos.nodes import Cluster
+from chaos.runner import run_script
+from chaos.scripts import Script
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import END_WITH_PARENT, run
+from chaos.support.resp import served
 from tests.upgrade import stored_data
 
 SEEDS_PER_PROCESS = 10

@@ -23,17 +23,17 @@ import traceback
 
 import yaml
 
-from tests.chaos.lab import Lab
+from chaos.lab import Lab
+from chaos.support.checks import Failed, check, check_equal
+from chaos.support.node import LOG_ALARMS
+from chaos.support.processes import read_text, run, tail
+from chaos.support.resp import Connection, served
+from chaos.support.waiting import wait_until
 from tests.packaging.control_plane import ControlPlane
 from tests.packaging.images import Image, build_image
 from tests.packaging.kubelet import SWITCH, ZONE, Kubelet
 from tests.packaging.machines import ROOT
 from tests.packaging.roots import bare_debian
-from tests.support.checks import Failed, check, check_equal
-from tests.support.node import LOG_ALARMS
-from tests.support.processes import read_text, run, tail
-from tests.support.resp import Connection, served
-from tests.support.waiting import wait_until
 from tests.upgrade.programs import built
 
 CHART = ROOT / "packaging/helm/ringfort"

@@ -15,10 +15,10 @@ import tempfile
 
 import yaml
 
-from tests.chaos.lab import Lab
+from chaos.lab import Lab
+from chaos.support.checks import check_equal
+from chaos.support.processes import read_text, run
 from tests.packaging.machines import ROOT, Machine
-from tests.support.checks import check_equal
-from tests.support.processes import read_text, run
 
 PASSWORD_FILE = "/etc/ringfort/secrets/password"
 

@@ -11,9 +11,9 @@ import subprocess
 import threading
 import time
 
-from tests.support.checks import check
-from tests.support.processes import run, spawn, tail
-from tests.support.waiting import wait_until
+from chaos.support.checks import check
+from chaos.support.processes import run, spawn, tail
+from chaos.support.waiting import wait_until
 
 TOKEN = "administrator"
 # The others look after machines and certificates, or have no object to work on here.

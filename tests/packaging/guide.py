@@ -16,12 +16,12 @@ import subprocess
 import sys
 import tempfile
 
-from tests.chaos.lab import NETWORK, Lab, enter_user_namespace
+from chaos.lab import NETWORK, Lab, enter_user_namespace
+from chaos.support.checks import check, count
+from chaos.support.node import LOG_ALARMS
+from chaos.support.processes import read_text, run
 from tests.packaging.machines import HERE, ROOT, SYSTEM_PATH, staged_machine
 from tests.support.cases import main
-from tests.support.checks import check, count
-from tests.support.node import LOG_ALARMS
-from tests.support.processes import read_text, run
 
 PAGE = (ROOT / "docs/operating/deploy.md").read_text().replace("10.0.0.", f"{NETWORK}.")
 MACHINES = 4

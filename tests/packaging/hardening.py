@@ -11,9 +11,9 @@ import re
 import sys
 import tempfile
 
+from chaos.support.checks import check
+from chaos.support.processes import run
 from tests.support.cases import main
-from tests.support.checks import check
-from tests.support.processes import run
 
 FLAGS = ["-O2", "-fPIE", "-fstack-protector-strong", "-fstack-clash-protection", "-D_FORTIFY_SOURCE=2"]
 

@@ -6,10 +6,10 @@ import shutil
 import subprocess
 import tempfile
 
+from chaos.support.checks import check
+from chaos.support.processes import run
 from tests.packaging.machines import ISOLATED, ROOT, SYSTEM_PATH
 from tests.packaging.roots import Root
-from tests.support.checks import check
-from tests.support.processes import run
 
 DOCKERFILE = ROOT / "packaging/docker/Dockerfile"
 OFFLINE = ["unshare", "--net", "sh", "-ec", 'ip link set lo up; exec "$0" "$@"']

@@ -13,13 +13,13 @@ import socket
 import sys
 import tempfile
 
+from chaos.support.checks import check, check_equal
+from chaos.support.node import Node
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, run, spawn, stop
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 from tests.support.cases import main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.node import Node
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, run, spawn, stop
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
 
 CHART_HELPERS = pathlib.Path(__file__).resolve().parents[2] / "packaging/helm/ringfort/templates/_helpers.tpl"
 
@@ -72,12 +72,12 @@ def chaos_scripts_need_no_source_tree(prefix):
     check("hang-disk" in steps, f"`ringfort chaos` finds the tests and their examples: {steps}")
     check((prefix / "libexec/ringfort/chaos/libcrash_shim.so").exists(), "the library for disk faults is installed")
     paths = run(
-        [sys.executable, "-Bc", "from tests.chaos import base; print(base.RINGFORT, base.CHECKER, base.CHART_JS)"],
+        [sys.executable, "-Bc", "from chaos import base; print(base.RINGFORT, base.CHECKER, base.CHART_JS)"],
         cwd=prefix / "libexec/ringfort/chaos",
     )
     check(all(path.startswith(str(prefix)) and os.path.exists(path) for path in paths.split()), paths)
     page = run(
-        [sys.executable, "-Bc", "from tests.chaos import folder; print(ascii(folder.page_of({})))"],
+        [sys.executable, "-Bc", "from chaos import folder; print(ascii(folder.page_of({})))"],
         cwd=prefix / "libexec/ringfort/chaos",
     )
     check("Chart.js" in page, "the page of a report can be made")

@@ -21,9 +21,9 @@ import threading
 import time
 import traceback
 
-from tests.chaos.lab import NETWORK, SWITCH_HOST, Namespace
+from chaos.lab import NETWORK, SWITCH_HOST, Namespace
+from chaos.support.checks import check, check_equal
 from tests.packaging.containers import Container
-from tests.support.checks import check, check_equal
 
 POLL_S = 0.3
 RESTART_S = 3  # The real kubelet waits longer.

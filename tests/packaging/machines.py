@@ -5,9 +5,9 @@ import pathlib
 import shlex
 import subprocess
 
-from tests.support.checks import check
-from tests.support.processes import read_text
-from tests.support.waiting import wait_until
+from chaos.support.checks import check
+from chaos.support.processes import read_text
+from chaos.support.waiting import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]

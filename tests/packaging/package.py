@@ -14,17 +14,17 @@ import shutil
 import sys
 import tempfile
 
-from tests.chaos.lab import Lab
-from tests.chaos.nodes import FREEZERS
+from chaos.lab import Lab
+from chaos.nodes import FREEZERS
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import run
+from chaos.support.waiting import wait_until
 from tests.packaging import containers
 from tests.packaging.guide import guide_completed
 from tests.packaging.images import build_image
 from tests.packaging.machines import SYSTEM_PATH, Machine
 from tests.packaging.roots import Root, bare_debian
 from tests.support.cases import main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.processes import run
-from tests.support.waiting import wait_until
 
 AS_RINGFORT = "setpriv --reuid=ringfort --regid=ringfort --clear-groups"
 EXPOSURE_MAX = 20  # On systemd-analyze's scale from 0 to 100.

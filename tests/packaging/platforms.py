@@ -23,13 +23,13 @@ import shutil
 import subprocess
 import time
 
+from chaos.support.checks import Failed, check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import END_WITH_PARENT, read_text, run
+from chaos.support.waiting import wait_until
 from tests.packaging.architectures import all_types_move, mixed_cluster_serves, simulators_agree
 from tests.packaging.roots import KEPT, NATIVE, Builder, Root, copy_sources
 from tests.support.cases import main
-from tests.support.checks import Failed, check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import END_WITH_PARENT, read_text, run
-from tests.support.waiting import wait_until
 
 FIRST_CLUSTER = """
     : >build/demo.log
@@ -197,7 +197,7 @@ def emulated_steps(platform, given):
         ),
         "cluster": (
             "members of both architectures serve a checked load",
-            lambda: mixed_cluster_serves(ours, platform.ringfort, f"{build}/tests/chaos/check_history", given.seed),
+            lambda: mixed_cluster_serves(ours, platform.ringfort, f"{build}/chaos/check_history", given.seed),
         ),
         "move": ("a store moves between the builds", lambda: store_moves_both_ways(platform, ours)),
         "to": ("a cluster and its backup move to arm64", lambda: all_types_move(ours, platform.ringfort)),

@@ -12,10 +12,10 @@ import shutil
 import subprocess
 import sys
 
+from chaos.support.checks import check
+from chaos.support.processes import run
 from tests.packaging.machines import ISOLATED, ROOT, SYSTEM_PATH
 from tests.support.cases import main
-from tests.support.checks import check
-from tests.support.processes import run
 
 KEPT = ROOT / "build/platform"
 NATIVE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())

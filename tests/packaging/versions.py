@@ -10,10 +10,10 @@ import sys
 
 import yaml
 
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import exit_of, module_command, run
 from tests.packaging.machines import ROOT
 from tests.support.cases import main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.processes import exit_of, module_command, run
 from tools.release import CHART, LOCAL_REPOSITORY, VERSION
 
 

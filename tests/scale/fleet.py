@@ -3,11 +3,11 @@
 import os
 import re
 
-from tests.chaos.client import Link
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.node import Node
-from tests.support.processes import cpu_seconds, read_text
+from chaos.client import Link
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.node import Node
+from chaos.support.processes import cpu_seconds, read_text
 
 RACKS = 10
 OPTIONS = {"memory-bytes": "512mb", "disk-reserve": "8mb"}

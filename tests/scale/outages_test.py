@@ -2,9 +2,9 @@
 
 import types
 
+from chaos.support.checks import check
 from tests.scale.outages import Outages
 from tests.support.cases import main, run_cases
-from tests.support.checks import check
 
 N1 = types.SimpleNamespace(host="n1")
 

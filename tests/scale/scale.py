@@ -13,15 +13,15 @@ import os
 import random
 import time
 
-from tests.chaos.audit import Audit
-from tests.chaos.client import ERRORS, OK, Link
-from tests.chaos.workload import Load
+from chaos.audit import Audit
+from chaos.client import ERRORS, OK, Link
+from chaos.support.checks import check, count
+from chaos.support.processes import read_text, spawn
+from chaos.support.resp import Error
+from chaos.workload import Load
 from tests.scale.fleet import Fleet
 from tests.scale.outages import Outages
 from tests.support.cases import main
-from tests.support.checks import check, count
-from tests.support.processes import read_text, spawn
-from tests.support.resp import Error
 
 CLIENTS = 4  # Of each kind.
 PACE_S = 0.1

@@ -4,7 +4,7 @@
  * unique and contains its key and a value id, so a reply identifies the write that it returns. */
 #pragma once
 
-#include "tests/lib/checkers/history.h"
+#include "chaos/checkers/history.h"
 #include "tests/sim/check/causal.h"
 #include "tests/sim/world/client.h"
 

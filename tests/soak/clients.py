@@ -10,9 +10,9 @@ import random
 import threading
 import time
 
+from chaos.support.checks import check, shown
+from chaos.support.resp import Connection, Error
 from tests.soak.dataset import DELETED, allowed, now_ms
-from tests.support.checks import check, shown
-from tests.support.resp import Connection, Error
 
 GIVE_UP_S = 60
 RETRY_S = 0.05

@@ -3,10 +3,10 @@
 import math
 import types
 
+from chaos.support.checks import Failed, check_equal
+from chaos.support.resp import Error
 from tests.soak.clients import Client
 from tests.support.cases import main, run_cases
-from tests.support.checks import Failed, check_equal
-from tests.support.resp import Error
 
 
 def outcome_after(failure, stopped_s, serving_s):

@@ -7,8 +7,8 @@ import re
 import time
 import urllib.request
 
-from tests.support.cluster import Cluster, DemoNode
-from tests.support.processes import END_WITH_PARENT, cpu_seconds, read_text
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.processes import END_WITH_PARENT, cpu_seconds, read_text
 
 # For each version of cgroups: the pattern in /proc/self/cgroup, the mount point and the file of the limit.
 HIERARCHIES = [

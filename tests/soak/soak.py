@@ -19,6 +19,10 @@ import subprocess
 import tempfile
 import time
 
+from chaos.support.checks import check, check_equal, shown
+from chaos.support.processes import END_WITH_PARENT, stop
+from chaos.support.resp import fields, served
+from chaos.support.waiting import wait_until
 from tests.e2e.cluster.topology import status
 from tests.soak.clients import SESSION_MS, SESSIONS_DATABASE, Client
 from tests.soak.dataset import DELETED, Dataset
@@ -26,10 +30,6 @@ from tests.soak.monitor import GB, MB, Monitor, plot
 from tests.soak.nodes import LimitedCluster
 from tests.support import rdb_strings
 from tests.support.cases import main
-from tests.support.checks import check, check_equal, shown
-from tests.support.processes import END_WITH_PARENT, stop
-from tests.support.resp import fields, served
-from tests.support.waiting import wait_until
 
 CLIENTS = 32
 SAMPLES = 270  # During the load, but at most one per second.

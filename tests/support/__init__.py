@@ -1,12 +1,7 @@
-"""What the tests with real processes share.
+"""What the tests with real processes share, besides the client, nodes and clusters of chaos/support.
 
-    cases       the main program of a test script, and its cases
-    checks      assertions
-    waiting     waiting for a condition
-    resp        the Redis protocol, and the client
-    ports       free ports
-    processes   starting and stopping programs
-    node        the process of one node
-    cluster     a cluster of such nodes
-    load        clients that write, and know what each key may hold
+    cases           the main program of a test script, and its cases
+    load            clients that write, and know what each key may hold
+    certificates    certificates for TLS
+    rdb_strings     large RDB files of strings
 """

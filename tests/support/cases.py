@@ -22,7 +22,7 @@ import sys
 import time
 import traceback
 
-from tests.support.checks import Finished
+from chaos.support.checks import Finished
 
 SELECTION = "RINGFORT_CASE"
 

@@ -6,8 +6,8 @@ import os
 import unittest
 from unittest import mock
 
+from chaos.support.checks import check
 from tests.support.cases import SELECTION, main, run_cases, run_steps
-from tests.support.checks import check
 
 
 def outcome(failing=None, selected=""):

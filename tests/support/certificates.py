@@ -4,7 +4,7 @@ import os
 import ssl
 from collections import namedtuple
 
-from tests.support.processes import run
+from chaos.support.processes import run
 
 NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 Identity = namedtuple("Identity", "cert key")

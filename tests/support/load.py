@@ -13,9 +13,9 @@ import random
 import threading
 import time
 
-from tests.support.checks import Failed, check
-from tests.support.resp import Connection, Error, served
-from tests.support.waiting import wait_until
+from chaos.support.checks import Failed, check
+from chaos.support.resp import Connection, Error, served
+from chaos.support.waiting import wait_until
 
 THREADS_PER_NODE = 2
 HOT_KEYS = 40  # Keys per thread that are overwritten repeatedly.

@@ -4,8 +4,8 @@ import itertools
 import random
 import threading
 
-from tests.support.checks import Failed, check, check_equal, shown
-from tests.support.waiting import wait_until
+from chaos.support.checks import Failed, check, check_equal, shown
+from chaos.support.waiting import wait_until
 
 CACHE, SCANNED = 7, 8  # Databases. The chaos workloads use lower numbers.
 CACHE_KEYS, CACHED_SIZE = 60, 2000

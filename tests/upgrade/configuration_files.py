@@ -14,13 +14,13 @@ import pathlib
 import re
 import tempfile
 
-from tests.chaos.lab import Lab, enter_user_namespace
+from chaos.lab import Lab, enter_user_namespace
+from chaos.support.checks import check, check_equal, count
+from chaos.support.node import Node
+from chaos.support.processes import ROOT, read_text, tail
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
 from tests.support.certificates import Authority
-from tests.support.checks import check, check_equal, count
-from tests.support.node import Node
-from tests.support.processes import ROOT, read_text, tail
-from tests.support.waiting import wait_until
 
 GOLDEN = ROOT / "tests/upgrade/golden"
 DEPLOYMENTS = {

@@ -5,12 +5,12 @@ import os
 import re
 import tempfile
 
-from tests.chaos.nodes import Cluster
-from tests.chaos.scripts import Script
-from tests.support.checks import check, check_equal
-from tests.support.processes import exit_of, read_text
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
+from chaos.nodes import Cluster
+from chaos.scripts import Script
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import exit_of, read_text
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.upgrade.stored_data import call_all, figure
 
 NEEDS_LEVEL = "needs feature level"

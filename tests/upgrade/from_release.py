@@ -1,6 +1,6 @@
 """Upgrades a real release to this build, goes back, upgrades again and finalizes, for rolling.py.
 
-Besides the chaos workloads, the clients of bystanders.py run, and the backup and the consumers of changes of tests/chaos/copies.py.
+Besides the chaos workloads, the clients of bystanders.py run, and the backup and the consumers of changes of chaos/copies.py.
 Those tools change their version together with the first node.
 """
 
@@ -9,14 +9,14 @@ import re
 import signal
 import time
 
-from tests.chaos.client import ERRORS, OK, UNCERTAIN
-from tests.chaos.copies import CANARIES
-from tests.chaos.finding import Finding
-from tests.chaos.runner import own_cluster
-from tests.chaos.scripts import Script
-from tests.support.checks import check, check_equal, count
-from tests.support.processes import read_text
-from tests.support.waiting import wait_until
+from chaos.client import ERRORS, OK, UNCERTAIN
+from chaos.copies import CANARIES
+from chaos.finding import Finding
+from chaos.runner import own_cluster
+from chaos.scripts import Script
+from chaos.support.checks import check, check_equal, count
+from chaos.support.processes import read_text
+from chaos.support.waiting import wait_until
 from tests.upgrade import bystanders
 from tests.upgrade.finalize import check_logs, check_refused, expect, wait_ready
 from tests.upgrade.stored_data import call_all, figure

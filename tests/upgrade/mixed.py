@@ -4,10 +4,10 @@ import glob
 import pathlib
 import tempfile
 
-from tests.chaos.runner import own_cluster
-from tests.chaos.scripts import Script
-from tests.support.checks import check, check_equal
-from tests.support.waiting import wait_until
+from chaos.runner import own_cluster
+from chaos.scripts import Script
+from chaos.support.checks import check, check_equal
+from chaos.support.waiting import wait_until
 from tests.upgrade.finalize import expect, wait_ready
 from tests.upgrade.programs import version_of
 from tests.upgrade.stored_data import call_all

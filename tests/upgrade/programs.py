@@ -4,8 +4,8 @@ import pathlib
 import re
 import subprocess
 
-from tests.support.checks import check
-from tests.support.processes import run
+from chaos.support.checks import check
+from chaos.support.processes import run
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 

@@ -13,10 +13,10 @@ import re
 import shutil
 import sys
 
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import ROOT, module_command, run
 from tests.docs import peer_protocol
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.processes import ROOT, module_command, run
 
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = HERE / "releases"

@@ -11,15 +11,15 @@ import os
 import random
 import re
 
-from tests.chaos.lab import enter_user_namespace
-from tests.chaos.nodes import Cluster
-from tests.chaos.runner import find_library, run_script
-from tests.chaos.scripts import Script
-from tests.chaos.workload import PACE_S
+from chaos.lab import enter_user_namespace
+from chaos.nodes import Cluster
+from chaos.runner import find_library, run_script
+from chaos.scripts import Script
+from chaos.support.checks import check, check_equal, count
+from chaos.support.processes import ROOT, module_command, read_text, run
+from chaos.support.waiting import wait_until
+from chaos.workload import PACE_S
 from tests.support.cases import main
-from tests.support.checks import check, check_equal, count
-from tests.support.processes import ROOT, module_command, read_text, run
-from tests.support.waiting import wait_until
 from tests.upgrade import finalize, from_release, mixed
 from tests.upgrade.programs import built, earlier_releases, version_of
 
@@ -150,7 +150,7 @@ def test_rolling(given, old, again):
     if "mixed" in given.only and not given.quick:
         mixed.test(old, given.ringfort, given.checker, replace_program, run_under_load)
     if "crashes" in given.only and not given.quick:
-        shim = find_library(given.checker, "../crash/libcrash_shim.so")
+        shim = find_library(given.checker, "libcrash_shim.so")
         print(run(module_command("tests.crash.going_back", given.ringfort, shim, old), 1800, cwd=ROOT), flush=True)
     if "extensions" in given.only:
         with Cluster(old, NODES, options) as cluster:

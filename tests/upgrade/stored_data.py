@@ -4,7 +4,7 @@
     python3 -m tests.upgrade.stored_data RINGFORT --record DIRECTORY
 
 --record writes the files of this build to DIRECTORY, for releases.py. Each recording lists its own reads.
-Flushed keys and cursors expire, so the nodes get the clock of the recording, from SKEW_LIBRARY (tests/chaos/skew.c).
+Flushed keys and cursors expire, so the nodes get the clock of the recording, from SKEW_LIBRARY (chaos/preload/skew.c).
 """
 
 import contextlib
@@ -18,15 +18,15 @@ import tarfile
 import threading
 import time
 
-from tests.chaos.lab import enter_user_namespace
-from tests.chaos.nodes import Cluster
+from chaos.lab import enter_user_namespace
+from chaos.nodes import Cluster
+from chaos.support.checks import check, check_equal, count
+from chaos.support.node import note_of
+from chaos.support.processes import read_text, run
+from chaos.support.resp import Error, fields
+from chaos.support.waiting import wait_until
 from tests.crash.going_back import ends_in_zeros
 from tests.support.cases import main
-from tests.support.checks import check, check_equal, count
-from tests.support.node import note_of
-from tests.support.processes import read_text, run
-from tests.support.resp import Error, fields
-from tests.support.waiting import wait_until
 
 GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 

@@ -17,11 +17,11 @@ import pathlib
 import sys
 import tarfile
 
-from tests.chaos.lab import enter_user_namespace
-from tests.chaos.nodes import Cluster
+from chaos.lab import enter_user_namespace
+from chaos.nodes import Cluster
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import exit_of, run
 from tests.support.cases import main
-from tests.support.checks import check, check_equal
-from tests.support.processes import exit_of, run
 from tests.upgrade.finalize import check_logs, check_refused, start_all
 from tests.upgrade.stored_data import GOLDEN, call_all
 

@@ -12,7 +12,7 @@ import pathlib
 import re
 import tempfile
 
-from tests.chaos.bad_week import pairs_of
+from chaos.bad_week import pairs_of
 from tests.console.browser import Browser
 from tools.qualify.campaigns import ROOT
 from tools.qualify.qualify import machine

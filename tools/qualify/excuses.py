@@ -10,7 +10,7 @@ import re
 
 from tests.compat.differential import accepted
 
-FOLDERS = ("model", "tests")
+FOLDERS = ("chaos", "model", "tests")
 MARKER = "Excuse: "
 C_COMMENT = rf"(?s)/\* {MARKER}(.*?)\*/"
 PYTHON_COMMENT = rf"(?m)^ *# {MARKER}(.*(?:\n *# (?!{MARKER}).*)*)"

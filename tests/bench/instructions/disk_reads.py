@@ -6,9 +6,9 @@ The counts vary with the boundaries of RocksDB's blocks, so they have limits ins
 import contextlib
 import random
 
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import run
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
 
 PAIRS, SIZE = 3, 1 << 20  # A pair is a string and a list, each of this size.
 SCANNED_SHARE_MAX = 0.25

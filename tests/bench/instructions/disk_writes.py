@@ -6,10 +6,10 @@ The counts vary with the order of compactions, so they have limits instead of re
 import os
 import random
 
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.processes import run
-from tests.support.waiting import wait_until
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
+from chaos.support.waiting import wait_until
 
 KEYS, SIZE = 768, 32 << 10  # They fill 96 write buffers.
 ROUNDS = 3  # Each writes half as many values as there are keys.

@@ -2,11 +2,11 @@
 
 import random
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
+from chaos.support.waiting import wait_until
 from tests.bench.instructions.disk_reads import REPETITIONS, bytes_read
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import run
-from tests.support.waiting import wait_until
 
 SHARE_MAX = 0.5 / 3  # Of the value, on each of three replicas.
 CHANGES_MAX = 100 // 3  # The puts and deletes of an overwrite, on each of three replicas.

@@ -8,9 +8,9 @@ import glob
 import os
 import random
 
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text
 
 REQUESTS, VALUE_SIZE = 500, 1000
 SHARE_MAX = 0.1

@@ -9,9 +9,9 @@ import collections
 import os
 import re
 
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import run
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
 
 REQUESTS = 41
 SCRIPT = "return redis.call('SET', KEYS[1], ARGV[1])"

@@ -11,12 +11,12 @@ import os
 import re
 import tempfile
 
+from chaos.support.node import Node, remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, run, spawn, stop, tail
+from chaos.support.waiting import wait_until
 from tests.bench.suite.results import ROOT
 from tests.bench.systems import ask
-from tests.support.node import Node, remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, run, spawn, stop, tail
-from tests.support.waiting import wait_until
 
 ZONES = 3
 ROUND_TRIP_US, SYNC_US = 1000, 1000

@@ -6,7 +6,7 @@ It speaks gRPC over HTTP/2 (RFC 9113), because etcd's gateway for JSON would add
 import socket
 import struct
 
-from tests.support.checks import check
+from chaos.support.checks import check
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8

@@ -10,12 +10,12 @@ import signal
 import sys
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import cpu_seconds, read_text, run, spawn, stop
+from chaos.support.resp import encode
+from chaos.support.waiting import wait_until
 from tests.bench.suite.sections import BASELINE, CONNECTIONS, RINGFORT, VALUE_SIZE
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import cpu_seconds, read_text, run, spawn, stop
-from tests.support.resp import encode
-from tests.support.waiting import wait_until
 
 RATE = 500
 NOTHING = "Nothing"

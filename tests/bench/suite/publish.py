@@ -5,9 +5,9 @@ The text between `<!-- bench:NAME -->` and `<!-- /bench -->` in a page belongs t
 
 import re
 
+from chaos.support.checks import check
 from tests.bench.suite import plots, results, sizing, tables, zones
 from tests.bench.suite.sections import README_SECTIONS, STORED_SIZES
-from tests.support.checks import check
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3

@@ -18,6 +18,10 @@ import subprocess
 import sys
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import END_WITH_PARENT, stop
+from chaos.support.resp import Connection, encode
+from chaos.support.waiting import wait_until
 from tests.apps.apps import measure_rate
 from tests.apps.programs import HERE as APPS_HOME, Installation
 from tests.bench.suite.sections import ABSENT, BASELINE, KEY_SIZE, KVROCKS, RINGFORT, SCRUB_RATE, SORTED_SET
@@ -32,10 +36,6 @@ from tests.bench.systems import (
     stored_bytes,
     wait_quiet,
 )
-from tests.support.checks import check, check_equal
-from tests.support.processes import END_WITH_PARENT, stop
-from tests.support.resp import Connection, encode
-from tests.support.waiting import wait_until
 
 SETTLE_FACTOR = 10  # A system may take this many times the length of a round to become idle.
 BACKLOG_POLLS, BACKLOG_PERIOD_S = 120, 0.5  # Each poll costs the servers CPU time.

@@ -19,14 +19,14 @@ import sys
 import tempfile
 import time
 
+from chaos.support.checks import check
+from chaos.support.node import Node, remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import run, stop
+from chaos.support.resp import Connection, encode
+from chaos.support.waiting import wait_until
 from tests.bench.suite.sections import RINGFORT, VALUE_SIZE
 from tests.bench.systems import ask, cpu_seconds, io_bytes
-from tests.support.checks import check
-from tests.support.node import Node, remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import run, stop
-from tests.support.resp import Connection, encode
-from tests.support.waiting import wait_until
 
 SEPARATE, MODEL, MODEL_GROWN = "clusters of three", "model", "model, grown"  # The other systems in the results.
 CLIENTS = ("cluster mode", "ordinary")

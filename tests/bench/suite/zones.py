@@ -13,14 +13,14 @@ import sys
 import tempfile
 import time
 
+from chaos.support.checks import check
+from chaos.support.processes import END_WITH_PARENT, run
+from chaos.support.resp import Connection
 from tests.bench.suite.emulation import HOST, ZONES, ZonedEtcd, ZonedRingfort, ZonedValkey, build_tools
 from tests.bench.suite.etcd_client import EtcdClient
 from tests.bench.suite.runner import load_sorted_set
 from tests.bench.suite.sections import BASELINE, RINGFORT, SORTED_SET, VALUE_SIZE, Dataset
 from tests.bench.systems import ask, cpu_seconds
-from tests.support.checks import check
-from tests.support.processes import END_WITH_PARENT, run
-from tests.support.resp import Connection
 
 VALKEY, ETCD = "valkey-server", "etcd"
 SIZES = (3, 9)

@@ -28,7 +28,7 @@ import fnmatch
 import os
 import re
 
-from tests.support.resp import parse, split
+from chaos.support.resp import parse, split
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 PATH = os.path.join(HERE, "accepted.txt")

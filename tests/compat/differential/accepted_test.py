@@ -4,10 +4,10 @@ import pathlib
 import re
 import unittest
 
+from chaos.support.resp import encode, parse
 from tests.compat.differential import grammar_stream, told
 from tests.compat.differential.accepted import Accepted, Line, read
 from tests.compat.differential.reference import BANNERS, REDIS_7
-from tests.support.resp import encode, parse
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 

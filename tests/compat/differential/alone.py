@@ -10,10 +10,10 @@ import re
 import socket
 import time
 
+from chaos.support.resp import encode, quoted
 from tests.compat.differential import frames, silence, told, transactions
 from tests.compat.differential.grammar import as_sent
 from tests.compat.differential.reference import REDIS_7
-from tests.support.resp import encode, quoted
 
 COMMANDS_MAX = 12
 DAMAGED = 0.2  # Fraction of requests that are corrupted.

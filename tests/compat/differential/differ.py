@@ -25,15 +25,15 @@ import socket
 import tempfile
 import time
 
+from chaos.support.checks import Failed, check, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run, start_redis, stop
+from chaos.support.resp import Connection, encode, quoted, split
+from chaos.support.waiting import wait_until
 from tests.compat.differential import alone, quorum, reference, scenarios
 from tests.compat.differential.accepted import Accepted, read
 from tests.compat.differential.grammar import VALUES, Grammar, as_sent
 from tests.support.cases import main
-from tests.support.checks import Failed, check, count
-from tests.support.cluster import Cluster
-from tests.support.processes import run, start_redis, stop
-from tests.support.resp import Connection, encode, quoted, split
-from tests.support.waiting import wait_until
 
 LANES = 16  # Databases tested concurrently, each with its own connections.
 BATCH_MAX = 500  # Maximum commands per pipeline.

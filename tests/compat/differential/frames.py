@@ -10,8 +10,8 @@ import re
 import socket
 import time
 
+from chaos.support.resp import encode, encode_inline, quoted
 from tests.compat.differential import silence
-from tests.support.resp import encode, encode_inline, quoted
 
 COMMANDS = [
     [b"PING"],

@@ -7,7 +7,7 @@ arguments, repeated options, malformed numbers, and empty or binary keys.
 import random
 import re
 
-from tests.support.resp import encode, encode_inline
+from chaos.support.resp import encode, encode_inline
 
 TWICE = 0.2  # Probability of repeating an option, whether or not that is allowed.
 BROKEN = 0.12  # Fraction of commands that are mutated after generation.

@@ -3,8 +3,8 @@
 import re
 import shutil
 
-from tests.support.checks import Failed
-from tests.support.processes import run
+from chaos.support.checks import Failed
+from chaos.support.processes import run
 
 REDIS_7, VALKEY_9, REDIS_8 = "Redis 7.0", "Valkey 9", "Redis 8"  # The sections of accepted.txt.
 BANNERS = {

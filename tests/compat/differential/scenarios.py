@@ -11,7 +11,7 @@ import os
 import random
 import time
 
-from tests.support.resp import Connection, encode, quoted
+from chaos.support.resp import Connection, encode, quoted
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 WAIT_S = 300

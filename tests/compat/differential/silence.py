@@ -3,8 +3,8 @@
 import contextlib
 import socket
 
-from tests.support.checks import Failed
-from tests.support.resp import encode
+from chaos.support.checks import Failed
+from chaos.support.resp import encode
 
 WAIT_S = 5
 

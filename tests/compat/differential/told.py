@@ -3,9 +3,9 @@
 import random
 import re
 
+from chaos.support.resp import RawConnection, encode, quoted, split
 from tests.compat.differential import silence
 from tests.compat.differential.accepted import as_text
-from tests.support.resp import RawConnection, encode, quoted, split
 
 COMMANDS = 60  # Commands per session.
 SELECTS = 0.05

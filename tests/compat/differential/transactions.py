@@ -3,8 +3,8 @@
 import random
 import socket
 
+from chaos.support.resp import encode, parse, quoted
 from tests.compat.differential.reference import VALKEY_9
-from tests.support.resp import encode, parse, quoted
 
 ROUNDS = 8  # Transactions in one session.
 QUEUED_MAX = 6

@@ -22,10 +22,10 @@ import sys
 import tarfile
 import tempfile
 
+from chaos.support.checks import Failed, check
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
 from tests.support.cases import main
-from tests.support.checks import Failed, check
-from tests.support.cluster import Cluster
-from tests.support.processes import run
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 

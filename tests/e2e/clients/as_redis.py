@@ -10,13 +10,13 @@ import re
 import time
 from random import Random
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run, spawn, start_redis, stop
+from chaos.support.resp import LINES, Connection, RawConnection, encode, parse
+from chaos.support.waiting import wait_until
 from tests.e2e.clients.exporter import Exporter
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import run, spawn, start_redis, stop
-from tests.support.resp import LINES, Connection, RawConnection, encode, parse
-from tests.support.waiting import wait_until
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 MARK = b"$17\r\nthe end of a line\r\n"

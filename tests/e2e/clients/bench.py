@@ -8,11 +8,11 @@ import subprocess
 import tempfile
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.processes import END_WITH_PARENT, exit_of, start_redis, stop
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.processes import END_WITH_PARENT, exit_of, start_redis, stop
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
 
 
 def start(binary, port, *flags, **more):

@@ -13,12 +13,12 @@ import time
 
 from redis.cluster import RedisCluster
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, run, start_redis, stop
+from chaos.support.resp import Connection, encode, fields, split
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text, run, start_redis, stop
-from tests.support.resp import Connection, encode, fields, split
-from tests.support.waiting import wait_until
 
 BOTH = {
     "redis-cli": "~COMMAND DOCS/HELLO 3/SELECT 0",

@@ -6,11 +6,11 @@ CLIENT PAUSE holds the writes. The tests sleep only to let the cut-off pass, so 
 import socket
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import encode
-from tests.support.waiting import wait_until
 
 CUTOFF_S = 3
 NOTICE_S = 1.5  # HTTP connections are examined once a second.

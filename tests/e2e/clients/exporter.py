@@ -3,9 +3,9 @@
 import os
 import urllib.request
 
-from tests.support.ports import reserve_ports
-from tests.support.processes import spawn, stop
-from tests.support.waiting import wait_until
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import spawn, stop
+from chaos.support.waiting import wait_until
 
 
 class Exporter:

@@ -11,12 +11,12 @@ import time
 
 import redis
 
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.processes import END_WITH_PARENT
 from tests.e2e.clients.exporter import Exporter
 from tests.e2e.clients.npm_client import carry_out, converse, prepare, with_ports
 from tests.support.cases import arguments, main
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.processes import END_WITH_PARENT
 
 PAUSE_S = 0.005
 

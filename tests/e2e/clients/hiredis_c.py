@@ -1,8 +1,8 @@
 """Runs a hiredis client with long pipelines, binary keys and values, and large values."""
 
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
 from tests.support.cases import arguments, main, run_steps
-from tests.support.cluster import Cluster
-from tests.support.processes import run
 
 
 def writes_through_one_node_are_read_through_another(cluster, client):

@@ -7,10 +7,10 @@ import http.client
 import json
 import socket
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.waiting import wait_until
 
 PASSWORD = "hunter2"
 

@@ -12,12 +12,12 @@ import os
 import random
 import tempfile
 
+from chaos.support.cluster import Cluster
+from chaos.support.processes import END_WITH_PARENT, run, spawn, start_redis, stop
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 from tests.e2e.clients.npm_client import converse, prepare
 from tests.support.cases import main
-from tests.support.cluster import Cluster
-from tests.support.processes import END_WITH_PARENT, run, spawn, start_redis, stop
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
 
 OPTIONS = ["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"]
 MASTERS = 3

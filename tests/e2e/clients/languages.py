@@ -11,11 +11,11 @@ import json
 import os
 import subprocess
 
+from chaos.support.checks import check, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import END_WITH_PARENT
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main
-from tests.support.checks import check, count
-from tests.support.cluster import Cluster
-from tests.support.processes import END_WITH_PARENT
-from tests.support.waiting import wait_until
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "languages")
 PROGRAMS = [["php", "client.php"], ["ruby", "client.rb"], ["perl", "client.pl"]]

@@ -6,11 +6,11 @@ This test is not part of `./dev test --all`, which uses pinned versions.
 import os
 import shutil
 
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
 from tests.e2e.clients.npm_client import HERE, INSTALL_S, converse, node_program, with_ports
 from tests.support.cases import arguments, main
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.processes import run
 
 PACKAGES = ["@valkey/valkey-glide", "iovalkey", "ioredis", "redis"]
 

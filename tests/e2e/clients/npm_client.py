@@ -11,10 +11,10 @@ import re
 import shutil
 import subprocess
 
+from chaos.support.checks import Failed, check, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import END_WITH_PARENT, read_text, run
 from tests.support.cases import arguments, main
-from tests.support.checks import Failed, check, count
-from tests.support.cluster import Cluster
-from tests.support.processes import END_WITH_PARENT, read_text, run
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 NODE_VERSION_MIN = 18  # Debian 12 has 18.20, and every client here works with it.

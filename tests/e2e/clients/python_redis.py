@@ -8,10 +8,10 @@ import time
 import redis
 from redis.cluster import ClusterNode, RedisCluster
 
+from chaos.support.checks import Failed, check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import in_time, wait_until
 from tests.support.cases import arguments, main, run_cases, run_steps
-from tests.support.checks import Failed, check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.waiting import in_time, wait_until
 
 KEYS = 500
 TIMEOUT_S = 10

@@ -3,10 +3,10 @@
 
 import csv
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import run
 
 REQUESTS = 1000
 TESTS = {"ping": ["PING_INLINE", "PING_MBULK"], "set": ["SET"], "get": ["GET"], "mset": ["MSET (10 keys)"]}

@@ -13,12 +13,12 @@ import struct
 import subprocess
 import termios
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
+from chaos.support.resp import encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import run
-from tests.support.resp import encode
-from tests.support.waiting import wait_until
 
 KEYS = 300
 # A row of --stat: keys, memory, clients, blocked clients, requests, connections.

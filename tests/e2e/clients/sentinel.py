@@ -5,12 +5,12 @@ sentinel.py RINGFORT NPM_DIR.
 import redis
 from redis.sentinel import Sentinel
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.ports import reserve_ports
+from chaos.support.waiting import wait_until
 from tests.e2e.clients.npm_client import converse, prepare
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.ports import reserve_ports
-from tests.support.waiting import wait_until
 
 PASSWORD = "secret"
 SENTINEL_BASE = reserve_ports()

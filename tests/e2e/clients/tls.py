@@ -13,16 +13,16 @@ import time
 import redis
 from redis.sentinel import Sentinel
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.node import LOG_ALARMS
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import exit_of, read_text, run, spawn, stop, tail
+from chaos.support.resp import Connection, encode
+from chaos.support.waiting import START_S, wait_until
 from tests.e2e.clients import npm_client
 from tests.support.cases import arguments, main, run_steps
 from tests.support.certificates import Authority
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.node import LOG_ALARMS
-from tests.support.ports import reserve_ports
-from tests.support.processes import exit_of, read_text, run, spawn, stop, tail
-from tests.support.resp import Connection, encode
-from tests.support.waiting import START_S, wait_until
 
 HOST = "127.0.0.1"
 

@@ -5,11 +5,11 @@
 import json
 import subprocess
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
 from tests.support.load import under_load
-from tests.support.processes import exit_of, read_text, run
 
 PARTITIONS = 64
 

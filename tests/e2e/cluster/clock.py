@@ -6,17 +6,17 @@ import re
 import struct
 import subprocess
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.waiting import wait_until
 
 YEAR_S = 366 * 24 * 3600
 KEYS, TURNS_MAX = 400, 1000000
 
 
 def set_clock(path, seconds):
-    """Advance the wall clock of the node that maps `path` (tests/chaos/skew.c)."""
+    """Advance the wall clock of the node that maps `path` (chaos/preload/skew.c)."""
     with open(path, "r+b" if os.path.exists(path) else "wb") as file:
         file.write(struct.pack("q", int(seconds * 10**9)))
 

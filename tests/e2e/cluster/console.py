@@ -7,10 +7,10 @@ import os
 import re
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.waiting import wait_until
 
 ADMIN, VIEWER = "default:hunter2", "viewer:secret"
 KEY = b'private\xff\0"'

@@ -7,12 +7,12 @@ import json
 import random
 import time
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 ROUND_TRIP_MS = 40
 

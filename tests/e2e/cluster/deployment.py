@@ -9,14 +9,14 @@ import socket
 import subprocess
 import tempfile
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.node import remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, run, spawn, stop
+from chaos.support.resp import Connection
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.node import remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, run, spawn, stop
-from tests.support.resp import Connection
-from tests.support.waiting import wait_until
 
 FILES = 600
 FULL = "ERR max number of clients reached"

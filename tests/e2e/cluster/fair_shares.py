@@ -8,11 +8,11 @@ import time
 import urllib.error
 import urllib.request
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error, encode, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import Error, encode, served
-from tests.support.waiting import wait_until
 
 INTERPRETERS = 32
 

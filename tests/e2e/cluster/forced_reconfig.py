@@ -9,12 +9,12 @@ holds the only copy.
 import json
 import os
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, run, tail
+from chaos.support.resp import Error, fields
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, run, tail
-from tests.support.resp import Error, fields
-from tests.support.waiting import wait_until
 
 PARTITIONS = 64
 KEYS = 300

@@ -7,11 +7,11 @@ import re
 import urllib.error
 import urllib.request
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of
-from tests.support.waiting import wait_until
 
 
 def verdicts(node):

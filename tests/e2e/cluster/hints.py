@@ -6,12 +6,12 @@ A fallback that has exhausted its hint budget rejects the write and does not cou
 quorum.
 """
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
 
 KEYS = 40
 SLOPPY = ("RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes", "TIMEOUT", "1500")

@@ -7,13 +7,13 @@ import signal
 import socket
 import tempfile
 
+from chaos.support.checks import check, check_equal
+from chaos.support.node import Node, remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import exit_of, read_text, run, tail
+from chaos.support.resp import Connection, served
+from chaos.support.waiting import START_S, wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.node import Node, remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import exit_of, read_text, run, tail
-from tests.support.resp import Connection, served
-from tests.support.waiting import START_S, wait_until
 
 KEYS = [f"key:{i}" for i in range(200)]
 

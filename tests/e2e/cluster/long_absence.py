@@ -3,10 +3,10 @@
 The peers are killed while the node is down, so nothing of their logs survives in memory.
 """
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.waiting import wait_until
 
 STORED = [f"stored:{i}" for i in range(2000)]
 MISSED = [f"missed:{i}" for i in range(3000)]

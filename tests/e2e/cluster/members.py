@@ -19,15 +19,15 @@ import tempfile
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
+from chaos.support.checks import Failed, check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.node import Node
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import exit_of, read_text, run, stop, tail
+from chaos.support.resp import Connection, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases, run_steps
-from tests.support.checks import Failed, check, check_equal, count
-from tests.support.cluster import Cluster
 from tests.support.load import Load, StrictClient, audit
-from tests.support.node import Node
-from tests.support.ports import reserve_ports
-from tests.support.processes import exit_of, read_text, run, stop, tail
-from tests.support.resp import Connection, served
-from tests.support.waiting import wait_until
 
 logging.getLogger("redis").addHandler(logging.NullHandler())  # Silence the retry messages.
 

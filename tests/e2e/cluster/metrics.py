@@ -18,12 +18,12 @@ import urllib.request
 import redis
 import yaml
 
+from chaos.support.checks import Failed, check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, run
+from chaos.support.resp import encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import Failed, check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text, run
-from tests.support.resp import encode
-from tests.support.waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 RULES = ROOT / "packaging/prometheus/alerts.yml"

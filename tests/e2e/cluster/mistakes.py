@@ -5,13 +5,13 @@ other options, and `ringfort recover` in a minority that was only cut off.
 import json
 import os
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.node import note_of
+from chaos.support.processes import exit_of, read_text, run
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster, DemoNode
-from tests.support.node import note_of
-from tests.support.processes import exit_of, read_text, run
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 OPTIONS = {"cluster-name": "prod", "partitions": 16, "db.1.consistency": "quorum", "db.1.scope": "region", "db.1.w": 3}
 

@@ -3,11 +3,11 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
 
 # A slow machine must not look like a second failure.
 OPTIONS = {"partitions": 16, "request-timeout-ms": 20000}

@@ -6,12 +6,12 @@ import subprocess
 import urllib.error
 import urllib.request
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.node import remove_data
+from chaos.support.processes import exit_of, read_text, run
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.node import remove_data
-from tests.support.processes import exit_of, read_text, run
-from tests.support.waiting import wait_until
 
 KEYS = 2000  # More than the dot logs keep in memory.
 

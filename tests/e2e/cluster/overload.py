@@ -14,12 +14,12 @@ import socket
 import threading
 import time
 
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text
+from chaos.support.resp import Connection, Error, encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text
-from tests.support.resp import Connection, Error, encode
-from tests.support.waiting import wait_until
 
 CONNECTIONS = 2000
 PIPELINE = 64  # Commands that a connection sends before reading any reply.

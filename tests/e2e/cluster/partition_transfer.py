@@ -8,11 +8,11 @@ flight.
 import os
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import run
-from tests.support.waiting import wait_until
 
 KEYS = 4000
 SAMPLE = 13  # Every 13th key is compared across replicas.

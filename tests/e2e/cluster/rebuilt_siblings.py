@@ -6,11 +6,11 @@ The first source catches up in the middle of its copy, and the second still hold
 import os
 import shutil
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error, fields
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import Error, fields
-from tests.support.waiting import wait_until
 
 KEYS = [f"cart:{i}".ljust(150, ".") for i in range(600)]  # The names do not fit in the log.
 DELETED = set(KEYS[::3])

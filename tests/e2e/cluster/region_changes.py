@@ -7,12 +7,12 @@ import contextlib
 import json
 import os
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.processes import exit_of, read_text, run
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster, DemoNode
 from tests.support.load import Load, audit
-from tests.support.processes import exit_of, read_text, run
-from tests.support.waiting import wait_until
 
 REGIONS = {"n1": "default", "n2": "default", "n3": "default", "n4": "us", "n5": "us", "n6": "tie"}
 

@@ -5,13 +5,13 @@ import os
 import re
 import urllib.request
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.node import remove_data
+from chaos.support.processes import run
+from chaos.support.resp import Error, encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.node import remove_data
-from tests.support.processes import run
-from tests.support.resp import Error, encode
-from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 16, "request-timeout-ms": 20000}
 

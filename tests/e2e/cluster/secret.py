@@ -8,14 +8,14 @@ import select
 import socket
 import threading
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.node import remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import exit_of, read_text, spawn, stop, tail
+from chaos.support.resp import Connection, Error
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.node import remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import exit_of, read_text, spawn, stop, tail
-from tests.support.resp import Connection, Error
-from tests.support.waiting import wait_until
 
 REFUSES_S = 30
 KEYS = 200

@@ -10,14 +10,14 @@ import os
 import re
 import subprocess
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.processes import END_WITH_PARENT, read_text, run
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.e2e.cluster.topology import join_command, status
 from tests.e2e.disk.disk_full import OPTIONS, SmallDisk, value_of
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster, DemoNode
-from tests.support.processes import END_WITH_PARENT, read_text, run
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
 
 PARTITIONS = 16
 KEYS = 300  # Keys with 64 KB values, stored on each of the three nodes.

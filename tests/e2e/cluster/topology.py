@@ -10,12 +10,12 @@ import os
 import shutil
 import subprocess
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.processes import exit_of, read_text, run, spawn
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster, DemoNode
 from tests.support.load import audit, under_load
-from tests.support.processes import exit_of, read_text, run, spawn
-from tests.support.waiting import wait_until
 
 PARTITIONS = 64
 CHANGE_S = 120

@@ -11,13 +11,13 @@ import struct
 import threading
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, spawn, stop, tail
+from chaos.support.resp import Connection, encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, spawn, stop, tail
-from tests.support.resp import Connection, encode
-from tests.support.waiting import wait_until
 
 KEYS = 200
 CROWD = 60  # Concurrent unauthenticated connections.

@@ -7,12 +7,12 @@ import os
 import socket
 import tempfile
 
+from chaos.support.checks import check, check_equal
+from chaos.support.node import LOG_ALARMS, remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, spawn, stop
+from chaos.support.waiting import START_S
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.node import LOG_ALARMS, remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, spawn, stop
-from tests.support.waiting import START_S
 
 KEEP_ALIVE = "WATCHDOG=1"
 PTRACE_ATTACH, PTRACE_DETACH = 16, 17

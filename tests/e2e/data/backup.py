@@ -15,12 +15,12 @@ import socket
 import sys
 import threading
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from chaos.support.resp import Connection, Error, encode, fields, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import main
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
-from tests.support.resp import Connection, Error, encode, fields, served
-from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 32, "request-timeout-ms": 8000}
 ACCOUNTS, TELLERS = 12, 3

@@ -8,13 +8,13 @@ import re
 import shutil
 import struct
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, spawn
+from chaos.support.waiting import wait_until
 from tests.e2e.data.backup import check_fails
 from tests.e2e.data.backup_increments import refuse_writes, tool, write
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, spawn
-from tests.support.waiting import wait_until
 
 
 def fill(cluster, database, count):

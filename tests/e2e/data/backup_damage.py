@@ -7,12 +7,12 @@ import random
 import re
 import shutil
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run
 from tests.e2e.data.backup import check_fails
 from tests.e2e.data.backup_increments import tool, write
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run
 
 PARTITIONS, KEYS = 16, [f"key:{i}" for i in range(400)]
 ITEMS = [random.Random(i).randbytes(200) for i in range(200)]

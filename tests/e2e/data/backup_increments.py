@@ -10,13 +10,13 @@ import shutil
 import signal
 import threading
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from chaos.support.resp import Connection, fields, served
+from chaos.support.waiting import wait_until
 from tests.e2e.data.backup import check_fails, proxy
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
-from tests.support.resp import Connection, fields, served
-from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 512, "request-timeout-ms": 8000, "db.9.consistency": "quorum"}
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"

@@ -11,14 +11,14 @@ import shutil
 import socket
 import threading
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, run, spawn
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.e2e.data.backup import check_fails
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, run, spawn
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 VALUES = [random.Random(i).randbytes(500_000) for i in range(24)]  # They need two files.
 WRAPPER = """#!/bin/sh

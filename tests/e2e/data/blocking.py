@@ -1,11 +1,11 @@
 """Blocking commands on four nodes: wake-ups across nodes, order, and the death of other nodes."""
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text
+from chaos.support.resp import encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text
-from tests.support.resp import encode
-from tests.support.waiting import wait_until
 
 KEYS = [f"queue:{number}".encode() for number in range(12)]  # Each node is no replica of some.
 

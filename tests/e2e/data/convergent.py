@@ -3,12 +3,12 @@
 import os
 from copy import copy
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from chaos.support.resp import Connection, Error, encode, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
-from tests.support.resp import Connection, Error, encode, served
-from tests.support.waiting import wait_until
 
 FAR_MS = 4102444800000  # The year 2100.
 READERS = {"string": ("GET",), "hash": ("HGETALL",), "set": ("SMEMBERS",), "zset": ("ZRANGE", 0, -1, "WITHSCORES")}

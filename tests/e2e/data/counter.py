@@ -6,12 +6,12 @@ import random
 import threading
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import start_redis, stop
+from chaos.support.resp import Connection, Error, fields
+from chaos.support.waiting import in_time, wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import start_redis, stop
-from tests.support.resp import Connection, Error, fields
-from tests.support.waiting import in_time, wait_until
 
 COMMANDS = 600
 KILLS = 4

@@ -4,10 +4,10 @@ does not resurrect keys.
 
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.waiting import wait_until
 
 KEYS = 20000
 BATCH = 500

@@ -10,13 +10,13 @@ import signal
 import subprocess
 import threading
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from chaos.support.resp import Connection, Error, served
+from chaos.support.waiting import wait_until
 from tests.e2e.data.migrate import FAR_MS, LIBRARY, World, contents, fill
 from tests.support.cases import arguments, main, run_cases, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
-from tests.support.resp import Connection, Error, served
-from tests.support.waiting import wait_until
 
 QUORUM_DATABASE = 5
 RULES = "~* +@read +select +rf.changes +rf.snapshot +rf.status +rf.with +config|get +function|dump"  # As in the manual.

@@ -3,13 +3,13 @@
 Anti-entropy is too slow to take part, so a replica learns of the writes that it has missed only through read repair.
 """
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.e2e.data.follow import RULES, Follower, write
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 1, "request-timeout-ms": 8000}
 NO_ANTI_ENTROPY = ("--anti-entropy-interval-ms", "60000")

@@ -7,12 +7,12 @@ import random
 import socket
 import threading
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, run
+from chaos.support.resp import Connection, Error, encode, fields, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text, run
-from tests.support.resp import Connection, Error, encode, fields, served
-from tests.support.waiting import wait_until
 
 LARGE = 256 * 1024  # large-value-bytes
 SEPARATE_MIN, SEPARATE_MAX = 64 * 1024, 4 * 1024 * 1024

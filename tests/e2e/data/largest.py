@@ -3,10 +3,10 @@
 import random
 from concurrent.futures import ThreadPoolExecutor
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import Error
 
 MB = 1 << 20
 

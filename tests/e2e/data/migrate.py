@@ -8,13 +8,13 @@ import signal
 import socket
 import sys
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from chaos.support.resp import Connection, Error, Reader, encode, fields, served
+from chaos.support.waiting import wait_until
 from tests.compat.differential import rdb
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
-from tests.support.resp import Connection, Error, Reader, encode, fields, served
-from tests.support.waiting import wait_until
 
 FAR_MS = 4102444800000  # The year 2100.
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"

@@ -6,11 +6,11 @@ import time
 
 import redis
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.resp import encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.resp import encode
-from tests.support.waiting import wait_until
 
 MESSAGES = 120
 MANY = 2000

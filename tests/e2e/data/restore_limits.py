@@ -2,11 +2,11 @@
 
 import os
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, run
+from chaos.support.resp import fields, served
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, run
-from tests.support.resp import fields, served
 
 VALUE_MAX, SIBLINGS_MAX = 16384, 2
 OPTIONS = {

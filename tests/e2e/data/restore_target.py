@@ -4,14 +4,14 @@ import os
 import re
 import struct
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, spawn, start_redis, stop
+from chaos.support.resp import Connection, served
+from chaos.support.waiting import wait_until
 from tests.compat.differential import rdb
 from tests.e2e.data.backup import MARKER, proxy
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, spawn, start_redis, stop
-from tests.support.resp import Connection, served
-from tests.support.waiting import wait_until
 
 OPTIONS = {"partitions": 8, "request-timeout-ms": 8000}
 JOBS = 200

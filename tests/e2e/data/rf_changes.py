@@ -4,11 +4,11 @@ import binascii
 import collections
 import socket
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import Error, served
-from tests.support.waiting import wait_until
 
 PARTITIONS = 8
 OPTIONS = {"partitions": PARTITIONS, "anti-entropy-interval-ms": 50}

@@ -1,8 +1,8 @@
 """SCAN and KEYS list every key once when keys collide, and when a page of keys exceeds a frame."""
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
 
 # XXH3 multiplies bytes 8..15 of a 32-byte input by zero if bytes 0..7 equal its default secret.
 ZERO_FACTOR = bytes.fromhex("b8fe6c3923a44bbe")

@@ -1,10 +1,10 @@
 """Lua scripts and functions on three nodes: atomicity, replication of code, limits and ACLs."""
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import encode
-from tests.support.waiting import wait_until
 
 ROUNDS = 50
 # The script computes the name of its second key.

@@ -2,11 +2,11 @@
 
 import time
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
 
 GAP_S = 2  # A transaction ranks at most this far behind the clock.
 LATER = {  # key: (the later write, the value that must remain)

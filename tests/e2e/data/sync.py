@@ -4,13 +4,13 @@ import os
 import socket
 import threading
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run, start_redis, stop
+from chaos.support.resp import Connection, encode, served
+from chaos.support.waiting import wait_until
 from tests.e2e.data.migrate import World, contents, fill
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run, start_redis, stop
-from tests.support.resp import Connection, encode, served
-from tests.support.waiting import wait_until
 
 ACCOUNTS = 20
 BALLAST_COUNT, BALLAST_SIZE = 300, 200000

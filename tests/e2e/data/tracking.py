@@ -4,11 +4,11 @@ import random
 import select
 import threading
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.resp import Error, served
-from tests.support.waiting import wait_until
 
 KEYS = [f"item:{number}".encode() for number in range(100)]  # Each node is no replica of some.
 

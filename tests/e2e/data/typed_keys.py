@@ -1,9 +1,9 @@
 """Collections under the commands that Redis does not have or cannot compare: causal commands,
 one-round reads, `quorum` databases, and the reports of OBJECT, MEMORY USAGE and DEBUG."""
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
 
 WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value"
 ONE_ROUND = ("RF.WITH", "CONSISTENCY", "quorum", "R", 3)

@@ -9,14 +9,14 @@ import re
 import shutil
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.node import Node
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import exit_of, run
+from chaos.support.resp import Connection, Error, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster, DemoNode
-from tests.support.node import Node
-from tests.support.ports import reserve_ports
-from tests.support.processes import exit_of, run
-from tests.support.resp import Connection, Error, served
-from tests.support.waiting import wait_until
 
 PARTITIONS = 16
 QUORUM_DATABASE = 1

@@ -9,13 +9,13 @@ import os
 import random
 import re
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, run, stop
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.support import rdb_strings
 from tests.support.cases import arguments, main
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text, run, stop
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 SMALL, LARGE = 5000, 40000  # Keys.
 VALUE_SIZE = 1000

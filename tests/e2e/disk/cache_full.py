@@ -3,10 +3,10 @@
 import random
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.resp import served
 from tests.e2e.disk.disk_full import SmallDisksCluster
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.resp import served
 
 IMAGE_MB = 64
 OPTIONS = {

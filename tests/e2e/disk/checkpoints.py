@@ -1,10 +1,10 @@
 """Checks that a start reads checkpoints instead of the data, and that a scrub continues where it stopped.
 """
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.waiting import wait_until
 
 KEYS = 20000
 PARTITIONS = 16

@@ -5,11 +5,11 @@ import glob
 import os
 import random
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, run
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, run
-from tests.support.waiting import wait_until
 
 KEYS = 400
 # They cannot be compressed, and every tenth goes to a blob file.

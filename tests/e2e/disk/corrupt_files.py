@@ -7,13 +7,13 @@ import random
 import re
 import shutil
 
+from chaos.support.checks import Failed, check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run
+from chaos.support.resp import Error, served
+from chaos.support.waiting import wait_until
 from tests.e2e.disk import data_loss
 from tests.support.cases import arguments, main, run_cases
-from tests.support.checks import Failed, check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run
-from tests.support.resp import Error, served
-from tests.support.waiting import wait_until
 
 HEALED_S = 120
 OPTIONS = {"partitions": 16}

@@ -22,14 +22,14 @@ import random
 import shutil
 import time
 
+from chaos.support.checks import Failed, check, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, run, tail
+from chaos.support.resp import fields
+from chaos.support.waiting import wait_until
 from tests.e2e.disk import data_loss
 from tests.support.cases import main
-from tests.support.checks import Failed, check, count
-from tests.support.cluster import Cluster
 from tests.support.load import CLOCK_S, NEVER, PADDING, Client, CounterTruth, KeyTruth, Load, audit
-from tests.support.processes import read_text, run, tail
-from tests.support.resp import fields
-from tests.support.waiting import wait_until
 
 KEYS = 60  # Per client.
 PACE_S = 0.03  # Pause between a client's commands. This test is not about load.

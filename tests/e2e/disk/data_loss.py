@@ -13,14 +13,14 @@ import shutil
 import struct
 import sys
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import exit_of, read_text, run, spawn, stop, tail
+from chaos.support.resp import Connection, Error, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
 from tests.support.load import Load, audit
-from tests.support.ports import reserve_ports
-from tests.support.processes import exit_of, read_text, run, spawn, stop, tail
-from tests.support.resp import Connection, Error, served
-from tests.support.waiting import wait_until
 
 LOAD_WRITES = 30  # Writes that each client of a live node must complete between two faults.
 LOAD_REST_S = 0.1

@@ -11,13 +11,13 @@ import subprocess
 import tempfile
 import time
 
+from chaos.support.checks import Failed, check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, spawn, stop
+from chaos.support.resp import Connection, Error, served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases, run_steps
-from tests.support.checks import Failed, check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, spawn, stop
-from tests.support.resp import Connection, Error, served
-from tests.support.waiting import wait_until
 
 IMAGE_MB = 112
 RESERVE_MB = 24

@@ -4,11 +4,11 @@ import contextlib
 import glob
 import os
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import run
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import run
-from tests.support.waiting import wait_until
 
 GONE = "gone-without-trace"  # Marks the keys and values that must disappear.
 STAY = "stays-on-disk"  # Marks the keys and values that must remain.

@@ -9,13 +9,13 @@ import random
 import shutil
 import time
 
+from chaos.support.checks import Failed, check, check_equal, count
+from chaos.support.processes import tail
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.e2e.disk.disk_full import SmallDisksCluster, starts
 from tests.support import load
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import Failed, check, check_equal, count
-from tests.support.processes import tail
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
 
 IMAGE_MB = 80
 QUIET_S = 5  # The disks count as full when no write succeeds for this long.

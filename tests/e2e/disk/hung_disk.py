@@ -10,12 +10,12 @@ import os
 import pathlib
 import re
 
+from chaos.support.checks import check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.processes import read_text, run
+from chaos.support.resp import served
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check_equal
-from tests.support.cluster import Cluster
-from tests.support.processes import read_text, run
-from tests.support.resp import served
-from tests.support.waiting import wait_until
 
 
 def status(node):

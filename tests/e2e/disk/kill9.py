@@ -5,11 +5,11 @@ import random
 import sys
 import time
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
 from tests.support.load import KeyTruth, Load, audit
-from tests.support.waiting import wait_until
 
 ROUNDS = 20
 OUTAGE_WRITES = 200  # Writes that the other nodes must complete while a node is down.

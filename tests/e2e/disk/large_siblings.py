@@ -5,10 +5,10 @@ Each load follows a restart, when nothing is cached and no read has yet shown ho
 
 from concurrent.futures import ThreadPoolExecutor
 
+from chaos.support.checks import check
+from chaos.support.cluster import Cluster
+from chaos.support.resp import Error, encode
 from tests.support.cases import arguments, main
-from tests.support.checks import check
-from tests.support.cluster import Cluster
-from tests.support.resp import Error, encode
 
 KEYS = 100
 VALUE = b"v" * 600_000  # The records have 114 MB together, and little on the disk.

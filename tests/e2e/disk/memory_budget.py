@@ -8,12 +8,12 @@ little more than the budget.
 import os
 from concurrent.futures import ThreadPoolExecutor
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster, DemoNode
+from chaos.support.processes import read_text
+from chaos.support.resp import Error, encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster, DemoNode
-from tests.support.processes import read_text
-from tests.support.resp import Error, encode
-from tests.support.waiting import wait_until
 
 MB = 1 << 20
 BUDGET_MB = 32

@@ -5,14 +5,14 @@ import re
 import shutil
 import signal
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.node import note_of, remove_data
+from chaos.support.processes import exit_of, read_text, run, spawn, stop, tail
+from chaos.support.resp import Connection, encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
 from tests.support.load import Load, audit
-from tests.support.node import note_of, remove_data
-from tests.support.processes import exit_of, read_text, run, spawn, stop, tail
-from tests.support.resp import Connection, encode
-from tests.support.waiting import wait_until
 
 KEYS = 500
 REFUSES_S = 30

@@ -6,13 +6,13 @@ import os
 import re
 import threading
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.cluster import Cluster
+from chaos.support.processes import exit_of, read_text, run
+from chaos.support.resp import fields
+from chaos.support.waiting import wait_until
 from tests.e2e.disk import data_loss
 from tests.support.cases import arguments, main, run_cases, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.cluster import Cluster
-from tests.support.processes import exit_of, read_text, run
-from tests.support.resp import fields
-from tests.support.waiting import wait_until
 
 KEYS = 20
 HEALED_S = 90

@@ -8,13 +8,13 @@ import os
 import re
 import tempfile
 
+from chaos.support.checks import check, check_equal
+from chaos.support.node import Node, remove_data
+from chaos.support.ports import reserve_ports
+from chaos.support.processes import read_text, stop
+from chaos.support.resp import Connection, encode
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main
-from tests.support.checks import check, check_equal
-from tests.support.node import Node, remove_data
-from tests.support.ports import reserve_ports
-from tests.support.processes import read_text, stop
-from tests.support.resp import Connection, encode
-from tests.support.waiting import wait_until
 
 MB = 1 << 20
 VALUE_SIZE = 100_000

@@ -8,13 +8,13 @@ import contextlib
 import os
 import shutil
 
+from chaos.support.checks import check, check_equal
+from chaos.support.cluster import Cluster
+from chaos.support.node import note_of, remove_data
+from chaos.support.processes import exit_of, read_text, run
+from chaos.support.resp import Error
+from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal
-from tests.support.cluster import Cluster
-from tests.support.node import note_of, remove_data
-from tests.support.processes import exit_of, read_text, run
-from tests.support.resp import Error
-from tests.support.waiting import wait_until
 
 DETECTED = "stopped while sync was interval or os"
 STUCK = "too many nodes have lost data"

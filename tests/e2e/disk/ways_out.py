@@ -6,12 +6,12 @@ reserve, an administrator can act, and the space returns when the backlog has be
 
 import random
 
+from chaos.support.checks import check, check_equal, count
+from chaos.support.processes import run, start_redis, stop
+from chaos.support.resp import Connection, Error
+from chaos.support.waiting import wait_until
 from tests.e2e.disk.disk_full import SmallDisksCluster, starts
 from tests.support.cases import arguments, main, run_steps
-from tests.support.checks import check, check_equal, count
-from tests.support.processes import run, start_redis, stop
-from tests.support.resp import Connection, Error
-from tests.support.waiting import wait_until
 
 IMAGE_MB = 64
 RESERVE_MB = 24

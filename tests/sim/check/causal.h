@@ -12,7 +12,7 @@
  * runs achieve. So the replicas are checked too: one that has applied y must refuse x. */
 #pragma once
 
-#include "tests/lib/checkers/history.h"
+#include "chaos/checkers/history.h"
 #include "tests/lib/harnesses/resp_client.h"
 
 struct sim;

@@ -1,6 +1,6 @@
 /* tests/sim/faults/net_partition.h - fault: network partitions of several named shapes.
  *
- * The shapes have the same names as in tests/chaos. A partition lasts until the network is
+ * The shapes have the same names as in chaos/. A partition lasts until the network is
  * healed. */
 #pragma once
 

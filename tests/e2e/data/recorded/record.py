@@ -9,9 +9,9 @@ import pprint
 import socket
 import sys
 
+from chaos.support.checks import check
+from chaos.support.resp import Connection, Error, Reader, encode
 from tests.e2e.data.migrate import FAR_MS, contents
-from tests.support.checks import check
-from tests.support.resp import Connection, Error, Reader, encode
 
 
 def writes(prefix, is_redis):

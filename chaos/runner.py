@@ -1,0 +1,160 @@
+"""Runs one script against one cluster under load, and audits the replies that the clients received.
+"""
+
+import contextlib
+import functools
+import os
+import secrets
+import subprocess
+import time
+
+from chaos.application import Application
+from chaos.audit import Audit, replies_of
+from chaos.chaos import WHOLE_S, Chaos
+from chaos.consistency import read_consistency
+from chaos.copies import Copies
+from chaos.copy_load import OPTIONS as COPY_OPTIONS
+from chaos.counters import Counters
+from chaos.finding import printable
+from chaos.lab import CannotBuild
+from chaos.nodes import Cluster
+from chaos.player import check_expectations
+from chaos.report import report
+from chaos.support.checks import Failed
+from chaos.support.waiting import wait_until
+from chaos.workload import PACE_S, Load
+
+
+class Run:
+    """The result of one script."""
+
+    def __init__(self, script, seed, how):
+        self.script = script
+        self.seed = seed
+        self.how = how
+        self.chaos = self.load = self.audit = self.counters = None
+        self.started = time.time()
+        self.ended = None  # Monotonic time in ns at which the audit ended.
+        self.again = ""
+        self.application = []  # The results of --run and --check (application.py).
+        self.failure = None  # Error message if the run was aborted.
+
+    def is_passed(self):
+        return self.failure is None and self.audit is not None and self.audit.is_passed()
+
+    def lines(self):
+        if self.chaos is not None and self.audit is not None and self.chaos.phases:
+            yield from report(self.script, self, self.again)
+        if self.failure is not None:
+            yield f"{self.script.name}: FAILED: {printable(self.failure)}; replay: {self.again}"
+
+
+def find_library(checker, name):
+    """Return the path of the library `name`, which is in the directory of `checker`."""
+    path = os.path.abspath(os.path.join(os.path.dirname(checker), name))
+    if not os.path.exists(path):
+        raise CannotBuild(f"{name} is missing beside {checker}; in the source tree, ./dev chaos builds it")
+    return path
+
+
+def own_cluster(binary, count, needs, options, checker, spares=0, regions=None, plan=None):
+    """Return a new Cluster that supports the faults in `needs`, with the regions and zones of a script file's `plan`."""
+    if "plaintext" in needs:
+        options = {**options, "secret-file": "", "allow-open": "yes"}
+    if "copies" in needs:
+        options = {**COPY_OPTIONS, "partitions": 64, **options}  # More would leave time for few snapshots.
+    cluster = Cluster(
+        binary,
+        count,
+        options,
+        has_proxy="proxy" in needs,
+        skew_library=find_library(checker, "skew.so") if "clocks" in needs else None,
+        spares=spares,
+        regions=regions,
+        disk_library=find_library(checker, "libcrash_shim.so") if "disks" in needs else None,
+    )
+    cluster.has_local_proxy = "local-proxy" in needs
+    cluster.has_all_listeners = "application" in needs
+    if plan is not None:
+        cluster.node_regions, cluster.zones = plan.regions, plan.zones
+    return cluster
+
+
+def run_script(
+    script,
+    cluster,
+    seed,
+    phase_s,
+    checker,
+    how,
+    again,
+    calm_s=None,
+    collections=False,
+    pace_s=PACE_S,
+    slowdown=1,
+    application=None,
+):
+    """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
+    raised. `slowdown` multiplies the clients' timeout, and is passed to Load."""
+    run = Run(script, seed, how)
+    run.again = again
+    # Excuse: At the level `quorum`, a chaos test runs no transactions and no collections.
+    consistency = read_consistency(cluster.members())
+    has_transactions = not consistency.allows_stale()  # A `quorum` database rejects them.
+    timeout = 3.0 * slowdown
+    workloads = script.plan.workloads if script.plan else ()
+    if workloads and not has_transactions:
+        raise CannotBuild("`workload` needs transactions, so it cannot run at the consistency level `quorum`")
+    pace_s *= 5 if "copies" in script.needs or workloads else 1  # Leave CPU for the further clients.
+    run.load = Load(
+        cluster.nodes,
+        seed,
+        cluster.password,
+        timeout,
+        prefix=f"chaos:{secrets.token_hex(4)}:",
+        transactions=has_transactions,
+        collections=collections and has_transactions,
+        pace_s=pace_s,
+        regional=bool(script.regions),
+        slowdown=slowdown,
+        workloads=workloads,
+    )
+    for service in run.load.services:
+        service.prepare(functools.partial(replies_of, cluster.members()[0]))
+    run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
+    chaos.consistency = consistency
+    chaos.calm_s = calm_s or phase_s
+    run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
+    run.counters = Counters(cluster.nodes)
+    application = application or Application(cluster)
+    run.application = application.results
+    chaos.application = application
+    chaos.has_application = application.is_present()
+    try:
+        with run.counters, application, Copies(
+            cluster, run.load
+        ) if "copies" in script.needs else contextlib.nullcontext() as chaos.copies:
+            run.load.start()
+            try:
+                script.function(chaos)
+                if chaos.copies:
+                    records = chaos.copies.records
+                    wait_until(
+                        lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}", 3 * WHOLE_S
+                    )
+            finally:
+                chaos.heal()
+                run.load.stop()
+            cluster.wait_whole(WHOLE_S)
+            application.finish(next((phase.begin for phase in chaos.phases if not phase.is_calm), 0))
+            application.check()
+            if chaos.expectations:
+                check_expectations(chaos, run.audit.finding("the expectations of the script were met"))
+            run.audit.run()
+        cluster.check_logs()
+    except CannotBuild:
+        raise
+    except (Failed, OSError, subprocess.TimeoutExpired) as problem:
+        run.failure = str(problem)
+    run.ended = time.monotonic_ns()
+    return run
