@@ -84,6 +84,26 @@ static inline bool replica_list_spans_regions(const struct replica_list *list)
     return ((list->new | list->old) & ~list->local) != 0;
 }
 
+/* A mask is a set of replicas of one partition: bit i stands for index i of its replica list. */
+
+/* Return true if the replica with this index is in `mask`. */
+static inline bool mask_has(uint32_t mask, unsigned index)
+{
+    return (mask >> index & 1) != 0;
+}
+
+/* Add the replica with this index to `mask`. */
+static inline void mask_add(uint32_t *mask, unsigned index)
+{
+    *mask |= 1U << index;
+}
+
+/* Remove the replica with this index from `mask`. */
+static inline void mask_remove(uint32_t *mask, unsigned index)
+{
+    *mask &= ~(1U << index);
+}
+
 /* Return the number of replicas in a bit mask. */
 static inline unsigned replica_count(uint32_t mask)
 {
