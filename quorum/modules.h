@@ -12,6 +12,7 @@
 #include "quorum/env/env.h"
 #include "quorum/eviction/access.h"
 #include "quorum/eviction/eviction.h"
+#include "quorum/gc/field_expiry.h"
 #include "quorum/gc/flush_sweep.h"
 #include "quorum/gc/page_gc.h"
 #include "quorum/gc/sweep.h"
@@ -59,6 +60,7 @@ struct quorum {
     struct transfers transfers;
     struct page_gc page_gc;
     struct sweep sweep;
+    struct field_expiry field_expiry;
     struct flush_sweep flush_sweep;
     struct eviction eviction;
     struct anti_entropy anti_entropy;

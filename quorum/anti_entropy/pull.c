@@ -23,7 +23,6 @@
 #include "quorum/replica/lost_record.h"
 #include "quorum/transfer/catch_up.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/store.h"
@@ -522,7 +521,7 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     vnode_join_key(partition, &object, &response->pull_response.vector->vector, held.versions,
                    held.versions_count, key->residual, key->residual_count, &env->step);
     if (!MUTANT(undo_vector_saved_late)) {
-        kept_flushes_on_versions(anti_entropy->store->kept, key->key, &object);
+        undo_on_versions(&anti_entropy->store->undo, key->key, &object);
     }
     for (uint32_t i = first; i != 0; i = index->next[i - 1]) {
         const struct message_logged *logged = &response->pull_response.logged[i - 1];

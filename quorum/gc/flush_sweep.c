@@ -8,7 +8,6 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/gc/sweep.h"
-#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/store.h"
@@ -202,7 +201,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     for (size_t i = 0; i < count; i++) {
         if (key_has_slot(entries[i].key) && is_flushed(flush, key_database(entries[i].key))) {
             flushed++;
-            copied += flush->sweep->store->kept->count > 0 ? entries[i].value.size : 0;
+            copied += undo_keeps_any(&flush->sweep->store->undo) ? entries[i].value.size : 0;
             read_entry(flush, &entries[i]);
         }
     }
@@ -224,7 +223,7 @@ static void end_pass(struct flush_sweep *flush)
          * still need entries for the undo, until the cleanup ends. */
         if (vnode_transfer_reason(flush->sweep->vnodes, flush->partition) != TRANSFER_DROPPING ||
             MUTANT(undo_ends_at_cleanup)) {
-            kept_flushes_on_swept(flush->sweep->store->kept, flush->partition);
+            undo_on_swept(&flush->sweep->store->undo, flush->partition);
         }
         summary_on_swept(flush->sweep->summary, flush->partition);
     }
@@ -264,7 +263,7 @@ static void advance(struct flush_sweep *flush)
     struct env *env = flush->env;
     /* Freeing a full disk is urgent, and so is an undo. */
     bool yields = sweep_has_clients(flush->sweep) && disk_space_here(env, false /* deletes */) &&
-                  !kept_flushes_are_read(flush->sweep->store->kept);
+                  !undo_is_running(&flush->sweep->store->undo);
     uint32_t keys_max = yields ? KEYS_BUSY_MAX : KEYS_MAX;
     uint32_t first, end;
 

@@ -74,7 +74,7 @@ static void on_fields_room(void *context, uint64_t token, const void *result)
 }
 
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator,
-                struct txn_scheduler *scheduler)
+                struct field_hooks fields)
 {
     *sweep = (struct sweep){
         .env = layer->env,
@@ -86,6 +86,7 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
         .store = &layer->store,
         .locks = &layer->locks,
         .coordinator = coordinator,
+        .fields = fields,
         .timer = {.fire = on_timer, .context = sweep, .rank = TIMER_RANK_SWEEP},
         .reader = {.index = &layer->due,
                    .on_entry = on_entry,
@@ -94,14 +95,12 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
     };
     vnodes_observe(sweep->vnodes,
                    (struct vnode_observer){.context = sweep, .on_scrubbed = on_scrubbed});
-    field_expiry_init(&sweep->fields, layer, scheduler,
-                      (struct callback){on_fields_room, sweep, 0});
     set_next(sweep, 0);
 }
 
-void sweep_release(struct sweep *sweep)
+struct callback sweep_room_callback(struct sweep *sweep)
 {
-    field_expiry_release(&sweep->fields);
+    return (struct callback){on_fields_room, sweep, 0};
 }
 
 /* -- One record. */
@@ -329,7 +328,7 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
     if (sweep->reader.queue == DUE_FIELDS) {
         int64_t expired_ms = object_fields_expired_ms(sweep->env, &object);
         if (object_fields_due_ms(&object) <= expired_ms) {
-            field_expiry_visit(&sweep->fields, key, expired_ms);
+            sweep->fields.visit(sweep->fields.expiry, key, expired_ms);
             return;
         }
     }
@@ -475,7 +474,8 @@ static uint32_t allowed_keys(struct sweep *sweep, enum sweep_lane lane)
         keys = credit >= KEYS_FEW ? credit : 0;
         timer_set_by(env->background, &sweep->timer, retry_ns);
     }
-    return lane == SWEEP_FIELDS ? MIN(keys, field_expiry_room(&sweep->fields, credit)) : keys;
+    return lane == SWEEP_FIELDS ? MIN(keys, sweep->fields.room(sweep->fields.expiry, credit))
+                                : keys;
 }
 
 /* Start a batch and return true, if `queue` may have an entry up to the time `until` and its lane

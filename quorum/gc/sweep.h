@@ -9,13 +9,14 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/callback.h"
 #include "base/timers.h"
 #include "quorum/env/throttle.h"
-#include "quorum/gc/field_expiry.h"
 #include "quorum/vnode/due_index.h"
 
 struct coordinator;
 struct env;
+struct field_expiry;
 struct health;
 struct locks;
 struct orphan_set;
@@ -24,6 +25,14 @@ struct summary;
 struct sweep_schedule;
 struct vnode_layer;
 struct vnodes;
+
+/* The expired fields of a hash are removed by a transaction, which is a higher layer. The sweep
+ * passes such hashes on through these hooks. gc/field_expiry.h has the functions of these names. */
+struct field_hooks {
+    struct field_expiry *expiry; /* The first argument of each hook. */
+    uint32_t (*room)(const struct field_expiry *expiry, uint32_t credit);
+    void (*visit)(struct field_expiry *expiry, struct bytes key, int64_t until_ms);
+};
 
 /* The kinds of queues, which take turns. */
 enum sweep_lane { SWEEP_EXPIRIES, SWEEP_FIELDS, SWEEP_RETRIES, SWEEP_BACKLOGS, SWEEP_LANES };
@@ -40,7 +49,7 @@ struct sweep {
     const struct locks *locks;
     struct coordinator *coordinator;
 
-    struct field_expiry fields;
+    struct field_hooks fields;
     struct timer timer; /* Starts the next scan. */
 
     struct due_reader reader;
@@ -65,9 +74,9 @@ struct sweep {
 
 /* Initialize the sweep. All arguments must outlive it. */
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator,
-                struct txn_scheduler *scheduler);
-/* Free all memory. */
-void sweep_release(struct sweep *sweep);
+                struct field_hooks fields);
+/* Return the callback that tells the sweep that `fields.room` may have ceased to be 0. */
+struct callback sweep_room_callback(struct sweep *sweep);
 /* Expire the versions of one key and collect its tombstones, now or once its record is loaded.
  * If many records are being loaded already, the key goes to its partition's backlog instead, which
  * yields to clients. */

@@ -9,7 +9,6 @@
 #include "quorum/transfer/sources.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/txn/voter.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
@@ -95,7 +94,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
         save_rebuild_epoch(transfers, epoch);
     }
     if (!is_unsynced) {
-        txn_voter_on_log_loss(transfers->voter, epoch);
+        transfers->votes.on_log_loss(transfers->votes.voter, epoch);
     }
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         vnode_reset_peer_status(&transfers->vnodes->partitions[p]);

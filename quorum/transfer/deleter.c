@@ -8,7 +8,6 @@
 #include "quorum/env/throttle.h"
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/schedule.h"
-#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/layer.h"
 
 enum {
@@ -75,7 +74,7 @@ static bool drop_key(struct vnode_layer *layer, const struct quorum_scanned *ent
         store_save(&layer->store, entry->key, &empty, &before);
         return true;
     }
-    kept_flushes_on_lost(layer->store.kept, entry->key);
+    undo_on_lost(&layer->store.undo, entry->key);
     summary_on_lost(&layer->summary, entry->key);
     quarantine_on_saved(&layer->quarantine, entry->key);
     store_erase(&layer->store, entry->key);

@@ -17,7 +17,6 @@
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/schedule.h"
-#include "quorum/txn/voter.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "ring/slot.h"
@@ -72,7 +71,7 @@ struct receiver {
     struct orphan_set *orphans;
     struct health *health;
     struct store *store;
-    struct txn_voter *voter;
+    const struct voter_hooks *votes;
     struct transfer_schedule *schedule;
     struct throttle_stream *throttle;
     uint64_t *bytes_received;
@@ -1009,7 +1008,7 @@ static void take_response(struct receiver *receiver)
     } else if (receiver_has_unsynced_keys(receiver)) {
         transfer_schedule_after_sync(receiver->schedule);
     } else {
-        if (txn_voter_take_over(receiver->voter, request->response->handed)) {
+        if (receiver->votes->take_over(receiver->votes->voter, request->response->handed)) {
             skip_equal(receiver, request->response);
         }
         release_request(receiver);
@@ -1157,7 +1156,7 @@ struct receiver *receiver_new(const struct receiver_options *options)
         .orphans = &layer->orphans,
         .health = &layer->health,
         .store = &layer->store,
-        .voter = options->voter,
+        .votes = options->votes,
         .schedule = options->schedule,
         .throttle = options->throttle,
         .bytes_received = options->bytes_received,

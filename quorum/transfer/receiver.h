@@ -18,12 +18,12 @@
 #pragma once
 
 #include "quorum/record/message.h"
+#include "quorum/transfer/voter_hooks.h"
 #include "quorum/vnode/vnode.h"
 
 struct receiver;
 struct throttle_stream;
 struct transfer_schedule;
-struct txn_voter;
 struct vnode_layer;
 
 /* How the keys are merged. The rules are fixed for the life of a receiver. */
@@ -78,7 +78,7 @@ struct receiver_hooks {
 /* The pointers are borrowed, and must outlive the receiver. */
 struct receiver_options {
     struct vnode_layer *layer;
-    struct txn_voter *voter;
+    const struct voter_hooks *votes;
     struct transfer_schedule *schedule;
     struct throttle_stream *throttle; /* Of all receivers of the node. */
     uint64_t *bytes_received;         /* A further counter for the size of the responses. */

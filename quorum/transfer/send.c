@@ -23,7 +23,6 @@
 #include "quorum/transfer/handoff.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/txn/voter.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
@@ -683,7 +682,7 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
     job->scan_id = env_next_id(transfers->env);
     pin_residual(transfers, job);
     if (job->hands_over) {
-        response.chunk.handed = txn_voter_hand_over(transfers->voter, partition);
+        response.chunk.handed = transfers->votes.hand_over(transfers->votes.voter, partition);
     }
     hand_over_log(transfers, job, &response.chunk);
     response.chunk.digests =

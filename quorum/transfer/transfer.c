@@ -63,7 +63,7 @@ struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
     transfer->all = transfers;
     transfer->receiver = receiver_new(&(struct receiver_options){
         .layer = transfers->layer,
-        .voter = transfers->voter,
+        .votes = &transfers->votes,
         .schedule = &transfers->schedule,
         .throttle = &transfers->receives,
         .bytes_received = &transfers->env->stats.transfer_bytes_by_reason[reason],

@@ -25,6 +25,7 @@
 #include "quorum/transfer/schedule.h"
 #include "quorum/transfer/send.h"
 #include "quorum/transfer/sources.h"
+#include "quorum/transfer/voter_hooks.h"
 #include "quorum/vnode/vnode.h"
 
 struct group_commit;
@@ -41,7 +42,6 @@ struct receiver_hooks;
 struct store;
 struct store_epochs;
 struct summary;
-struct txn_voter;
 struct vnode_layer;
 struct vnodes;
 
@@ -92,7 +92,7 @@ struct transfers {
     struct fence *fence;
     struct rounds *rounds;
     struct store_epochs *epochs;
-    struct txn_voter *voter;
+    struct voter_hooks votes;
 
     /* transfers.h gives these to each transfer. */
     const struct receiver_hooks *receiver_hooks;

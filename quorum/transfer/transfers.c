@@ -210,7 +210,7 @@ static void on_replica_reset(void *context, uint16_t partition, unsigned replica
 }
 
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
-                    struct store_epochs *epochs, struct txn_voter *voter)
+                    struct store_epochs *epochs, struct voter_hooks votes)
 {
     *transfers = (struct transfers){
         .layer = layer,
@@ -226,7 +226,7 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
         .fence = epochs->rounds->fence,
         .rounds = epochs->rounds,
         .epochs = epochs,
-        .voter = voter,
+        .votes = votes,
         .receiver_hooks = &RECEIVER_HOOKS,
         .on_cleanup_done = cleanup_on_done,
     };

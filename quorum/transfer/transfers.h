@@ -10,7 +10,7 @@
 
 /* Initialize the module. All arguments must outlive it. */
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
-                    struct store_epochs *epochs, struct txn_voter *voter);
+                    struct store_epochs *epochs, struct voter_hooks votes);
 /* Free all transfers and send jobs. The durable records stay. */
 void transfers_release(struct transfers *transfers);
 /* Pause or resume the transfers from old to new replicas. Other transfers continue. */

@@ -11,7 +11,6 @@
 #include "quorum/txn/kept_value.h"
 #include "quorum/txn/vote.h"
 #include "quorum/txn/waiting.h"
-#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/layer.h"
 
 enum {
@@ -259,7 +258,7 @@ static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
         }
     }
     if (informs_undo) {
-        kept_flushes_on_commit(store->kept, it->key, &it->version);
+        undo_on_commit(&store->undo, it->key, &it->version);
     }
     if (item->state == ITEM_NEEDS_OWN_DOT) {
         applies = applies && apply_is_news(it, &object);

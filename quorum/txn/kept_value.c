@@ -4,7 +4,6 @@
 
 #include "base/mutant.h"
 #include "quorum/env/placement.h"
-#include "quorum/undo/kept_flushes.h"
 #include "quorum/vnode/layer.h"
 
 /* Return the item that has locked `key` and relies on the value in its record, or NULL. */
@@ -49,7 +48,7 @@ void kept_values_observe(struct entries *entries)
 enum load_need kept_value_need(const struct store *store, const struct entry_part *part,
                                const struct attempt_item *it)
 {
-    bool is_copied = kept_flushes_are_copying(store->kept, partition_of_key(store->env, it->key));
+    bool is_copied = undo_is_copying(&store->undo, partition_of_key(store->env, it->key));
 
     return part->vote == PART_YES && !is_copied ? LOAD_METADATA : LOAD_TO_CHANGE;
 }

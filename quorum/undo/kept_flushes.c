@@ -48,7 +48,7 @@ struct kept_entry {
 
 struct kept_partition {
     struct list flushes;
-    uint16_t foreign; /* Bit i: see kept_flushes_have_foreign_pages for database i. */
+    uint16_t foreign; /* Bit i: see undo_has_foreign_pages for database i. */
 };
 
 /* What the deleted descriptor of a collection has said. */
@@ -66,6 +66,7 @@ struct kept_scan {
 };
 
 static void on_timer(void *context, struct timer *timer);
+static struct undo_hooks hooks_of(struct kept_flushes *kept);
 
 static struct kept_entry *entry_at(struct list *link)
 {
@@ -75,6 +76,11 @@ static struct kept_entry *entry_at(struct list *link)
 static unsigned database_bits(uint8_t database)
 {
     return database == KEY_DATABASE_ALL ? ALL_DATABASES : 1U << database;
+}
+
+static bool has_foreign_pages(const struct kept_flushes *kept, uint16_t partition, uint8_t database)
+{
+    return (kept->partitions[partition].foreign & database_bits(database)) != 0;
 }
 
 static void wake(struct kept_flushes *kept, uint64_t delay_ms)
@@ -102,12 +108,7 @@ void kept_flushes_init(struct kept_flushes *kept, struct store *store, const str
     list_init(&kept->scans);
     buf_init(&kept->scratch, SIZE_MAX);
     buf_init(&kept->from_key, SIZE_MAX);
-    store->kept = kept;
-    store->on_change = kept_flushes_on_change;
-    store->have_foreign_pages = kept_flushes_have_foreign_pages;
-    store->on_lost = kept_flushes_on_lost;
-    store->on_swept = kept_flushes_on_swept;
-    store->are_copying = kept_flushes_are_copying;
+    store->undo = hooks_of(kept);
 }
 
 static void entry_free(struct kept_entry *entry)
@@ -327,7 +328,8 @@ static bool is_too_old(const struct env *env, uint64_t timestamp, int64_t wall_m
                            wall_clock_for_ttl_ms(env, timestamp, wall_ms + limit_ms));
 }
 
-bool kept_flushes_are_read(const struct kept_flushes *kept)
+/* Return true for a while after a KEPT_SCAN. No flush becomes too old meanwhile. */
+static bool is_undo_running(const struct kept_flushes *kept)
 {
     return kept->env->now.ns < kept->read_until_ns;
 }
@@ -338,7 +340,7 @@ static void check_ages(struct kept_flushes *kept)
     for (uint32_t p = 0; p < kept->env->options.partitions_count; p++) {
         LIST_FOR_SAFE (link, next, &kept->partitions[p].flushes) {
             struct kept_entry *entry = entry_at(link);
-            if (!kept_flushes_are_read(kept) &&
+            if (!is_undo_running(kept) &&
                 is_too_old(kept->env, entry->flush.range.timestamp, entry->flush.wall_ms)) {
                 give_up(kept, entry);
             } else if (entry->saved_size != entry->flush.stored_size) {
@@ -608,7 +610,7 @@ static void describe(struct kept_flushes *kept, struct kept_entry *entry,
     entry->flush.range = *range;
     dotset_init(&range->gone);
     entry->flush.has_foreign_pages =
-        kept_flushes_have_foreign_pages(kept, entry->flush.partition, range->database);
+        has_foreign_pages(kept, entry->flush.partition, range->database);
     entry->flush.is_overtaken = is_overtaken(kept, &entry->flush);
     summary_counts(kept->health->summary, entry->flush.partition, &counts);
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
@@ -662,8 +664,7 @@ static void on_range_tombstone(struct kept_flushes *kept, struct bytes key,
     dotset_release(&range.gone);
 }
 
-void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
-                              const struct object *object)
+static void on_versions(struct kept_flushes *kept, struct bytes key, const struct object *object)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
@@ -680,7 +681,7 @@ void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
     }
 }
 
-bool kept_flushes_are_copying(const struct kept_flushes *kept, uint16_t partition)
+static bool is_copying(const struct kept_flushes *kept, uint16_t partition)
 {
     LIST_FOR (link, &kept->partitions[partition].flushes) {
         if (entry_at(link)->flush.state != KEPT_COMPLETE) {
@@ -690,7 +691,7 @@ bool kept_flushes_are_copying(const struct kept_flushes *kept, uint16_t partitio
     return false;
 }
 
-void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition)
+static void on_swept(struct kept_flushes *kept, uint16_t partition)
 {
     LIST_FOR (link, &kept->partitions[partition].flushes) {
         if (entry_at(link)->flush.state == KEPT_SWEEPING) {
@@ -737,7 +738,7 @@ static void on_key_change(struct kept_flushes *kept, struct bytes key, const str
     check_disk(kept);
 }
 
-void kept_flushes_on_lost(struct kept_flushes *kept, struct bytes key)
+static void on_lost(struct kept_flushes *kept, struct bytes key)
 {
     LIST_FOR (link, &kept->partitions[partition_of_key(kept->env, key)].flushes) {
         const struct kept_flush *flush = &entry_at(link)->flush;
@@ -764,8 +765,7 @@ static void set_aside_after(struct kept_flushes *kept, struct bytes key,
     check_disk(kept);
 }
 
-void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
-                            const struct version *version)
+static void on_commit(struct kept_flushes *kept, struct bytes key, const struct version *version)
 {
     if (kept->count == 0 || key_is_internal(key) || MUTANT(undo_ignores_late_commit)) {
         return;
@@ -835,20 +835,14 @@ static void on_page_change(struct kept_flushes *kept, struct bytes key, const st
     }
 }
 
-bool kept_flushes_have_foreign_pages(const struct kept_flushes *kept, uint16_t partition,
-                                     uint8_t database)
-{
-    return (kept->partitions[partition].foreign & database_bits(database)) != 0;
-}
-
-void kept_flushes_on_change(struct kept_flushes *kept, struct bytes key,
-                            const struct object *stored, const struct object *after)
+static void on_change(struct kept_flushes *kept, struct bytes key, const struct object *stored,
+                      const struct object *after)
 {
     if (key.data[2] == KEY_DATABASE_PAGES) {
         on_page_change(kept, key, stored, after);
         return;
     }
-    kept_flushes_on_versions(kept, key, after);
+    on_versions(kept, key, after);
     note_written(kept, key, after);
     if (kept->count > 0 && stored->versions_count > 0 && !key_is_range_tombstone(key)) {
         on_key_change(kept, key, stored, after);
@@ -999,4 +993,25 @@ void kept_flushes_on_request(struct kept_flushes *kept, const struct kept_reques
         buf_put_varint(&body, MAX(kept->stored_size, (uint64_t)kept->given_up_count));
     }
     reply(waiter, &body);
+}
+
+static bool keeps_any(const struct kept_flushes *kept)
+{
+    return kept->count > 0;
+}
+
+static struct undo_hooks hooks_of(struct kept_flushes *kept)
+{
+    return (struct undo_hooks){
+        .kept = kept,
+        .on_versions = on_versions,
+        .on_change = on_change,
+        .on_lost = on_lost,
+        .on_commit = on_commit,
+        .on_swept = on_swept,
+        .is_copying = is_copying,
+        .has_foreign_pages = has_foreign_pages,
+        .keeps_any = keeps_any,
+        .is_running = is_undo_running,
+    };
 }

@@ -44,7 +44,7 @@ struct kept_flushes {
     uint64_t stored_size;           /* Of all entries, including those that are being deleted. */
     uint64_t free_bytes;            /* Of the disk. */
     uint64_t given_up_before;       /* No flush with a lower timestamp is kept. */
-    uint64_t read_until_ns;         /* See kept_flushes_are_read. */
+    uint64_t read_until_ns;         /* An undo counts as running until then. */
     struct ended_collection *ended; /* The latest ones, by the hash of their id. May be NULL. */
     struct list scans;              /* The requests that wait for the disk. */
     struct buf scratch;
@@ -69,7 +69,8 @@ struct kept_flushes {
     uint64_t checked_ns; /* When the ages were last checked. */
 };
 
-/* Initialize without flushes, on the modules that `store` uses, and set its hooks. */
+/* Initialize without flushes, on the modules that `store` uses, and set its hooks
+ * (vnode/undo_hooks.h), through which every change of a record arrives. */
 void kept_flushes_init(struct kept_flushes *kept, struct store *store, const struct locks *locks);
 /* Free all memory. Requests are dropped without a callback. */
 void kept_flushes_release(struct kept_flushes *kept);
@@ -80,36 +81,6 @@ void kept_flushes_recover(struct kept_flushes *kept, struct bytes name, struct b
 /* No record that was stored before the start has a timestamp above `hlc`. */
 void kept_flushes_recover_clock(struct kept_flushes *kept, uint64_t hlc);
 
-/* -- Changes of records. */
-
-/* Rule 1. `key` will be saved as `object`, which may have a range tombstone or an implied one. Only
- * a caller that adds dots to the version vector before it saves needs this function: the saved
- * vector would otherwise claim writes and earlier flushes that the records do not show. */
-void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
-                              const struct object *object);
-/* The open batch changes the stored form of a record. Both objects are borrowed. */
-void kept_flushes_on_change(struct kept_flushes *kept, struct bytes key,
-                            const struct object *stored, const struct object *after);
-/* The unreadable record of `key` is deleted. An undo must not conclude that the key was absent. */
-void kept_flushes_on_lost(struct kept_flushes *kept, struct bytes key);
-/* Rule 3. A committed `version` is applied. Its timestamp alone tells whether it is below a flush,
- * because a later write may have replaced the implied tombstone. */
-void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
-                            const struct version *version);
-/* Return true if a change of a key in `partition` may have to set its stored record aside. */
-bool kept_flushes_are_copying(const struct kept_flushes *kept, uint16_t partition);
-/* No stored record of the partition is left to which one of its range tombstones applies. */
-void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition);
-/* Rule 5. Return true if the partition may have pages of a key in another partition, in `database`
- * or KEY_DATABASE_ALL. */
-bool kept_flushes_have_foreign_pages(const struct kept_flushes *kept, uint16_t partition,
-                                     uint8_t database);
-
-/* -- The node. */
-
-/* Return true for a while after a KEPT_SCAN. An undo is then running, which awaits the sweep, and
- * for which no flush becomes too old. */
-bool kept_flushes_are_read(const struct kept_flushes *kept);
 /* Visit the flushes that a KEPT_LIST describes. Each is borrowed for the call. */
 void kept_flushes_visit(const struct kept_flushes *kept,
                         void (*visit)(void *context, const struct kept_flush *flush),

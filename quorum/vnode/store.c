@@ -116,8 +116,7 @@ static bool needs_payload(struct store *store, struct bytes key, const struct ob
         return true;
     }
     return need == LOAD_TO_CHANGE &&
-           ((store->kept != NULL &&
-             store->are_copying(store->kept, partition_of_key(store->env, key))) ||
+           (undo_is_copying(&store->undo, partition_of_key(store->env, key)) ||
             (store->entries != NULL && store->is_value_kept(store->entries, key)));
 }
 
@@ -546,9 +545,7 @@ static struct record write_record(struct store *store, struct bytes key, struct 
             ? unhide(store, key, object, before)
             : *before;
     write_payload(store, key, &stored, object, &record);
-    if (store->kept != NULL) {
-        store->on_change(store->kept, key, &stored, object);
-    }
+    undo_on_change(&store->undo, key, &stored, object);
     summary_on_change(store->summary, key, &stored, object);
     count_shrinkage(store, key, stored_size(key, &stored), stored_size(key, object));
     vnodes_notify_change(store->vnodes, key, before, object);
@@ -760,9 +757,7 @@ static void rewrite_or_delete(struct store *store, struct bytes key)
         vnodes_notify_discard(store->vnodes, key, &cached);
     } else {
         vnodes_notify_discard(store->vnodes, key, NULL);
-        if (store->kept != NULL) {
-            store->on_lost(store->kept, key);
-        }
+        undo_on_lost(&store->undo, key);
         summary_on_lost(store->summary, key);
         /* The scrub recomputes the checksum. */
         vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
@@ -805,8 +800,7 @@ bool store_has_nothing_to_flush(const struct store *store, struct bytes key)
 
     ASSERT(key_is_range_tombstone(key));
     return summary_is_empty(store->summary, partition, key_database(key)) &&
-           (store->kept == NULL ||
-            !store->have_foreign_pages(store->kept, partition, key_database(key)));
+           !undo_has_foreign_pages(&store->undo, partition, key_database(key));
 }
 
 void store_drop_range_tombstones(struct store *store, uint16_t index)
@@ -817,9 +811,7 @@ void store_drop_range_tombstones(struct store *store, uint16_t index)
 
     ASSERT(index < store->env->options.partitions_count);
     object_init(&none);
-    if (store->kept != NULL) {
-        store->on_swept(store->kept, index);
-    }
+    undo_on_swept(&store->undo, index);
     while (partition->range_tombstones_held > 0) {
         uint8_t database = partition->range_tombstones[0].database;
         store_save(store, key_encode_range_tombstone(&store->env->step, database, slot), &none,

@@ -21,12 +21,12 @@
 #include "quorum/record/object.h"
 #include "quorum/vnode/cache.h"
 #include "quorum/vnode/preload.h"
+#include "quorum/vnode/undo_hooks.h"
 
 struct group_commit;
 struct entries;
 struct env;
 struct health;
-struct kept_flushes;
 struct message;
 struct object;
 struct orphan_set;
@@ -78,14 +78,7 @@ struct store {
     struct quarantine *quarantine;
     struct orphan_set *orphans;
     struct health *health;
-    /* The undo sets these hooks to its functions of the same names (undo/kept_flushes.h). */
-    struct kept_flushes *kept; /* NULL: the hooks are not set. */
-    void (*on_change)(struct kept_flushes *, struct bytes, const struct object *,
-                      const struct object *);
-    bool (*have_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
-    void (*on_lost)(struct kept_flushes *, struct bytes);
-    void (*on_swept)(struct kept_flushes *, uint16_t);
-    bool (*are_copying)(const struct kept_flushes *, uint16_t);
+    struct undo_hooks undo; /* Set by the undo. */
     /* The voter sets these hooks to the functions of txn/kept_value.h. */
     struct entries *entries; /* NULL: the hooks are not set. */
     bool (*is_value_kept)(const struct entries *, struct bytes);
