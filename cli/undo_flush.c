@@ -5,9 +5,9 @@
 #include "cli/backup/key_writer.h"
 #include "cli/backup/survey.h"
 #include "cli/common/target.h"
+#include "keyspace/undo/flush_reader.h"
 #include "node/io/process.h"
 #include "quorum/record/key.h"
-#include "quorum/undo/flush_reader.h"
 #include "ring/host.h"
 #include "ring/slot.h"
 

@@ -1,7 +1,7 @@
 /* cli/undo_flush.h - `ringfort undo-flush`, which restores the keys of a recent FLUSHDB or
  * FLUSHALL.
  *
- * The subcommand reads what the members have kept (quorum/undo/flush_reader.h), and writes the
+ * The subcommand reads what the members have kept (keyspace/undo/flush_reader.h), and writes the
  * keys that do not exist with ordinary commands, as a restore does. It keeps no state, so it can be
  * repeated after any failure. */
 #pragma once

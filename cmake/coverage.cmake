@@ -3,7 +3,7 @@
 # Only the pure folders of the server are measured. The code marked (shell) in layers.txt is tested with real
 # processes, and the tests themselves are not of interest.
 set(measured ${PURE_FOLDERS})
-list(FILTER measured INCLUDE REGEX "^(base|ring|gossip|quorum|node|redis|config)(/|$)")
+list(FILTER measured INCLUDE REGEX "^(base|ring|gossip|quorum|txn|keyspace|node|redis|config)(/|$)")
 
 set(units)
 foreach(folder ${measured})

@@ -4,7 +4,7 @@
 A flush reaches the replicas at different times and in different states. One may have missed a DEL, another an earlier
 flush, and a third sees the effect of the flush, through anti-entropy or read repair, before its range tombstone. No single
 disk therefore has the state before the flush, whether it is a checkpoint, an unswept store or records that were moved
-aside. The rules have the numbers of quorum/undo/kept_flushes.h and quorum/undo/flush_reader.h:
+aside. The rules have the numbers of keyspace/undo/kept_flushes.h and keyspace/undo/flush_reader.h:
   1. When the range tombstone or the first implied tombstone arrives, a replica saves its version vector and the range
      tombstones that it holds. From then on, it copies each record that the flush changes. The copy is overtaken if a
      later version was stored before the range tombstone.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Model of one voter of a transaction that changes only a TTL, and carries no value. quorum/txn/kept_value.h has the rules.
+"""Model of one voter of a transaction that changes only a TTL, and carries no value. txn/commit/kept_value.h has the rules.
 
 The transaction has read the version of rank READ, and writes rank OWN. At any time, the record can get a plain write below,
 between or above these ranks, or the transaction's version from another replica. Its value can expire, and a crash undoes the batches

@@ -1,9 +1,9 @@
 #include "node/frames.h"
 
+#include "keyspace/dispatch.h"
+#include "keyspace/membership.h"
 #include "node/peer/wire.h"
 #include "node/wiring.h"
-#include "quorum/dispatch.h"
-#include "quorum/membership.h"
 #include "quorum/record/timestamp.h"
 
 /* -- Messages of the quorum layer. */

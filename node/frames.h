@@ -4,7 +4,7 @@
  * prefetched. A control frame first flushes the group, which preserves the order of arrival. */
 #pragma once
 
-#include "quorum/prefetch.h"
+#include "keyspace/prefetch.h"
 #include "quorum/record/message.h"
 
 struct node;

@@ -1,8 +1,8 @@
 #include "node/node.h"
 
 #include "base/mutant.h"
+#include "keyspace/maintenance.h"
 #include "node/wiring.h"
-#include "quorum/maintenance.h"
 
 static void tick(void *context, struct timer *timer);
 

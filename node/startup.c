@@ -1,10 +1,10 @@
 #include "node/startup.h"
 
 #include "config/parse.h"
+#include "keyspace/maintenance.h"
+#include "keyspace/recovery.h"
 #include "node/wiring.h"
-#include "quorum/maintenance.h"
 #include "quorum/record/meta.h"
-#include "quorum/recovery.h"
 #include "quorum/vnode/holds.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/host.h"

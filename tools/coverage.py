@@ -4,7 +4,7 @@ The tests are the unit tests of the measured folders, all transcripts, and fixed
 their counters. The output has the line coverage of each folder and the functions that never ran, and the HTML report
 shows each line.
 
-The exit status is 1 if a test fails, if a function of quorum/, ring/ or gossip/ never ran and has no reason in
+The exit status is 1 if a test fails, if a function of the CHECKED_FOLDERS never ran and has no reason in
 tools/coverage_reasons.txt, or if that file has a reason that is no longer needed.
 """
 
@@ -20,7 +20,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 REASONS = "tools/coverage_reasons.txt"
-CHECKED_FOLDERS = ("quorum", "ring", "gossip")
+CHECKED_FOLDERS = ("quorum", "txn", "keyspace", "ring", "gossip")
 # The simulator runs the first seeds of its default mix, and the first seed of each of these fault profiles.
 DEFAULT_SEEDS = 20
 PROFILES = (
@@ -179,7 +179,7 @@ def print_report(files, reasons):
     checked_count = sum(functions[folder] for folder in CHECKED_FOLDERS)
     print(
         f"\n{ran.total() / total.total():.1%} of {total.total():,} lines ran; {len(never_run)} functions never ran, "
-        f"{checked_count} of them in quorum/, ring/ and gossip/"
+        f"{checked_count} of them in the folders that need a reason"
     )
 
 

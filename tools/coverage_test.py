@@ -12,10 +12,10 @@ from tools import coverage
 from tools.coverage import Function
 from tools.qualify.campaigns import STEPS
 
-UNUSED = Function("quorum/quorum.c", 7, "unused")
+UNUSED = Function("quorum/round.c", 7, "unused")
 FILES = [
     {
-        "file": "quorum/quorum.c",
+        "file": "quorum/round.c",
         "functions": [
             {"name": "used", "lineno": 1, "execution_count": 3},
             {"name": "unused", "lineno": 7, "execution_count": 0},
@@ -39,7 +39,7 @@ class CoverageTest(unittest.TestCase):
 
     def test_a_function_needs_a_reason(self):
         (problem,) = coverage.judge([UNUSED], {})
-        self.assertIn("unused (quorum/quorum.c:7) never ran", problem)
+        self.assertIn("unused (quorum/round.c:7) never ran", problem)
         self.assertEqual(coverage.judge([UNUSED], {"unused": "Why."}), [])
 
     def test_a_needless_reason_fails(self):
@@ -85,7 +85,7 @@ class CoverageTest(unittest.TestCase):
         (step,) = [step for step in STEPS if step.name == "coverage"]
         self.assertEqual(
             re.search(step.summary, output, re.MULTILINE)[0],
-            "75.0% of 4 lines ran; 1 functions never ran, 1 of them in quorum/, ring/ and gossip/",
+            "75.0% of 4 lines ran; 1 functions never ran, 1 of them in the folders that need a reason",
         )
 
 

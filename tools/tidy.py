@@ -19,7 +19,21 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "config", "redis", "node", "cli", "chaos", "tests")
+TOP_FOLDERS = (
+    "base",
+    "ring",
+    "gossip",
+    "storage",
+    "quorum",
+    "txn",
+    "keyspace",
+    "config",
+    "redis",
+    "node",
+    "cli",
+    "chaos",
+    "tests",
+)
 
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70

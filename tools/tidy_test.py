@@ -38,8 +38,11 @@ CLEAN = {
 # (files added to the clean tree, the start of the expected report)
 CASES = [
     ({"base/a.h": '#include "ring/ring.h"'}, "base/a.h:1: base/ must not include ring/ring.h"),
-    ({"quorum/a.h": '#include "storage/storage.h"'}, "quorum/a.h:1: quorum/ must not include storage/"),
-    ({"quorum/env/a.h": '#include "quorum/quorum.h"'}, "quorum/env/a.h:1: quorum/env/ must not include"),
+    ({"keyspace/a.h": '#include "storage/storage.h"'}, "keyspace/a.h:1: keyspace/ must not include storage/"),
+    ({"quorum/scrub/a.h": '#include "txn/commit/voter.h"'}, "quorum/scrub/a.h:1: quorum/scrub/ must not include txn/"),
+    ({"quorum/scrub/a.h": '#include "keyspace/undo/rules.h"'}, "quorum/scrub/a.h:1: quorum/scrub/ must not include"),
+    ({"txn/scheduler/a.h": '#include "keyspace/undo/rules.h"'}, "txn/scheduler/a.h:1: txn/scheduler/ must not"),
+    ({"quorum/env/a.h": '#include "keyspace/keyspace.h"'}, "quorum/env/a.h:1: quorum/env/ must not include"),
     ({"redis/acl/a.h": '#include "node/peer/wire.h"'}, "redis/acl/a.h:1: redis/acl/ must not include node/peer/"),
     ({"node/a.h": '#include "node/io/disk.h"'}, "node/a.h:1: node/ must not include node/io/"),
     ({"cli/a.h": '#include "tests/lib/unit.h"'}, "cli/a.h:1: cli/ must not include tests/"),
@@ -79,7 +82,7 @@ CASES = [
     ({"ring/o.h": "void f(void) { a = b = c ? 0 : b; }\n"}, "ring/o.h:1: b is assigned to itself"),
     ({"ring/p.h": "void f(void) { switch (a) { default: b = c ? 0 : b; } }\n"}, "ring/p.h:1: b is assigned to itself"),
     ({"tests/e.h": "void f(void) { *x = c ? 1 : d ? *x : 2; }"}, "tests/e.h:1: *x is assigned to itself"),
-    (calls("quorum/dice", "rand"), "quorum/dice.c:1: rand in pure code"),
+    (calls("keyspace/dice", "rand"), "keyspace/dice.c:1: rand in pure code"),
     (calls("redis/resp/runs", "uv_run"), "redis/resp/runs.c:1: uv_run in pure code"),
     (
         module("base/talks", 'return printf("%d", 1);', "int printf(const char *, ...);"),

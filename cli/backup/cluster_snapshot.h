@@ -10,9 +10,9 @@
 #pragma once
 
 #include "cli/bulk/progress.h"
+#include "keyspace/snapshot/reader.h"
 #include "node/io/redis_client.h"
 #include "quorum/record/key.h"
-#include "quorum/snapshot/reader.h"
 
 #include <signal.h>
 

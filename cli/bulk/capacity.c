@@ -150,7 +150,7 @@ bool capacity_is_limited(const struct capacity *capacity, struct capacity_use us
 }
 
 /* Return true if the disk, after `more_bytes` are written, is in the margin above the reserve in
- * which a node evicts (quorum/eviction/rules.c). The cluster's size stands for the node's. */
+ * which a node evicts (keyspace/eviction/rules.c). The cluster's size stands for the node's. */
 static bool is_disk_short(const struct capacity *capacity, uint64_t more_bytes)
 {
     uint64_t reserve_bytes = capacity->disk_reserve_bytes;

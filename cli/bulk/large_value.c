@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "cli/bulk/loader.h"
-#include "quorum/eviction/marker.h"
+#include "keyspace/eviction/marker.h"
 #include "redis/types/generic/type_table.h"
 
 #include <hiredis/hiredis.h>

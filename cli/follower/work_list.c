@@ -1,7 +1,7 @@
 #include "cli/follower/work_list.h"
 
 #include "cli/bulk/loader.h"
-#include "quorum/eviction/marker.h"
+#include "keyspace/eviction/marker.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
-#include "quorum/maintenance.h"
-#include "quorum/membership.h"
+#include "keyspace/maintenance.h"
+#include "keyspace/membership.h"
 
 /* Intervals in units of anti-entropy-interval-ms, because anti-entropy delivers the relevant news.
  */

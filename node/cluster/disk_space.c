@@ -1,6 +1,6 @@
 #include "node/cluster/disk_space.h"
 
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 
 enum {
     MEGABYTE = 1024 * 1024,

@@ -1,7 +1,7 @@
 #include "node/cluster/dry_run.h"
 
 #include "base/size_text.h"
-#include "quorum/stats.h"
+#include "keyspace/stats.h"
 #include "ring/membership/change_target.h"
 #include "ring/membership/redundancy.h"
 

@@ -1,6 +1,6 @@
 #include "node/cluster/force_recover.h"
 
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 #include "ring/membership/forced_reconfig.h"
 
 struct losses {

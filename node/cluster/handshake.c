@@ -2,8 +2,8 @@
 
 #include "base/mutant.h"
 #include "config/address.h"
+#include "keyspace/membership.h"
 #include "node/peer/control.h"
-#include "quorum/membership.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "node/cluster/heartbeat.h"
 
 #include "base/mutant.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 #include "ring/membership/feature_level.h"
 
 /* A busy connection needs no PING to prove liveness, but the state that PINGs carry must not age.

@@ -1,9 +1,9 @@
 #include "node/cluster/member_health.h"
 
 #include "base/mutant.h"
+#include "keyspace/maintenance.h"
+#include "keyspace/membership.h"
 #include "node/cluster/disk_space.h"
-#include "quorum/maintenance.h"
-#include "quorum/membership.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 
 #include "base/eta.h"
 #include "base/time_units.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 #include "ring/membership/feature_level.h"
 
 #include <string.h>

@@ -1,7 +1,7 @@
 #include "node/cluster/proposer.h"
 
 #include "config/address.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 
 #include <string.h>
 

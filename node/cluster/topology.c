@@ -2,7 +2,7 @@
 
 #include "base/coverage.h"
 #include "base/mutant.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 #include "ring/membership/fallbacks.h"
 #include "ring/membership/forced_reconfig.h"
 

@@ -2,7 +2,7 @@
 
 #include "base/time_units.h"
 #include "config/address.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 #include "redis/host/master.h"
 #include "ring/membership/change_target.h"
 

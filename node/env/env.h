@@ -16,8 +16,8 @@
 #include "base/step_profile.h"
 #include "base/time_units.h"
 #include "config/options.h"
+#include "keyspace/keyspace.h"
 #include "node/env/event.h"
-#include "quorum/quorum.h"
 #include "redis/host/event_log.h"
 
 struct refbuf;

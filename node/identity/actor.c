@@ -1,10 +1,10 @@
 #include "node/identity/actor.h"
 
 #include "base/mutant.h"
-#include "quorum/maintenance.h"
+#include "keyspace/maintenance.h"
+#include "keyspace/recovery.h"
 #include "quorum/record/meta.h"
 #include "quorum/record/timestamp.h"
-#include "quorum/recovery.h"
 
 enum {
     /* The stored bound is this far ahead of the HLC, and a crash advances the HLC by as much. A

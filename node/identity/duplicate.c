@@ -3,7 +3,7 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "config/address.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 
 #include <string.h>
 

@@ -2,9 +2,9 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
+#include "keyspace/recovery.h"
 #include "quorum/record/object.h"
-#include "quorum/recovery.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 
 #include "base/coverage.h"
 #include "base/mutant.h"
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 
 #include <stdio.h>
 

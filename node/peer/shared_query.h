@@ -5,8 +5,8 @@
  * operations bounds their number. */
 #pragma once
 
+#include "keyspace/cluster_query.h"
 #include "node/env/env.h"
-#include "quorum/cluster_query.h"
 
 struct shared_query {
     struct node_env *env;

@@ -7,8 +7,8 @@
  * A member executes the requests of one client in order, so several can be in flight. */
 #pragma once
 
+#include "keyspace/cluster_query.h"
 #include "node/peer/link.h"
-#include "quorum/cluster_query.h"
 
 struct snapshot_peers {
     struct member_table *members;

@@ -1,8 +1,8 @@
 #include "node/snapshot/snapshots.h"
 
+#include "keyspace/maintenance.h"
 #include "node/cluster/view_cache.h"
-#include "quorum/maintenance.h"
-#include "quorum/txn/log.h"
+#include "txn/commit/log.h"
 
 enum {
     LEASE_DIVISOR = 4,

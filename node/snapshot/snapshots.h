@@ -16,9 +16,9 @@
  * after a few seconds, so that the reader does not take a slow member for a dead one. */
 #pragma once
 
+#include "keyspace/snapshot/request.h"
 #include "node/env/env.h"
 #include "quorum/env/throttle.h"
-#include "quorum/snapshot/request.h"
 
 struct feature_levels;
 struct view_cache;

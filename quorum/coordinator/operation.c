@@ -351,7 +351,7 @@ static struct bytes deleted_dots(struct coordinator *coordinator, struct request
     }
     /* A transaction that still holds its locks may have been acknowledged, although no dot set has
      * its writes yet. A dot that no replica ever applies stands for them. An undo would otherwise
-     * rely on one copy that has all the other dots (undo/flush_reader.h). */
+     * rely on one copy that has all the other dots (keyspace/undo/flush_reader.h). */
     if ((request->round.responses.is_contested ||
          locks_contest(coordinator->locks, request->op.key, merged)) &&
         !MUTANT(flush_ignores_locks)) {

@@ -423,7 +423,7 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     return write;
 }
 
-/* -- Eviction (eviction/eviction.h). */
+/* -- Eviction (keyspace/eviction/eviction.h). */
 
 static bool was_sampled(const struct op *op, struct dot dot)
 {

@@ -128,7 +128,7 @@ struct quorum_io {
     struct purge_result (*purged)(void *context, const struct txn_result *result);
     /* A key of quorum_subscribe may have changed. */
     void (*key_changed)(void *context, struct bytes key);
-    /* Handle an event of client-side caching (notify/feed_event.h). May be NULL if the feed
-     * consumer is never started. */
+    /* Handle an event of client-side caching (keyspace/notify/feed_event.h). May be NULL if the
+     * feed consumer is never started. */
     bool (*feed_event)(void *context, const struct feed_event *event);
 };

@@ -27,7 +27,8 @@ struct vnode_layer;
 struct vnodes;
 
 /* The expired fields of a hash are removed by a transaction, which is a higher layer. The sweep
- * passes such hashes on through these hooks. gc/field_expiry.h has the functions of these names. */
+ * passes such hashes on through these hooks. keyspace/gc/field_expiry.h has the functions of these
+ * names. */
 struct field_hooks {
     struct field_expiry *expiry; /* The first argument of each hook. */
     uint32_t (*room)(const struct field_expiry *expiry, uint32_t credit);

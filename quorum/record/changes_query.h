@@ -1,5 +1,5 @@
 /* quorum/record/changes_query.h - the requests about backups' and consumers' cursors, and their
- * results. quorum/changes/consumers.h answers them. */
+ * results. keyspace/changes/consumers.h answers them. */
 #pragma once
 
 #include "quorum/record/cursor.h"

@@ -1,9 +1,9 @@
 /* quorum/record/flush_record.h - says in which partitions a flush has deleted something.
  *
  * A flush leaves no trace in a partition without keys, so such a partition looks like one whose
- * kept copies are gone (undo/kept_flush.h). The node that runs the command therefore writes a
- * record before it replies. The record is a key of an internal database, so it is replicated and
- * moves with its partition. It expires well after the kept copies.
+ * kept copies are gone (keyspace/undo/kept_flush.h). The node that runs the command therefore
+ * writes a record before it replies. The record is a key of an internal database, so it is
+ * replicated and moves with its partition. It expires well after the kept copies.
  *
  *     name    "{flushes}" | label u64 | database u8
  *     value   format u8 = 1 | label u64 | database u8 | timestamp u64 | one bit for each partition

@@ -7,7 +7,7 @@
  *
  * Tag 0 is a client's key. Tag 1 is the range tombstone of a database in the partition that begins
  * at the slot; its hash is 0 and its key is empty. Tag 3 is a page of a collection (page.h). Tag 2
- * names a forwarded job (txn/receipts.h), and is locked but never stored. Pure. */
+ * names a forwarded job (txn/commit/receipts.h), and is locked but never stored. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -25,7 +25,7 @@ enum {
     KEY_DATABASE_PAGES = 254,
     KEY_DATABASE_JOBS = 255,
     KEY_DATABASE_ALL = 16, /* The database of FLUSHALL's range tombstone. */
-    /* Three databases hold the idempotency tokens of transactions (quorum/scheduler/token.h). */
+    /* Three databases hold the idempotency tokens of transactions (txn/scheduler/token.h). */
     KEY_DATABASE_TOKENS = 17,
     KEY_DATABASE_TOKEN_LABELS = 20,
     KEY_DATABASE_FURTHER_TOKENS = 21,

@@ -1,7 +1,7 @@
 /* quorum/record/key_state.h - identifies the committed contents of a key, without its value.
  *
  * Client-side caching compares the state that a client has read with the states that the replicas
- * report (quorum/notify/feed_consumer.h). Pure. */
+ * report (keyspace/notify/feed_consumer.h). Pure. */
 #pragma once
 
 #include "quorum/record/rank.h"

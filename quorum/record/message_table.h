@@ -549,7 +549,7 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
     FIELD_POINTER(5, message_vector, vector, .min = 1)
     FIELD_LIST(6, message_key, keys) /* A value is absent if the request covered its dot. */
     FIELD_NUMBER(7, bool, complete)  /* The range reaches the end of the partition. */
-    FIELD_BYTES(8, handed) /* The commits and receipts of the partition: txn/voter.h. */
+    FIELD_BYTES(8, handed) /* The commits and receipts of the partition: txn/commit/voter.h. */
     /* The dot set of a corrupt sender, whose `vector` is empty. The receiver gains none of these
      * dots, but drops a sibling among them that a listed version can have replaced. */
     FIELD_POINTER(9, message_vector, withheld)

@@ -117,7 +117,7 @@ struct key_use {
     uint8_t kind; /* enum key_use_kind. */
 };
 
-/* What a node knows of the use of a key: eviction/access.h. */
+/* What a node knows of the use of a key: keyspace/eviction/access.h. */
 struct key_access {
     int64_t used_ms;   /* The last read or write, in Unix ms. */
     uint8_t frequency; /* The counter of the LFU policies. */

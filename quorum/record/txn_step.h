@@ -1,6 +1,6 @@
 /* quorum/record/txn_step.h - what a transaction reads and writes of one key.
  *
- * quorum/txn/ has the functions. The rule numbers are those of model/txn_model.py. */
+ * txn/commit/ has the functions. The rule numbers are those of model/txn_model.py. */
 #pragma once
 
 #include "base/bytes.h"
@@ -60,7 +60,8 @@ struct txn_record {
     /* Unix ms; 0: never. If the key is not live: that of an expired value that is still stored. */
     int64_t expiry_ms;
     struct txn_stamp stamp;
-    /* An absent key: the latest Unix ms at which its tombstone was collected (txn/absence.h). */
+    /* An absent key: the latest Unix ms at which its tombstone was collected
+     * (txn/commit/absence.h). */
     int64_t collected_ms;
     struct rank rank;      /* A new version must rank above this one: rank_to_exceed. */
     struct dot dot;        /* An absent key: that of the version with this rank. */

@@ -2,7 +2,7 @@
  *
  * A replica also votes on the transactions of its partitions, and a transfer must carry the results
  * of those votes along with the keys. Transactions are a higher layer, so transfers reach them
- * through these hooks. txn/voter.h describes the functions that have the same names. */
+ * through these hooks. txn/commit/voter.h describes the functions that have the same names. */
 #pragma once
 
 #include "base/bytes.h"

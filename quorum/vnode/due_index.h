@@ -23,9 +23,11 @@ struct group_commit;
 enum due_queue_id {
     DUE_EXPIRY, /* A version expires. The time is its expiry time in Unix ms. */
     DUE_RETRY,  /* A visit has left work undone. The time is by due_index_steady_ms. */
-    DUE_PAGES,  /* A collection may have ended: gc/page_gc.h. The time is by that clock too. */
-    DUE_FIELDS, /* A field of a hash has expired by this time, in Unix ms: gc/field_expiry.h. */
-    DUE_LIVE,   /* The key exists. The time is its database: eviction/live_index.h. */
+    DUE_PAGES, /* A collection may have ended: keyspace/gc/page_gc.h. The time is by that clock too.
+                */
+    DUE_FIELDS, /* A field of a hash has expired by this time, in Unix ms:
+                   keyspace/gc/field_expiry.h. */
+    DUE_LIVE,   /* The key exists. The time is its database: keyspace/eviction/live_index.h. */
     /* Plus the partition: a tombstone waits for the other replicas. The time is only an order. */
     DUE_TOMBSTONES = 16,
 };

@@ -36,7 +36,8 @@ struct vnode_layer {
     struct locks locks;
     struct checkpoint checkpoint;
 
-    /* Eviction keeps the table of uses, and sets this hook for reading it (eviction/access.h). */
+    /* Eviction keeps the table of uses, and sets this hook for reading it
+     * (keyspace/eviction/access.h). */
     const struct access_table *access;
     struct key_access (*access_of)(const struct access_table *, struct bytes, int64_t);
 };

@@ -1,9 +1,9 @@
 /* quorum/vnode/locks.h - the keys that this node has locked for undecided transactions.
  *
- * The table is in memory only: the voter (txn/voter.h) takes and releases the locks, and takes them
- * again from its log at a start. Reads, plain writes, scans and partition transfers wait here for
- * the locks that exist when they arrive (rules 12, 19 and 21 of model/txn_model.py). Later locks do
- * not count, so that nothing starves.
+ * The table is in memory only: the voter (txn/commit/voter.h) takes and releases the locks, and
+ * takes them again from its log at a start. Reads, plain writes, scans and partition transfers wait
+ * here for the locks that exist when they arrive (rules 12, 19 and 21 of model/txn_model.py). Later
+ * locks do not count, so that nothing starves.
  *
  * Such a wait can be far longer than the timeout of a request, if the commit has many keys or a
  * slow disk or link. The voter records each step of the commit, and the table reports that progress
@@ -56,7 +56,7 @@ struct lock_holder {
     uint64_t since_ns;        /* When that was taken. */
     uint64_t progress_ns;     /* When the attempt took its latest step. */
     bool is_broken;           /* A watched key may have changed. */
-    uint64_t reported_serial; /* notify/feeds.c has reported the locks up to this one. */
+    uint64_t reported_serial; /* keyspace/notify/feeds.c has reported the locks up to this one. */
     /* The voter sets the remaining fields. */
     uint16_t coordinator;
     bool is_sole;    /* The attempt has one key. */

@@ -79,7 +79,7 @@ struct store {
     struct orphan_set *orphans;
     struct health *health;
     struct undo_hooks undo; /* Set by the undo. */
-    /* The voter sets these hooks to the functions of txn/kept_value.h. */
+    /* The voter sets these hooks to the functions of txn/commit/kept_value.h. */
     struct entries *entries; /* NULL: the hooks are not set. */
     bool (*is_value_kept)(const struct entries *, struct bytes);
     void (*on_value_change)(struct entries *, struct bytes, const struct object *,

@@ -1,9 +1,9 @@
 /* quorum/vnode/undo_hooks.h - tells the undo of a flush how records change.
  *
- * The undo (undo/kept_flushes.h) keeps the earlier form of the records that a flush deletes. It is
- * a higher layer, so the modules that change records reach it through these hooks, which it sets in
- * the store. A store without an undo has zeroed hooks. The functions below then do nothing, or
- * return false. All arguments are borrowed. */
+ * The undo (keyspace/undo/kept_flushes.h) keeps the earlier form of the records that a flush
+ * deletes. It is a higher layer, so the modules that change records reach it through these hooks,
+ * which it sets in the store. A store without an undo has zeroed hooks. The functions below then do
+ * nothing, or return false. All arguments are borrowed. */
 #pragma once
 
 #include "base/bytes.h"

@@ -1,8 +1,7 @@
 #include "redis/command/dispatch.h"
 
 #include "base/time_units.h"
-#include "quorum/quorum.h"
-#include "quorum/txn/commit.h"
+#include "keyspace/keyspace.h"
 #include "redis/acl/acl.h"
 #include "redis/activity/activity.h"
 #include "redis/command/admin/acl.h"
@@ -28,6 +27,7 @@
 #include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 #include "ring/slot.h"
+#include "txn/commit/commit.h"
 
 #include <string.h>
 

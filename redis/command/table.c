@@ -1,7 +1,7 @@
 #include "redis/command/table.h"
 
-#include "quorum/snapshot/request.h"
-#include "quorum/undo/kept_flush.h"
+#include "keyspace/snapshot/request.h"
+#include "keyspace/undo/kept_flush.h"
 #include "redis/command/admin/acl.h"
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/client.h"

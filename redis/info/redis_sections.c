@@ -1,7 +1,7 @@
 #include "redis/info/redis_sections.h"
 
 #include "base/time_units.h"
-#include "quorum/stats.h"
+#include "keyspace/stats.h"
 #include "redis/discovery/sentinel.h"
 #include "redis/info/command_stats.h"
 #include "redis/pubsub/pubsub.h"

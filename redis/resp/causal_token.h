@@ -17,7 +17,7 @@
 #pragma once
 
 #include "base/arena.h"
-#include "quorum/quorum.h"
+#include "keyspace/keyspace.h"
 
 enum { CAUSAL_TOKEN_SIZE_MAX = 1024 };
 

@@ -1,8 +1,8 @@
 #include "redis/session/maxmemory.h"
 
 #include "base/time_units.h"
-#include "quorum/eviction/dataset.h"
-#include "quorum/eviction/size_limit.h"
+#include "keyspace/eviction/dataset.h"
+#include "keyspace/eviction/size_limit.h"
 #include "redis/session/call.h"
 #include "redis/session/session.h"
 

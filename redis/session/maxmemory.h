@@ -1,6 +1,6 @@
 /* redis/session/maxmemory.h - refuses or slows the commands that add data, near a limit of size.
  *
- * quorum/eviction/size_limit.h has the rules. A session whose command must wait stays in a queue,
+ * keyspace/eviction/size_limit.h has the rules. A session whose command must wait stays in a queue,
  * from which a few sessions per millisecond try again in turn. Without a limit and without an
  * evicting policy, nothing is counted. Pure. */
 #pragma once

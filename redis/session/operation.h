@@ -60,8 +60,8 @@ void coalesce_start(struct clients *clients);
 /* ---- Other queries ---- */
 
 /* Start a query, whose waiter this function sets. `on_result` receives the result that
- * quorum/cluster_query.h gives for its kind, or `busy` if the table is full. call->session is NULL
- * by then if the client has disconnected. */
+ * keyspace/cluster_query.h gives for its kind, or `busy` if the table is full. call->session is
+ * NULL by then if the client has disconnected. */
 void operation_query(struct call *call, struct cluster_query query,
                      void (*on_result)(struct call *, const void *result), const void *busy);
 /* Start a handler's only query, whose result is a struct encoded_reply, and return RUN_STARTED. The

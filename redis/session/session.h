@@ -7,7 +7,6 @@
 
 #include "base/list.h"
 #include "quorum/record/cutoff.h"
-#include "quorum/scheduler/overlay.h"
 #include "redis/session/account.h"
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
@@ -17,6 +16,7 @@
 #include "redis/session/login.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
+#include "txn/scheduler/overlay.h"
 
 enum {
     SESSION_NAME_MAX = 512,

@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/refbuf.h"
-#include "quorum/notify/feed_consumer.h"
+#include "keyspace/notify/feed_consumer.h"
 #include "redis/acl/acl.h"
 #include "redis/pubsub/pubsub.h"
 #include "redis/session/call.h"

@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "base/refbuf.h"
 #include "base/time_units.h"
-#include "quorum/notify/feed_consumer.h"
+#include "keyspace/notify/feed_consumer.h"
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/hold.h"

@@ -2,15 +2,15 @@
  * key.
  *
  * A tracking client either has each key that it reads entered in a table (cached_keys.h), or
- * subscribes to prefixes (BCAST). The feed consumer (quorum/notify/feed_consumer.h) runs while the
- * node has such a client, and reports the changes. invalidations.h sends the messages. A read is
- * not delayed: its key is entered when it has its result, with the state that it has found.
+ * subscribes to prefixes (BCAST). The feed consumer (keyspace/notify/feed_consumer.h) runs while
+ * the node has such a client, and reports the changes. invalidations.h sends the messages. A read
+ * is not delayed: its key is entered when it has its result, with the state that it has found.
  * docs/internals/blocking.md has the design. Pure. */
 #pragma once
 
 #include "base/timers.h"
-#include "quorum/notify/feed_event.h"
-#include "quorum/notify/feeds.h"
+#include "keyspace/notify/feed_event.h"
+#include "keyspace/notify/feeds.h"
 #include "redis/tracking/cached_keys.h"
 
 struct call;

@@ -14,9 +14,9 @@
 #include "config/options.h"
 #include "quorum/record/op.h"
 #include "quorum/record/value_type.h"
-#include "quorum/scheduler/view.h"
 #include "redis/resp/reply.h"
 #include "redis/resp/spec.h"
+#include "txn/scheduler/view.h"
 
 /* An element of a collection may have this many bytes even if max-value-bytes is less. */
 enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };

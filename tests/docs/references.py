@@ -22,6 +22,8 @@ FOLDERS = [
     "ring",
     "gossip",
     "quorum",
+    "txn",
+    "keyspace",
     "storage",
     "config",
     "redis",

@@ -7,7 +7,7 @@ if(TARGET ringfort)
   add_executable(store_dump lib/store_dump.c)
   target_link_libraries(store_dump PRIVATE rf_storage_rocks)
   add_executable(store_corrupt lib/store_corrupt.c)
-  target_link_libraries(store_corrupt PRIVATE rf_quorum rf_storage_rocks)
+  target_link_libraries(store_corrupt PRIVATE rf_keyspace rf_storage_rocks)
 
   # `does` is busy, long or waits, and `seconds` is the expected duration; see cmake/tests.cmake.
   function(end_to_end name does seconds script)

@@ -417,7 +417,7 @@
     X(gossip_replay, 10, "replayed datagrams are dropped")                                         \
     X(gossip_address_not_relayed, 10, "a member's new address is learned from others")
 
-/* Mutants of the commit protocol, after those of model/txn_model.py (tests/unit/quorum/txn). */
+/* Mutants of the commit protocol, after those of model/txn_model.py (tests/unit/txn/commit). */
 #define MUTANT_TXN_LIST(X)                                                                         \
     X(txn_no_locks, 3, "a voter says no to a key that is locked")                                  \
     X(txn_reads_not_locked, 3, "a key that is only read is locked too")                            \
@@ -486,7 +486,7 @@
     X(txn_gap_ignores_gc, 3, "a replica refuses a late value that it does not hold")
 
 /* Mutants of the page collector, after those of model/collection_model.py
- * (tests/unit/quorum/gc/test_page_gc.c). */
+ * (tests/unit/keyspace/gc/test_page_gc.c). */
 #define MUTANT_PAGE_GC_LIST(X)                                                                     \
     X(page_gc_descriptor_unvalidated, 0, "a descriptor is deleted only if it is unchanged")        \
     X(page_gc_head_unvalidated, 0, "the absence of a head is validated")                           \
@@ -522,7 +522,7 @@
     X(convergent_compact_despite_differences, 0, "a compaction needs equal versions")              \
     X(convergent_compact_early, 0, "a compaction queries all replicas")
 
-/* The guards of key notifications. tests/unit/quorum/notify/test_notify.c kills these mutants. */
+/* The guards of key notifications. tests/unit/keyspace/notify/test_notify.c kills these mutants. */
 #define MUTANT_NOTIFY_LIST(X)                                                                      \
     X(notify_subscribe_once, 0, "SUBSCRIBE is repeated until the replica responds")                \
     X(notify_once, 0, "NOTIFY is repeated until it is acknowledged")                               \

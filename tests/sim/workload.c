@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "quorum/membership.h"
+#include "keyspace/membership.h"
 #include "quorum/record/bulk.h"
 #include "quorum/record/key.h"
 #include "tests/sim/check/audit.h"

@@ -1,8 +1,8 @@
 #include "redis/command/admin/flush_summary.h"
 
-#include "quorum/maintenance.h"
+#include "keyspace/maintenance.h"
+#include "keyspace/undo/flush_reader.h"
 #include "quorum/record/key.h"
-#include "quorum/undo/flush_reader.h"
 #include "redis/session/call.h"
 #include "redis/session/invocation.h"
 #include "redis/session/survey.h"

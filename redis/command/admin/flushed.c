@@ -1,6 +1,6 @@
 #include "redis/command/admin/flushed.h"
 
-#include "quorum/undo/kept_flush.h"
+#include "keyspace/undo/kept_flush.h"
 #include "redis/acl/acl.h"
 #include "redis/info/audit.h"
 #include "redis/session/invocation.h"

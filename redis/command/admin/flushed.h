@@ -1,5 +1,5 @@
 /* redis/command/admin/flushed.h - RF.FLUSHED, through which `ringfort undo-flush` reads what a node
- * has kept of recent flushes. quorum/undo/kept_flush.h has the requests and their replies. */
+ * has kept of recent flushes. keyspace/undo/kept_flush.h has the requests and their replies. */
 #pragma once
 
 #include "redis/session/env.h"

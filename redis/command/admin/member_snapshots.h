@@ -7,7 +7,7 @@
  * The barriers are those of cli/backup/cluster_snapshot.h. Pure. */
 #pragma once
 
-#include "quorum/snapshot/reader.h"
+#include "keyspace/snapshot/reader.h"
 
 struct call;
 struct member_snapshots;

@@ -1,8 +1,8 @@
 #include "redis/command/admin/snapshot.h"
 
 #include "config/address.h"
+#include "keyspace/snapshot/request.h"
 #include "quorum/record/multikey_op.h"
-#include "quorum/snapshot/request.h"
 #include "redis/command/data/changes.h"
 #include "redis/session/call.h"
 #include "redis/session/invocation.h"

@@ -20,8 +20,8 @@ enum run run_rf_snapshot_damage(struct invocation *in);
  * -TRYAGAIN if some partition cannot be counted. */
 enum run run_rf_snapshot_keys(struct invocation *in);
 /* RF.SNAPSHOT CREATE, RESUME, SCAN and GET, whose variant is an enum snapshot_action: reply
- * with a bulk string (quorum/snapshot/request.h). Errors: -LOADING, -BUSY with too many snapshots,
- * -TRYAGAIN without a snapshot, and -ERR for an unreadable store. */
+ * with a bulk string (keyspace/snapshot/request.h). Errors: -LOADING, -BUSY with too many
+ * snapshots, -TRYAGAIN without a snapshot, and -ERR for an unreadable store. */
 enum run run_rf_snapshot(struct invocation *in);
 /* RF.SNAPSHOT HOLD name [partition dot-set ...]: move and renew these holds of a backup. Without
  * any, hold the whole log of each partition that has no hold of this name. Errors: -ERR for an

@@ -1,4 +1,4 @@
-/* redis/command/data/access_time.h - reads the table of quorum/eviction/access.h, for OBJECT
+/* redis/command/data/access_time.h - reads the table of keyspace/eviction/access.h, for OBJECT
  * IDLETIME and OBJECT FREQ. */
 #pragma once
 

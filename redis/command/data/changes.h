@@ -1,4 +1,4 @@
-/* redis/command/data/changes.h - RF.CHANGES. quorum/changes/consumers.h does the work.
+/* redis/command/data/changes.h - RF.CHANGES. keyspace/changes/consumers.h does the work.
  *
  * A token is the base64url encoding of the cursors that an acknowledgement stores:
  *

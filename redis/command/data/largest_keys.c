@@ -1,6 +1,6 @@
 #include "redis/command/data/largest_keys.h"
 
-#include "quorum/maintenance.h"
+#include "keyspace/maintenance.h"
 #include "quorum/record/object.h"
 #include "redis/command/data/fanout.h"
 #include "redis/session/invocation.h"

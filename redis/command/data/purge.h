@@ -1,5 +1,5 @@
 /* redis/command/data/purge.h - the background transactions: they remove expired hash fields
- * (quorum/gc/field_expiry.h), or evict a key (quorum/eviction/eviction.h). */
+ * (keyspace/gc/field_expiry.h), or evict a key (keyspace/eviction/eviction.h). */
 #pragma once
 
 #include "quorum/env/io.h"

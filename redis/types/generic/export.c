@@ -1,9 +1,9 @@
 #include "redis/types/generic/export.h"
 
+#include "keyspace/snapshot/reader.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/elements.h"
 #include "quorum/record/page.h"
-#include "quorum/snapshot/reader.h"
 #include "redis/rdb/file.h"
 #include "redis/rdb/scalar.h"
 #include "redis/script/catalog.h"

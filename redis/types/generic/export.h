@@ -8,7 +8,7 @@
  * depend on the number of elements. Pure. */
 #pragma once
 
-#include "quorum/eviction/marker.h"
+#include "keyspace/eviction/marker.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "redis/rdb/object.h"

@@ -5,8 +5,8 @@
 
 /* DEL and UNLINK key ...: delete keys and reply with the number that existed. */
 void apply_del(struct data_call *call);
-/* RF.EVICT key: delete a key and publish "evicted" (quorum/eviction/eviction.h). Reply with OK, or
- * with null if the key does not exist or its database has the policy noeviction. */
+/* RF.EVICT key: delete a key and publish "evicted" (keyspace/eviction/eviction.h). Reply with OK,
+ * or with null if the key does not exist or its database has the policy noeviction. */
 void apply_rf_evict(struct data_call *call);
 /* EXISTS and TOUCH key ...: count the keys that exist, including repetitions. */
 void apply_exists(struct data_call *call);

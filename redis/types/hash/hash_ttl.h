@@ -25,7 +25,7 @@ void apply_hgetex(struct data_call *call);
 void apply_hsetex(struct data_call *call);
 /* HGETDEL key: reply like HMGET, and delete the fields. */
 void apply_hgetdel(struct data_call *call);
-/* RF.HPURGE key time size: one step of active expiry (quorum/gc/field_expiry.h). Remove fields that
- * have expired both by now and by `time`, in Unix ms, with about `size` bytes of memory. Reply with
- * 1 if such fields remain, else 0. */
+/* RF.HPURGE key time size: one step of active expiry (keyspace/gc/field_expiry.h). Remove fields
+ * that have expired both by now and by `time`, in Unix ms, with about `size` bytes of memory. Reply
+ * with 1 if such fields remain, else 0. */
 void apply_rf_hpurge(struct data_call *call);

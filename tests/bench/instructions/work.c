@@ -13,11 +13,11 @@
  * waits is the number of sequential fsyncs. The linker redirects the calls of memcpy and memmove to
  * this file, which counts those inside node_step. */
 #include "base/time_units.h"
+#include "keyspace/modules.h"
+#include "keyspace/stats.h"
 #include "node/peer/wire.h"
 #include "quorum/env/placement.h"
-#include "quorum/modules.h"
 #include "quorum/record/key.h"
-#include "quorum/stats.h"
 #include "tests/lib/harnesses/cluster.h"
 
 #include <stdio.h>

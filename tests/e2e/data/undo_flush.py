@@ -97,7 +97,7 @@ def flush_everywhere(cluster):
 
 
 def kept_partitions(node):
-    """Return the partitions of which the node keeps a flush. quorum/undo/kept_flush.h has the format."""
+    """Return the partitions of which the node keeps a flush. keyspace/undo/kept_flush.h has the format."""
     with node.connect(60) as connection:
         lists = connection.pipeline([("RF.FLUSHED", "LIST", partition) for partition in range(PARTITIONS)])
     firsts = [re.match(rb"(?s)..(?:[\x80-\xff]*[\x00-\x7f]){3}.{9}(..)", reply) for reply in lists]

@@ -8,16 +8,16 @@
 #include "base/hash.h"
 #include "base/prng.h"
 #include "base/refbuf.h"
+#include "keyspace/snapshot/request.h"
+#include "keyspace/undo/kept_flush.h"
 #include "quorum/record/key.h"
-#include "quorum/scheduler/view.h"
-#include "quorum/snapshot/request.h"
-#include "quorum/undo/kept_flush.h"
 #include "redis/command/clients.h"
 #include "redis/host/event_log.h"
 #include "redis/session/env.h"
 #include "ring/placement/place.h"
 #include "ring/slot.h"
 #include "tests/lib/unit.h"
+#include "txn/scheduler/view.h"
 
 #include <stdio.h>
 #include <stdlib.h>

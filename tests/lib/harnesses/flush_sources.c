@@ -1,7 +1,7 @@
 #include "tests/lib/harnesses/flush_sources.h"
 
+#include "keyspace/modules.h"
 #include "node/node.h"
-#include "quorum/modules.h"
 #include "tests/lib/fakes/memory.h"
 
 struct batch {

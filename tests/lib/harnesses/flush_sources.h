@@ -2,7 +2,7 @@
  * this process. Its requests are answered at once, from their memory and their in-memory stores. */
 #pragma once
 
-#include "quorum/undo/flush_reader.h"
+#include "keyspace/undo/flush_reader.h"
 
 struct flush_host {
     const struct node *core; /* NULL: the node does not respond. */

@@ -2,8 +2,8 @@
  */
 #pragma once
 
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 
 /* Set the replicas of `partition` as one step of the node, and return the step's effects. The
  * effects are valid until the node's next step. */

@@ -5,8 +5,8 @@
 #include "base/time_units.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/stats.h"
 
 #include <stdlib.h>
 

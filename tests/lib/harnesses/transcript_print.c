@@ -1,8 +1,8 @@
 /* tests/lib/harnesses/transcript_print.c - prints transcript lines, replies and disk contents. */
 #include "base/time_units.h"
+#include "keyspace/stats.h"
 #include "node/wiring.h"
 #include "quorum/record/object.h"
-#include "quorum/stats.h"
 #include "quorum/vnode/due_index.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"

@@ -1,6 +1,6 @@
 /* tests/lib/harnesses/transcript_vectors.c - prints the version vectors of a transcript's nodes. */
+#include "keyspace/modules.h"
 #include "node/node.h"
-#include "quorum/modules.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 void print_vectors(struct world *world)

@@ -121,7 +121,7 @@ void print_line(struct world *world, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Print a reply to `client`, and remember any context in it. */
 void print_reply(struct world *world, const char *client, const struct resp_value *reply);
 
-/* Return true if `name`, a key of the meta family, is that of a segment of quorum/txn/log.h. */
+/* Return true if `name`, a key of the meta family, is that of a segment of txn/commit/log.h. */
 bool is_vote_segment(struct bytes name);
 /* Print the records and the log size of every node, and whether it has a log of votes. */
 void print_disks(struct world *world);

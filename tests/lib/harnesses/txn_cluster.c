@@ -3,11 +3,11 @@
 #include "tests/lib/harnesses/txn_cluster.h"
 
 #include "base/time_units.h"
-#include "quorum/dispatch.h"
-#include "quorum/membership.h"
-#include "quorum/quorum.h"
+#include "keyspace/dispatch.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/membership.h"
+#include "keyspace/recovery.h"
 #include "quorum/record/meta.h"
-#include "quorum/recovery.h"
 
 enum { RECORDS_MAX = 4096, TIMEOUT_MS = 60000 };
 

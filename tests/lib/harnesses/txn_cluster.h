@@ -6,9 +6,9 @@
 #pragma once
 
 #include "base/arena.h"
-#include "quorum/modules.h"
-#include "quorum/txn/commit.h"
+#include "keyspace/modules.h"
 #include "ring/placement/place.h"
+#include "txn/commit/commit.h"
 
 enum { TXN_CLUSTER_MAX = 7, TXN_CLUSTER_PARTITIONS = 4, TXN_CLUSTER_QUEUE_MAX = 1 << 16 };
 

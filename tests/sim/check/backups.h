@@ -1,6 +1,6 @@
 /* tests/sim/check/backups.h - takes incremental backups during a run, and checks each of them.
  *
- * The reader of quorum/snapshot/ runs on the stores as they are at one instant, which needs no
+ * The reader of keyspace/snapshot/ runs on the stores as they are at one instant, which needs no
  * barrier. Members may be left out or fail, and logs may have gaps. The full backup plus its
  * increments must show the same values as a whole read, and its accounts must be balanced.
  *

@@ -1,10 +1,10 @@
 #include "tests/sim/check/catch_up.h"
 
 #include "base/hash.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/membership.h"
+#include "keyspace/stats.h"
 #include "node/peer/wire.h"
-#include "quorum/membership.h"
-#include "quorum/quorum.h"
-#include "quorum/stats.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/net.h"
 

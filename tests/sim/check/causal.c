@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "quorum/quorum.h"
+#include "keyspace/keyspace.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
 #include "tests/sim/faults/forge.h"

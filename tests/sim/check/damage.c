@@ -1,7 +1,7 @@
 #include "tests/sim/check/damage.h"
 
-#include "quorum/membership.h"
-#include "quorum/modules.h"
+#include "keyspace/membership.h"
+#include "keyspace/modules.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 

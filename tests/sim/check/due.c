@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "keyspace/modules.h"
 #include "quorum/env/hlc.h"
-#include "quorum/modules.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/record/page.h"

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "keyspace/stats.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
-#include "quorum/stats.h"
 #include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 

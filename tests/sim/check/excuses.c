@@ -5,11 +5,11 @@
 
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "keyspace/membership.h"
 #include "node/wiring.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
-#include "quorum/membership.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
 #include "tests/sim/faults/replica_moves.h"

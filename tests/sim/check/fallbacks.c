@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 #include "ring/membership/fallbacks.h"
 #include "tests/sim/sim.h"
 

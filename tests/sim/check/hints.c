@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "keyspace/membership.h"
+#include "keyspace/modules.h"
+#include "keyspace/undo/kept_flush.h"
 #include "quorum/hints/hint_store.h"
-#include "quorum/membership.h"
-#include "quorum/modules.h"
 #include "quorum/record/key.h"
-#include "quorum/undo/kept_flush.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 #include "tests/lib/fakes/memory.h"

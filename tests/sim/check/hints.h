@@ -8,8 +8,8 @@
 
 #include "base/arena.h"
 #include "base/map.h"
+#include "keyspace/keyspace.h"
 #include "node/node.h"
-#include "quorum/quorum.h"
 
 struct sim;
 struct sim_hint;

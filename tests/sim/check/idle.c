@@ -1,7 +1,7 @@
 #include "tests/sim/check/idle.h"
 
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/stats.h"
 #include "tests/sim/sim.h"
 
 enum {

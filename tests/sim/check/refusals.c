@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "keyspace/membership.h"
 #include "node/wiring.h"
 #include "quorum/env/env.h"
-#include "quorum/membership.h"
 #include "ring/membership/feature_level.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"

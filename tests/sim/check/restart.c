@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "keyspace/modules.h"
 #include "quorum/env/placement.h"
-#include "quorum/modules.h"
 #include "ring/slot.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"

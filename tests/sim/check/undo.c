@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "keyspace/undo/rules.h"
 #include "node/wiring.h"
 #include "quorum/record/flush_record.h"
-#include "quorum/undo/rules.h"
 #include "tests/lib/harnesses/flush_sources.h"
 #include "tests/sim/check/caches.h"
 #include "tests/sim/check/refusals.h"

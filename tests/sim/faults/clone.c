@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 #include "tests/sim/sim.h"
 
 enum { CUT_ONE_IN = 3, CLIENTS_ONE_IN = 3 };

@@ -2,9 +2,9 @@
 
 #include <inttypes.h>
 
+#include "keyspace/membership.h"
+#include "keyspace/recovery.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
-#include "quorum/recovery.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"

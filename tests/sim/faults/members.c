@@ -6,8 +6,8 @@
 
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 #include "ring/membership/feature_level.h"
 #include "ring/region.h"
 #include "tests/lib/harnesses/planned.h"

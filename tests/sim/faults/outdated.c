@@ -1,8 +1,8 @@
 /* tests/sim/faults/outdated.c - makes one disk return earlier states of its records. */
 #include "tests/sim/faults/outdated.h"
 
-#include "quorum/membership.h"
-#include "quorum/quorum.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/membership.h"
 #include "quorum/record/key.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"

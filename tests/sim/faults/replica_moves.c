@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "keyspace/membership.h"
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
-#include "quorum/stats.h"
 #include "tests/sim/sim.h"
 
 enum { CHOSEN_MAX = 8, HURRY_MS = 20, BEHIND_MS = 10, OTHER_SHAPE_ONE_IN = 8, CANCEL_ONE_IN = 16 };

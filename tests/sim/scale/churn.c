@@ -2,8 +2,8 @@
 
 #include "base/prng.h"
 #include "base/time_units.h"
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 #include "tests/sim/scale/scale.h"
 
 #include <stdarg.h>

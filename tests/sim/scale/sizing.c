@@ -1,8 +1,8 @@
 #include "tests/sim/scale/sizing.h"
 
 #include "base/time_units.h"
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 #include "ring/host.h"
 #include "tests/sim/scale/load.h"
 #include "tests/sim/scale/recording.h"

@@ -1,8 +1,8 @@
 #include "tests/sim/world/node.h"
 
 #include "base/mutant.h"
+#include "keyspace/keyspace.h"
 #include "node/wiring.h"
-#include "quorum/quorum.h"
 #include "ring/region.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"

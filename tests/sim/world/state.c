@@ -1,9 +1,9 @@
 #include "tests/sim/world/state.h"
 
+#include "keyspace/membership.h"
+#include "keyspace/modules.h"
+#include "keyspace/snapshot/description.h"
 #include "quorum/env/placement.h"
-#include "quorum/membership.h"
-#include "quorum/modules.h"
-#include "quorum/snapshot/description.h"
 #include "quorum/transfer/receiver.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"

@@ -4,8 +4,8 @@
  * follow a schedule and wait for nobody. Meanwhile, another client sends its command through each
  * node in turn. No client may get an error, or wait for more than a fixed number of rounds. */
 #include "base/time_units.h"
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/stats.h"
 #include "ring/membership/change.h"
 
 #include "tests/lib/harnesses/cluster.h"

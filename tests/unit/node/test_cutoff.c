@@ -3,9 +3,9 @@
  * Four nodes with default options have links of 10 Mbit/s, so a value of 4 MB needs 3.2 seconds.
  * The cut-off comes three seconds after a close. */
 #include "base/time_units.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/quorum.h"
-#include "quorum/stats.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

@@ -1,8 +1,8 @@
 /* tests/unit/node/test_forwarded_pops.c - a blocking pop loses no element when the node to which it
  * was forwarded fails, at any moment. */
 #include "base/time_units.h"
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/stats.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

@@ -1,8 +1,8 @@
 /* tests/unit/node/test_join.c - the speed and the estimated time of a whole join, in virtual time.
  */
 #include "base/time_units.h"
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/stats.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

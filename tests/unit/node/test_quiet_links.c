@@ -1,8 +1,8 @@
 /* tests/unit/node/test_quiet_links.c - what an idle node sends, and what it notices nevertheless.
  */
 #include "base/time_units.h"
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 #include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"

@@ -1,7 +1,7 @@
 /* tests/unit/node/test_regions.c - regional requests beside global ones, the lag of a region, and
  * the traffic between regions, on whole nodes in the layout 3+3. */
 #include "base/time_units.h"
-#include "quorum/stats.h"
+#include "keyspace/stats.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

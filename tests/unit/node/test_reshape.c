@@ -1,7 +1,7 @@
 /* tests/unit/node/test_reshape.c - when whole nodes use copysets, and that they agree on the table.
  */
+#include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "quorum/membership.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

@@ -1,8 +1,8 @@
 /* tests/unit/node/test_scan_work.c - the work and the memory of scans on whole nodes. */
 #include "base/time_units.h"
+#include "keyspace/modules.h"
+#include "keyspace/stats.h"
 #include "node/peer/wire.h"
-#include "quorum/modules.h"
-#include "quorum/stats.h"
 #include "ring/slot.h"
 
 #include "tests/lib/harnesses/cluster.h"

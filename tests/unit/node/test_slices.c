@@ -1,6 +1,6 @@
 /* tests/unit/node/test_slices.c - large work is spread over many iterations of the event loop. */
 #include "base/time_units.h"
-#include "quorum/modules.h"
+#include "keyspace/modules.h"
 #include "ring/membership/feature_level.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

@@ -6,7 +6,7 @@
  * small commands for its keys. */
 #include "base/mutant.h"
 #include "base/time_units.h"
-#include "quorum/modules.h"
+#include "keyspace/modules.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"

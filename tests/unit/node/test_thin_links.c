@@ -5,8 +5,8 @@
  * While large commands run, each node gets small writes and transactions. No client may get an
  * error, and no small request may be late. */
 #include "base/time_units.h"
+#include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "quorum/stats.h"
 #include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"

@@ -2,8 +2,8 @@
  *
  * The monotonic clocks of the hosts are hours apart. A message takes 0.25 ms, and a sync 2 ms. */
 #include "base/time_units.h"
+#include "keyspace/stats.h"
 #include "quorum/env/tracer.h"
-#include "quorum/stats.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"

@@ -11,7 +11,7 @@
 
 /* The node and the quorum layer each have a struct of this name. */
 #define actor_gc quorum_actor_gc
-#include "quorum/modules.h"
+#include "keyspace/modules.h"
 #undef actor_gc
 
 enum { NODES = 3 };

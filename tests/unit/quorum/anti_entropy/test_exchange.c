@@ -1,9 +1,9 @@
 /* tests/unit/quorum/anti_entropy/test_exchange.c - anti-entropy splits large reports into several
  * messages. An oversized frame would close the connection in every round. */
+#include "keyspace/keyspace.h"
+#include "keyspace/membership.h"
+#include "keyspace/recovery.h"
 #include "node/peer/wire.h"
-#include "quorum/membership.h"
-#include "quorum/quorum.h"
-#include "quorum/recovery.h"
 #include "ring/placement/place.h"
 
 #include <string.h>

@@ -1,14 +1,14 @@
 /* tests/unit/quorum/coordinator/test_edit.c - a convergent hash on three replicas: concurrent
  * edits, deletes, TTLs and compaction. */
 #include "base/mutant.h"
+#include "keyspace/keyspace.h"
 #include "quorum/env/placement.h"
-#include "quorum/quorum.h"
 #include "quorum/record/convergent.h"
 #include "quorum/record/number.h"
 #include "ring/slot.h"
 
 #include "tests/lib/unit.h"
-#include "tests/unit/quorum/txn/steps.h"
+#include "tests/unit/txn/commit/steps.h"
 
 enum mutant mutant_on;
 

@@ -1,11 +1,11 @@
 /* tests/unit/quorum/gc/test_sweep.c - what expiry, tombstone GC and flushes read and write. All
  * keys share one hash tag. */
 #include "base/time_units.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/modules.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/placement.h"
 #include "quorum/gc/tombstone_gc.h"
-#include "quorum/modules.h"
-#include "quorum/quorum.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
 
@@ -13,7 +13,7 @@
 
 #include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
-#include "tests/unit/quorum/txn/steps.h"
+#include "tests/unit/txn/commit/steps.h"
 
 enum { SETTLE_MS = 3000 };
 

@@ -2,15 +2,15 @@
  * disk. The transcripts cover the protocol. */
 #include "quorum/transfer/transfer.h"
 
-#include "quorum/dispatch.h"
+#include "keyspace/dispatch.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/recovery.h"
 #include "quorum/env/placement.h"
-#include "quorum/quorum.h"
-#include "quorum/recovery.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "ring/slot.h"
 
 #include "tests/lib/unit.h"
-#include "tests/unit/quorum/txn/steps.h"
+#include "tests/unit/txn/commit/steps.h"
 
 static const struct dot DOT = {7ULL << 44, 1};
 

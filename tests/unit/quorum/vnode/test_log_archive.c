@@ -2,8 +2,8 @@
  * disk, at a cost that follows the writes that it has missed. */
 #include "base/hash.h"
 #include "base/time_units.h"
-#include "quorum/quorum.h"
-#include "quorum/stats.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/stats.h"
 #include "quorum/vnode/log_archive.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/resp_client.h"

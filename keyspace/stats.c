@@ -1,0 +1,166 @@
+/* keyspace/stats.c - collects the statistics of all modules, for INFO and the metrics. */
+#include "keyspace/stats.h"
+
+#include "keyspace/modules.h"
+#include "quorum/env/placement.h"
+#include "quorum/transfer/estimate.h"
+#include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/readiness.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+
+void quorum_average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATABASES])
+{
+    double expires[QUORUM_DATABASES] = {0}, ends_ms[QUORUM_DATABASES] = {0};
+
+    for (uint32_t i = 0; i < quorum->env.options.partitions_count; i++) {
+        struct key_counts counts;
+        summary_counts(&quorum->vnode.summary, (uint16_t)i, &counts);
+        for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+            expires[d] += (double)counts.expires[d];
+            ends_ms[d] += counts.expires[d] > 0 ? (double)counts.ends_ms[d] : 0;
+        }
+    }
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        double left_ms = ends_ms[d] / MAX(expires[d], 1.0) - (double)quorum->env.now.wall_ms;
+        ttl_ms[d] = left_ms > 0 ? (uint64_t)left_ms : 0;
+    }
+}
+
+static void list_partition(struct partition_list *list, uint16_t partition)
+{
+    if (list->count < ARRAY_COUNT(list->first)) {
+        list->first[list->count] = partition;
+    }
+    list->count++;
+    list->last = partition;
+}
+
+/* Compute the figures that are a sum or a maximum over the partitions. */
+static void add_partitions(const struct quorum *quorum, struct quorum_stats *stats)
+{
+    for (uint32_t i = 0; i < quorum->env.options.partitions_count; i++) {
+        uint16_t partition = (uint16_t)i;
+        const struct vnode *vnode = &quorum->vnode.vnodes.partitions[partition];
+        bool is_replica = replica_index(&quorum->env, partition, quorum->env.options.self) >= 0;
+        stats->version_vector_entries += vnode->vector.count;
+        stats->version_vector_entries_max =
+            MAX(stats->version_vector_entries_max, (uint64_t)vnode->vector.count);
+        stats->log_entries += vnode->log.count;
+        stats->log_bytes += vnode->log.entries.size;
+        if (is_replica) {
+            stats->scrub_oldest_unverified_ms = MAX(
+                stats->scrub_oldest_unverified_ms, disk_scan_age_ms(&quorum->disk_scan, partition));
+            stats->scrub_undecided += quorum->scrub.comparisons[partition].undecided;
+            stats->scrub_scans_pending += disk_scan_is_due(&quorum->disk_scan, partition);
+        }
+        if (transfer_is_blocked(&quorum->transfers, partition)) {
+            list_partition(&stats->blocked_transfers, partition);
+        }
+        if (set_aside_is_blocked_by(&quorum->scrub.set_aside, partition)) {
+            list_partition(&stats->blocking_store, partition);
+        }
+        if (is_replica || vnode->transfer != NULL) {
+            stats->by_reason[vnode_transfer_reason(&quorum->vnode.vnodes, partition)]++;
+        }
+    }
+}
+
+void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats)
+{
+    *stats = quorum->env.stats;
+    stats->sync_eta_s =
+        quorum->transfers.catching_up_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
+    stats->has_corrupt_file = quorum->vnode.health.file_corrupt;
+    add_partitions(quorum, stats);
+#define SAMPLE(name, value, ...) stats->name = (value);
+    QUORUM_METRICS(METRIC_SKIP, SAMPLE, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)
+}
+
+/* Return the most writes that the local vnode lacks, compared with any one replica's report. */
+static uint64_t writes_missing(const struct vnode *vnode, const struct replica_list *replicas)
+{
+    uint64_t missing = 0;
+
+    ASSERT(replicas->self >= 0);
+    for (unsigned i = 0; i < replicas->count; i++) {
+        uint64_t count = vnode->report_valid[i] && (int)i != replicas->self
+                             ? dotset_missing_count(&vnode->reports[i], &vnode->vector)
+                             : 0;
+        missing = MAX(missing, count);
+    }
+    return missing;
+}
+
+void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
+{
+    *out = (struct replica_stats){0};
+    for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
+        const struct replica_list *replicas = &quorum->env.replicas[p];
+        const struct vnode *vnode = &quorum->vnode.vnodes.partitions[p];
+        struct key_counts counts;
+        if (replicas->self < 0) {
+            continue;
+        }
+        summary_counts(&quorum->vnode.summary, (uint16_t)p, &counts);
+        for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+            out->keys[d] += counts.keys[d];
+            out->expiring[d] += counts.expires[d];
+        }
+        out->writes_missing += writes_missing(vnode, replicas);
+        for (unsigned i = 0; i < replicas->count; i++) {
+            if (vnode->report_valid[i] && (int)i != replicas->self) {
+                out->writes_missing_at_peers +=
+                    dotset_missing_count(&vnode->vector, &vnode->reports[i]);
+            }
+        }
+    }
+}
+
+const struct dataset_totals *quorum_dataset(struct quorum *quorum)
+{
+    return dataset_totals(&quorum->dataset);
+}
+
+uint64_t quorum_partition_bytes(struct quorum *quorum, uint16_t partition)
+{
+    return dataset_partition_bytes(&quorum->dataset, partition);
+}
+
+struct unconfirmed quorum_region_lag(const struct quorum *quorum, uint16_t member)
+{
+    return member < quorum->env.options.members_count
+               ? region_lag_of(&quorum->anti_entropy.lag, member)
+               : (struct unconfirmed){0};
+}
+
+struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,
+                                              const bool *rebuilding)
+{
+    const struct vnodes *vnodes = &quorum->vnode.vnodes;
+
+    ASSERT(partition < quorum->env.options.partitions_count);
+    const struct replica_list *replicas = &quorum->env.replicas[partition];
+    uint32_t holders = replicas->old != 0 ? replicas->old : replicas->new, healthy = 0;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        bool is_stale = (int)i == replicas->self
+                            ? readiness_is_behind(&quorum->vnode.readiness, partition) &&
+                                  writes_missing(&vnodes->partitions[partition], replicas) > 0
+                            : replicas->self < 0 && rebuilding[replicas->members[i]];
+        healthy |= (uint32_t)(replica_is_current(vnodes, partition, i) && !is_stale) << i;
+    }
+    return (struct partition_state){
+        .replicas = (uint8_t)replica_count(holders),
+        .healthy = (uint8_t)replica_count(holders & healthy),
+        .lacks_own = replicas->self >= 0 && ((holders & ~healthy) >> replicas->self & 1) != 0,
+        .available = vnode_has_quorum(vnodes, partition),
+    };
+}
+
+uint64_t quorum_member_ping_us(const struct quorum *quorum, uint16_t member)
+{
+    return member < quorum->env.options.members_count ? quorum->env.members[member].ping_us : 0;
+}

@@ -1,0 +1,408 @@
+/* txn/commit/apply.c - turns the items of a committed attempt into versions. */
+#include "txn/commit/apply.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/key.h"
+#include "quorum/replica/actor_fence.h"
+#include "quorum/replica/lost_record.h"
+#include "quorum/vnode/layer.h"
+#include "txn/commit/kept_value.h"
+#include "txn/commit/vote.h"
+#include "txn/commit/waiting.h"
+
+enum {
+    TURN_SIZE_MAX = 1024 * 1024, /* Other events pass after so many bytes of values. */
+    /* They also pass after so many keys of a large entry. Applying a key takes several times as
+     * long as checking it. */
+    SLICE_ITEMS_MAX = VOTER_ITEMS_PER_TURN / 2,
+};
+
+static struct entry_part *part_at(struct list *link)
+{
+    return CONTAINER_OF(link, struct entry_part, link);
+}
+
+static bool is_ready(const struct entry_item *item)
+{
+    return item->state == ITEM_HAS_DOT || item->state == ITEM_NEEDS_OWN_DOT;
+}
+
+static void set_state(struct entry_part *part, struct entry_item *item, enum item_state state)
+{
+    ASSERT(part->entry->outcome == TXN_COMMIT);
+    ASSERT(item->state != ITEM_FINISHED);
+    ASSERT(item->state == ITEM_AWAITS_DOT || state == ITEM_FINISHED);
+    part->ready_count -= is_ready(item);
+    item->state = (uint8_t)state;
+    part->ready_count += is_ready(item);
+    part->entry->unfinished_count -= state == ITEM_FINISHED;
+}
+
+/* Go on with an item for which no dot will arrive. A voter that has said no holds no lock, so it
+ * may have collected a later tombstone of the key, and a new dot would bring the deleted value
+ * back. Nor can it be sure of the outcome (rule 11). It leaves the version to anti-entropy. */
+static void do_without_issuer(struct entry_part *part, struct entry_item *item)
+{
+    set_state(part, item, part->vote == PART_YES ? ITEM_NEEDS_OWN_DOT : ITEM_FINISHED);
+}
+
+/* -- Learning. */
+
+/* Return true if another member issues the dots of a group. */
+static bool has_other_issuer(const struct env *env, const struct attempt_header *header,
+                             const struct attempt_group *group, const uint16_t *issuers,
+                             uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        int index = attempt_voter_index(header, issuers[i]);
+        if (index >= 0 && attempt_group_may_issue(group, (unsigned)index)) {
+            return issuers[i] != env->options.self;
+        }
+    }
+    return false;
+}
+
+static void decide(struct txn_voter *voter, struct entry *entry, enum txn_verdict outcome)
+{
+    ASSERT(outcome != TXN_UNDECIDED);
+    ASSERT(!entry->only_reads);
+    if (entry->outcome == TXN_UNDECIDED) {
+        vote_close(voter, entry);
+        entry->outcome = outcome;
+        entry->holder.is_decided = true;
+        entry->holder.is_blocked = false;
+        entry->news_ns = voter->env->now.ns;
+        locks_note_progress(&voter->layer->locks, &entry->holder);
+    }
+}
+
+void apply_learn(struct txn_voter *voter, struct entry *entry, enum txn_verdict outcome,
+                 const uint16_t *issuers, uint32_t count)
+{
+    decide(voter, entry, outcome);
+    if (entry->outcome == TXN_ABORT || entry->unfinished_count == 0) {
+        return;
+    }
+    const struct attempt_header header = entry->decoded;
+    LIST_FOR (link, &entry->parts) {
+        struct entry_part *part = part_at(link);
+        for (struct entry_item *item = part->items + part->finished;
+             item < part->items + part->written_count; item++) {
+            if (item->state == ITEM_AWAITS_DOT &&
+                (key_is_job(item->it.key) ||
+                 !has_other_issuer(voter->env, &header, &header.groups[item->it.group], issuers,
+                                   count))) {
+                do_without_issuer(part, item);
+            }
+        }
+    }
+}
+
+void apply_stop_waiting(struct txn_voter *voter, struct entry *entry)
+{
+    apply_learn(voter, entry, entry->outcome, NULL, 0);
+}
+
+/* Take the dot that `from` has issued, if it passes the fence of any other write: the issuer is a
+ * replica, and its actor is not being retired. Actor GC would declare such a dot applied on
+ * replicas that have never got its version. */
+static void take_dot(struct txn_voter *voter, struct entry_part *part, struct entry_item *item,
+                     uint16_t from, struct dot dot)
+{
+    uint16_t partition = partition_of_key(voter->env, item->it.key);
+
+    item->it.version.dot = dot;
+    if (dot.counter != 0 && !key_is_job(item->it.key) &&
+        replica_index(voter->env, partition, from) >= 0 &&
+        actor_fence_admits(voter->fence, partition,
+                           &(struct object){.versions = &item->it.version, .versions_count = 1})) {
+        set_state(part, item, ITEM_HAS_DOT);
+    } else {
+        do_without_issuer(part, item);
+    }
+}
+
+void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from, struct bytes dots)
+{
+    struct list *link = entry->parts.next;
+    struct attempt_dot dot;
+
+    decide(voter, entry, TXN_COMMIT);
+    /* The list of applied entries is ordered by `news_ns`, so that must not change in one of
+     * them. */
+    if (!entry->is_applied) {
+        entry->news_ns = voter->env->now.ns;
+    }
+    if (entry->outcome != TXN_COMMIT) {
+        return;
+    }
+    for (struct reader in = reader_of(dots);
+         reader_left(&in) > 0 && attempt_dot_decode(&in, &dot);) {
+        /* The dots and the parts both ascend. */
+        while (link != &entry->parts &&
+               (part_at(link)->written_count == 0 ||
+                part_at(link)->items[part_at(link)->written_count - 1].it.index < dot.index)) {
+            link = link->next;
+        }
+        struct entry_item *item =
+            link != &entry->parts ? entry_part_find(part_at(link), dot.index) : NULL;
+        if (item != NULL && item->state == ITEM_AWAITS_DOT) {
+            take_dot(voter, part_at(link), item, from, dot.dot);
+        }
+    }
+}
+
+/* -- Applying. */
+
+/* Return false if this node has left or copied the partition since the attempt. It may then have
+ * missed a later delete of the key, which the old version would undo. It needs no version from the
+ * entry, because the sources of the move have waited for theirs. */
+static bool still_replicates(const struct txn_voter *voter, const struct attempt_group *group)
+{
+    const struct env *env = voter->env;
+    const struct vnodes *vnodes = &voter->layer->vnodes;
+    uint16_t partition = group->partition;
+
+    if (env->replicas[partition].self < 0 ||
+        vnode_transfer_reason(vnodes, partition) == TRANSFER_DROPPING) {
+        return false;
+    }
+    return env->replicas[partition].epoch <= group->epoch || MUTANT(txn_former_replica_issues) ||
+           (replica_set_index(placement_authoritative_set(env, partition), env->options.self) >=
+                0 &&
+            vnodes->handoffs[partition].copied_epoch <= group->epoch);
+}
+
+static void store_version(struct txn_voter *voter, const struct attempt_item *it,
+                          uint16_t partition, const struct object *before)
+{
+    struct vnode_layer *layer = voter->layer;
+    struct arena *step = &voter->env->step;
+    struct object object = object_clone(before, step);
+    uint32_t count = (uint32_t)(it->replaced.size / sizeof(struct dot));
+    struct dot *replaced = count > 0 ? ARENA_ARRAY(step, struct dot, count) : NULL;
+
+    ASSERT(it->version.dot.counter != 0);
+    for (uint32_t i = 0; i < count; i++) {
+        replaced[i] = txn_dot_at(it->replaced, i * sizeof(struct dot));
+    }
+    if (!vnode_transfer_covers(&layer->vnodes, partition, it->key, it->version.dot) &&
+        vnode_apply(&layer->vnodes.partitions[partition], &object, &it->version, replaced, count,
+                    step)) {
+        vnode_log(&layer->vnodes, partition, it->version.dot, it->key, replaced, count);
+        store_save_committed(&layer->store, it->key, &object, before);
+    }
+}
+
+bool apply_is_news(const struct attempt_item *it, const struct object *object)
+{
+    const struct version *top = object_top(object);
+
+    for (size_t at = 0; at < it->replaced.size; at += sizeof(struct dot)) {
+        if (object_find(object, txn_dot_at(it->replaced, at)) != NULL) {
+            return true;
+        }
+    }
+    return top == NULL || rank_compare(rank_of(top), rank_of(&it->version)) < 0 ||
+           MUTANT(txn_outranked_issued);
+}
+
+/* Return false if the item has to wait. A quarantined record serves nobody until it is rebuilt from
+ * the other replicas, so it needs no version.
+ *
+ * For example, a transaction that writes k has committed on n1, n2 and n3. The item of n1 needs its
+ * own dot, so n1 issues one, stores the version, and adds the dot to those that it sends. n2 stores
+ * the version under the dot that it has received. If the transaction changed only the TTL of k, the
+ * item has no payload, and each replica takes the value from its own record. If n3 lacks that
+ * value, it stores nothing. If n3 has also voted yes and holds nothing newer, it has lost the value
+ * since. */
+static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
+                       const struct attempt_group *group, struct entry_item *item)
+{
+    struct attempt_item *it = &item->it, completed;
+    struct store *store = &voter->layer->store;
+    struct object object;
+    uint64_t sequence;
+
+    ASSERT(it->writes);
+    ASSERT(item->state == ITEM_HAS_DOT || part->entry->has_yes);
+    if (key_is_job(it->key)) {
+        txn_receipts_add(&voter->receipts, it);
+        return true;
+    }
+    bool is_readable = !store_is_unreadable(store, it->key);
+    bool applies = is_readable && still_replicates(voter, group);
+    /* A node that has left the partition still has its kept flushes, which count toward a quorum,
+     * even while it is joining again. */
+    const struct replica_set *holders = placement_authoritative_set(voter->env, group->partition);
+    bool informs_undo = applies || replica_set_index(holders, voter->env->options.self) < 0;
+    bool takes_value = it->version.payload_absent && informs_undo && is_readable;
+    enum load_need need = takes_value ? kept_value_need(store, part, it) : LOAD_TO_CHANGE;
+    if ((applies || takes_value) &&
+        voter_load(voter, part->entry, it->key, need, &object, &sequence) != VOTER_LOADED) {
+        return false;
+    }
+    if (takes_value) {
+        /* The payload is borrowed from the cache, so the entry must not keep it. */
+        completed = *it;
+        it = &completed;
+        if (!kept_value_take(store, it, &object)) {
+            if (applies && part->vote == PART_YES && apply_is_news(it, &object)) {
+                lost_record_confirm(store->health, group->partition);
+            }
+            applies = false;
+            informs_undo = part->vote == PART_YES;
+        }
+    }
+    if (informs_undo) {
+        undo_on_commit(&store->undo, it->key, &it->version);
+    }
+    if (item->state == ITEM_NEEDS_OWN_DOT) {
+        applies = applies && apply_is_news(it, &object);
+        it->version.dot = applies
+                              ? vnode_next_dot(&voter->layer->vnodes.partitions[group->partition],
+                                               voter->env->options.actor)
+                              : (struct dot){0};
+        attempt_dot_encode((struct attempt_dot){it->index, it->version.dot}, &voter->dots);
+    }
+    if (applies) {
+        store_version(voter, it, group->partition, &object);
+    }
+    return true;
+}
+
+static void prefetch(struct txn_voter *voter, struct entry_part *part, uint32_t first)
+{
+    uint32_t end = MIN(part->written_count, first + VOTER_ITEMS_PER_TURN);
+
+    for (part->prefetched = MAX(part->prefetched, first); part->prefetched < end;
+         part->prefetched++) {
+        if (is_ready(&part->items[part->prefetched])) {
+            voter_prefetch(voter, part->items[part->prefetched].it.key);
+        }
+    }
+}
+
+/* Return true if a large entry has caught up with the records that are being read for it. If it
+ * waited for each of them, it would send each dot in a message of its own, and would never end its
+ * turn while the store answers from memory. */
+static bool has_caught_up_with_reads(struct txn_voter *voter, const struct entry_part *part,
+                                     uint32_t index)
+{
+    return part->entry->unfinished_count > VOTER_ITEMS_PER_TURN && index < part->prefetched &&
+           store_is_loading(&voter->layer->store, part->items[index].it.key);
+}
+
+/* Return true if the entry has so many keys here that it is applied in slices. */
+static bool is_large(const struct entry *entry)
+{
+    return entry->parts_count > 1 || (!list_empty(&entry->parts) &&
+                                      txn_is_bulk(txn_cost(part_at(entry->parts.next)->count, 0)));
+}
+
+static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
+{
+    const struct attempt_header header = entry->decoded;
+    /* An attempt of ordinary size is applied before its client has the reply. Client-side
+     * caching relies on that order to recognise the client's own writes (NOLOOP). */
+    bool is_sliced = is_large(entry);
+    uint64_t size = 0;
+    uint32_t count = 0;
+
+    LIST_FOR (link, &entry->parts) {
+        struct entry_part *part = part_at(link);
+        while (part->finished < part->written_count &&
+               part->items[part->finished].state == ITEM_FINISHED) {
+            part->finished++;
+        }
+        for (uint32_t i = part->finished; part->ready_count > 0; i++) {
+            struct entry_item *item = &part->items[i];
+            if (!is_ready(item)) {
+                continue;
+            }
+            bool ends_slice =
+                count == SLICE_ITEMS_MAX || (count > 0 && has_caught_up_with_reads(voter, part, i));
+            if ((is_sliced && ends_slice) || size >= TURN_SIZE_MAX) {
+                voter_run_later(voter, entry);
+                return;
+            }
+            if (!apply_item(voter, part, &header.groups[item->it.group], item)) {
+                prefetch(voter, part, i + 1);
+                return;
+            }
+            count++;
+            size += item->it.version.payload.size;
+            entry->news_ns = voter->env->now.ns;
+            locks_note_progress(&voter->layer->locks, &entry->holder);
+            set_state(part, item, ITEM_FINISHED);
+        }
+    }
+    /* Several messages with further dots can arrive together, and must not each get a turn. */
+    if (is_sliced && count > 0 && entry->unfinished_count >= SLICE_ITEMS_MAX) {
+        voter_run_later(voter, entry);
+    }
+}
+
+/* Remember the attempt's publication for each key that it has written. The vote on the next write
+ * of the key names it, so that subscribers get the messages in order (rule 1 of
+ * model/message_order_model.py). */
+static void remember_publication(struct txn_voter *voter, const struct entry *entry)
+{
+    LIST_FOR (link, &entry->parts) {
+        const struct entry_part *part = part_at(link);
+        if (part->vote == PART_YES) {
+            for (uint32_t i = 0; i < part->written_count; i++) {
+                const struct attempt_item *it = &part->items[i].it;
+                if (!key_is_job(it->key)) {
+                    recent_map_set(&voter->publications,
+                                   hash_seeded(it->key, voter->env->options.hash_seed),
+                                   entry->decoded.publication);
+                }
+            }
+        }
+    }
+}
+
+/* Release the locks of an entry that has applied its outcome. A logged entry logs that too, or a
+ * restart would lock the keys again. Any other entry has promised nothing, and needs no record. */
+static void finish(struct txn_voter *voter, struct entry *entry)
+{
+    if (entry->outcome == TXN_COMMIT && entry->decoded.publication != 0) {
+        remember_publication(voter, entry);
+    }
+    entry_drop_parts(&voter->entries, entry);
+    entry->is_applied = true;
+    if (entry->slot.segment != NULL) {
+        entry_log(&voter->entries, entry);
+    }
+}
+
+void apply_continue(struct txn_voter *voter, struct entry *entry)
+{
+    struct group_commit *commit = &voter->layer->commit;
+    /* The writes can share a later sync, because the log can repeat them. They do not if the
+     * attempt is large, since the syncs pace it, or if the node stops and has no later batch. */
+    bool defers =
+        group_commit_defer(commit, !is_large(entry) && voter->env->drain_ns == UINT64_MAX);
+
+    ASSERT(entry->outcome != TXN_UNDECIDED);
+    if (entry->outcome == TXN_COMMIT && entry->unfinished_count > 0 && voter_may_run(entry)) {
+        apply_ready_items(voter, entry);
+    }
+    if (!entry->is_applied && (entry->outcome == TXN_ABORT || entry->unfinished_count == 0)) {
+        finish(voter, entry);
+    }
+    entry_check(entry);
+    /* The confirmation waits for the sync. The other voters forget the outcome after it, so this
+     * node must not return from a crash with its locks. */
+    if (entry->is_applied && entry->ack_request != 0) {
+        uint64_t request = entry->ack_request;
+        entry->ack_request = 0;
+        voter_acknowledge(voter, entry->ack_member, request,
+                          MUTANT(txn_outcome_unsynced) ? 0 : group_commit_newest(commit));
+    }
+    (void)group_commit_defer(commit, defers);
+}

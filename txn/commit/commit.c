@@ -1,0 +1,1424 @@
+/* txn/commit/commit.c - the coordinator of one attempt at a transaction.
+ *
+ *     VOTING <-----------+
+ *                        v        all have said yes, or the attempt only reads
+ *     WRITING <-----> SENDING --+----------------------------------------------> ENDED
+ *                        ^      |                                                  ^
+ *     AWAITING_TIME <----+      +--> DECIDING (the second round) ------------------+
+ *
+ * An attempt begins in UPLOADING, where it has no id and no locks yet. If links are slow, it sends
+ * its large values ahead there (uploads.h).
+ *
+ * SENDING chooses the next step, and never waits. An attempt can be aborted, or learn the outcome
+ * from a recovery, in any phase. An abort that needs the second round leads from VOTING to
+ * DECIDING.
+ *
+ * A large attempt sends its guards first, then makes its direct writes, and then sends the other
+ * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
+ * without items.
+ *
+ * A commit of many keys may pass through APPLYING before it ends, and wait there for its locks to
+ * go. */
+#include "txn/commit/commit.h"
+
+#include "base/mutant.h"
+#include "base/time_units.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/relay.h"
+#include "quorum/env/send.h"
+#include "quorum/env/snitch.h"
+#include "quorum/record/key.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/membership/feature_level.h"
+#include "txn/commit/plan.h"
+#include "txn/commit/protocol.h"
+#include "txn/commit/uploads.h"
+
+enum {
+    PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
+    OVERTIME_STEP_MS = 100,
+    LATE_SLACK_MS = 1,
+    APPLY_TIMES = 4, /* Applying a commit may take so many times as long as deciding it. */
+};
+
+/* What a voter has answered to the current part. A voter that is out gives no further yes. One that
+ * is spare has refused only this attempt, as for its epoch or because a recovery has closed it. */
+enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8, IS_SPARE = 16 };
+
+enum phase { UPLOADING, SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, APPLYING, ENDED };
+
+#define TO(phase) (1U << (phase))
+
+/* An attempt with direct writes or a time is two-round, so it is aborted without DECIDING. */
+static const unsigned TRANSITIONS[] = {
+    [UPLOADING] = TO(SENDING) | TO(ENDED),
+    [SENDING] =
+        TO(VOTING) | TO(WRITING) | TO(AWAITING_TIME) | TO(DECIDING) | TO(APPLYING) | TO(ENDED),
+    [VOTING] = TO(SENDING) | TO(DECIDING) | TO(ENDED),
+    [WRITING] = TO(SENDING) | TO(ENDED),
+    [AWAITING_TIME] = TO(SENDING) | TO(ENDED),
+    [DECIDING] = TO(APPLYING) | TO(ENDED),
+    [APPLYING] = TO(ENDED),
+    [ENDED] = 0,
+};
+
+struct transaction {
+    struct pending_request pending;
+    struct list link;
+    struct arena arena; /* Holds the struct itself. */
+    struct txn_protocol *protocol;
+    struct txn_commit_waiter waiter;
+    struct txn_accesses accesses;
+    uint16_t *groups; /* By access. */
+    struct txn_order order;
+    bool is_bulk;
+    bool is_split; /* The items do not fit one part. */
+
+    uint64_t large_size;     /* Of the values that may be uploaded. */
+    bool has_uploads;        /* Otherwise all values travel in their parts. */
+    uint32_t next_upload;    /* The first access that has not been considered for an upload. */
+    uint64_t uploading_size; /* Of the uploads that are awaited. */
+    bool needs_all_voters;   /* An upload waits for every live replica, and not only a quorum. */
+
+    struct attempt_header header; /* Has no voters if there are only direct writes. */
+    struct bytes encoded;
+    struct txn_decision *decision; /* NULL if the attempt only reads, or has been decided. */
+    bool needs_recheck, awaits_time;
+    bool rechecks_alone; /* The other voters are asked only once: see may_recheck_alone. */
+
+    enum phase phase;
+    bool is_advancing; /* A response that arrives now is left to the running call of `advance`. */
+    uint32_t next;     /* The first position in `order` that has not been sent. */
+    uint32_t parts_count;
+    bool has_sent_last;
+    bool has_left_voter; /* One that was asked for an earlier part is not asked for this one. */
+    uint8_t *votes;      /* By voter. */
+    uint64_t began_ns, sent_ns;
+    uint64_t late_ns; /* When the missing votes count as late; 0: a quorum has yet to answer. */
+    enum txn_verdict proposal;
+    bool has_timed_out;
+    uint64_t overtime_ns;
+    uint64_t writing_cost; /* Of the direct writes in flight. */
+    bool is_overdue;       /* The attempt has met a long pause, and must not go on. */
+
+    enum outcome failure; /* Why the attempt must be aborted, or OUTCOME_DONE. */
+    enum outcome reason;  /* The weightiest reason that a voter has given, or OUTCOME_DONE. */
+    uint32_t *stale;
+    struct txn_refusal *refusals; /* NULL, or by access. */
+    bool has_receipt;
+    uint64_t *follows; /* NULL, or result.follows in ascending order. */
+    struct txn_commit_result result;
+};
+
+static const struct pending_kind TRANSACTION;
+
+static void advance(struct transaction *txn);
+static enum outcome plan(struct transaction *txn);
+static bool has_quorum_of_no(const struct transaction *txn);
+
+static const struct txn_access *access_at(const struct transaction *txn, uint64_t index)
+{
+    ASSERT(index < txn->accesses.count);
+    return txn->accesses.at(txn->accesses.context, (uint32_t)index);
+}
+
+static void enter(struct transaction *txn, enum phase phase)
+{
+    ASSERT((TRANSITIONS[txn->phase] & TO(phase)) != 0);
+    txn->phase = phase;
+}
+
+/* Return true if a quorum of every partition has said yes to the latest part. */
+static bool has_quorums_of_yes(const struct transaction *txn)
+{
+    return attempt_find_short_group(&txn->header, txn->votes, SAID_YES) == NULL;
+}
+
+/* Extend the deadline of a bulk commit. All bulk commits of a node share one window, so a fixed
+ * deadline would fail one only because others run beside it. */
+static void note_progress(struct transaction *txn)
+{
+    struct env *env = txn->protocol->env;
+    uint64_t deadline_ns = env->now.ns + PROGRESS_MS * NS_PER_MS;
+
+    if (txn->is_bulk && txn->phase != ENDED && deadline_ns > txn->pending.deadline_ns) {
+        pending_set_deadline(env, &txn->pending, deadline_ns);
+    }
+}
+
+/* Tell the voters of progress that they cannot see, because requests may wait for their locks. */
+static void report_progress(struct transaction *txn)
+{
+    if (txn->decision != NULL && !MUTANT(commit_progress_not_relayed)) {
+        txn_decision_report_progress(txn->decision);
+    }
+}
+
+/* -- The end. */
+
+static void transaction_free(struct transaction *txn)
+{
+    struct arena arena = txn->arena;
+
+    list_remove(&txn->link);
+    txn->protocol->bulk_count -= txn->is_bulk;
+    pending_remove(txn->protocol->env, &txn->pending);
+    arena_release(&arena);
+}
+
+static void end(struct transaction *txn, enum outcome outcome)
+{
+    ASSERT(outcome != OUTCOME_UNCERTAIN || txn->phase == DECIDING);
+    enter(txn, ENDED);
+    /* If no rival has caused a failure, a replica may have lost an upload without notice. */
+    if (txn->has_uploads && (outcome != OUTCOME_CONFLICT || txn->result.stale_count == 0)) {
+        txn_uploads_end_all(txn->protocol->env, txn->waiter.uploads);
+    }
+    txn->decision = NULL;
+    txn->result.outcome = outcome;
+    txn->result.refusals =
+        outcome != OUTCOME_DONE && outcome != OUTCOME_UNCERTAIN ? txn->refusals : NULL;
+}
+
+/* Return true if a voter has refused for a reason of its own, such as a stalled disk, and a new
+ * attempt can do without that voter. */
+static bool is_reason_of_minority(const struct transaction *txn)
+{
+    return txn->reason != OUTCOME_DONE && txn->reason != OUTCOME_CONFLICT &&
+           txn->reason != OUTCOME_BLOCKED && !MUTANT(minority_reason_reported) &&
+           attempt_find_short_group(&txn->header, txn->votes, SAID_YES | IS_AWAITED | IS_SPARE) ==
+               NULL;
+}
+
+/* Return the outcome of an attempt that was aborted. Votes can be missing although the partition
+ * has a quorum, as when it moves or is slow. A new attempt may then succeed. Waiting for suspect
+ * replicas is left to the caller, which knows the request's timeout. */
+static enum outcome outcome_of_failure(const struct transaction *txn)
+{
+    enum outcome outcome = txn->failure;
+    if (is_reason_of_minority(txn)) {
+        outcome = OUTCOME_NO_QUORUM;
+    } else if (txn->reason != OUTCOME_DONE) {
+        outcome = txn->reason;
+    }
+
+    if (outcome == OUTCOME_NO_QUORUM &&
+        vnode_has_quorum(txn->protocol->vnodes, txn->result.partition)) {
+        return txn->has_timed_out ? OUTCOME_SLOW_QUORUM : OUTCOME_CONFLICT;
+    }
+    return outcome == OUTCOME_DONE ? OUTCOME_CONFLICT : outcome;
+}
+
+/* Return true if the waiter is called only when the voters have applied the commit. They apply keys
+ * more slowly than they vote on them, so a client that sends one commit of many parts after another
+ * would otherwise fill their memory. A waiter can ask for the same whenever they apply in slices.
+ */
+static bool must_await_applied(const struct transaction *txn)
+{
+    if (txn->phase != SENDING && txn->phase != DECIDING) {
+        return false;
+    }
+    bool has_many_keys = txn_is_bulk(txn_cost(txn->accesses.count, 0));
+    return txn->waiter.awaits_applied ? txn->is_split || has_many_keys
+                                      : txn->is_split && has_many_keys;
+}
+
+static void on_decided(void *context, enum txn_verdict outcome);
+
+/* End an attempt whose outcome is known, or begin to wait until its commit has been applied. */
+static void end_decided(struct transaction *txn, enum txn_verdict outcome)
+{
+    struct env *env = txn->protocol->env;
+
+    if (outcome == TXN_COMMIT && must_await_applied(txn)) {
+        txn->decision = txn_decisions_await_applied(&txn->protocol->decisions, txn->header.id,
+                                                    (struct txn_decision_waiter){on_decided, txn});
+        if (txn->decision != NULL) {
+            uint64_t wait_ns =
+                PROGRESS_MS * NS_PER_MS + APPLY_TIMES * (env->now.ns - txn->began_ns);
+            enter(txn, APPLYING);
+            pending_set_deadline(env, &txn->pending, env->now.ns + wait_ns);
+            return;
+        }
+    }
+    end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
+}
+
+static void on_decided(void *context, enum txn_verdict outcome)
+{
+    end_decided(context, outcome);
+    advance(context);
+}
+
+static void conclude(struct transaction *txn, enum txn_verdict outcome)
+{
+    struct txn_decisions *decisions = &txn->protocol->decisions;
+
+    /* The opposite of a proposal could differ from what the second round chooses. */
+    ASSERT(txn->phase != DECIDING || outcome == txn->proposal);
+    if (txn->decision != NULL) {
+        ASSERT(outcome == TXN_COMMIT || txn->header.is_two_round || has_quorum_of_no(txn) ||
+               MUTANT(txn_abort_without_round));
+        txn_decision_conclude(txn->decision, outcome);
+    }
+    /* An attempt that only reads may end before its last part. The voters must then be told, or
+     * they would watch its keys until the deadline. */
+    for (unsigned i = 0; txn->header.only_reads && txn->parts_count > 0 && !txn->has_sent_last &&
+                         i < txn->header.voters_count;
+         i++) {
+        txn_decisions_note_done(decisions, txn->header.voters[i].member, txn->header.id);
+    }
+    end_decided(txn, outcome);
+}
+
+static void propose(struct transaction *txn, enum txn_verdict proposal)
+{
+    ASSERT(txn->parts_count > 0);
+    enter(txn, DECIDING);
+    txn->proposal = proposal;
+    trace_scope_stage(&txn->pending.trace, "second round");
+    uint64_t outer =
+        tracer_enter(&txn->protocol->env->tracer, trace_scope_span(&txn->pending.trace));
+    txn_decision_propose(txn->decision, proposal);
+    tracer_leave(&txn->protocol->env->tracer, outer);
+}
+
+/* Abort the attempt. Votes may still be in flight, and a recovery that finds a quorum of yes
+ * commits, so the abort must be chosen in the second round. A two-round attempt needs none, because
+ * no recovery commits it unless this node has proposed that (rule 7). */
+static void abort_attempt(struct transaction *txn)
+{
+    if (txn->decision != NULL && txn->parts_count == 0) {
+        txn_decision_cancel(txn->decision);
+        end(txn, outcome_of_failure(txn));
+    } else if (txn->decision == NULL || txn->header.is_two_round ||
+               MUTANT(txn_abort_without_round)) {
+        conclude(txn, TXN_ABORT);
+    } else {
+        propose(txn, TXN_ABORT);
+    }
+}
+
+/* Return false if it is too late to write. The client may have had an uncertain reply long ago, and
+ * the commit could undo its later writes. */
+static bool may_go_on(const struct transaction *txn)
+{
+    return txn->header.only_reads ||
+           (!txn->is_overdue &&
+            (txn->waiter.may_propose == NULL || txn->waiter.may_propose(txn->waiter.context)));
+}
+
+/* -- Uploads. */
+
+/* A direct write makes its own upload. */
+static bool may_upload(const struct env *env, const struct txn_access *access)
+{
+    return message_size_is_large(access->write.value.size, env->config->large_value_bytes) &&
+           access->writes && access->write.live && !access->write.keeps_value &&
+           access->role != TXN_ROLE_DIRECT;
+}
+
+static void on_uploaded(void *context, uint64_t index, const void *answer)
+{
+    struct transaction *txn = context;
+
+    (void)answer;
+    txn->uploading_size -= access_at(txn, index)->write.value.size;
+    pending_on_transit(txn->protocol->env, txn->pending.id, TRANSIT_OWN_WORK);
+    advance(txn);
+}
+
+/* Return true if a replica of any key is known to be unable to vote for a write. */
+static bool lacks_replica(const struct transaction *txn)
+{
+    const struct env *env = txn->protocol->env;
+
+    for (uint32_t i = 0; i < txn->accesses.count; i++) {
+        uint16_t partition = partition_of_key(env, access_at(txn, i)->read.key);
+        const struct replica_list *list = &env->replicas[partition];
+        for (unsigned replica = 0; replica < list->count; replica++) {
+            uint16_t member = list->members[replica];
+            if (!replica_is_ready(txn->protocol->vnodes, partition, replica) ||
+                env->members[member].is_withdrawn ||
+                !disk_space_at(env, member, false /* deletes */)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static struct upload_options upload_options_of(struct transaction *txn, uint32_t index)
+{
+    const struct env *env = txn->protocol->env;
+    uint16_t partition = partition_of_key(env, access_at(txn, index)->read.key);
+    const struct replica_list *list = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    struct upload_options options = {
+        .partition = partition,
+        .value = access_at(txn, index)->write.value,
+        .need = {.sets = {list->new, list->old}, .needed = {MAX(sets->new.r, sets->new.w)}},
+        .timeout_ms = env->config->request_timeout_ms,
+        .parent = txn->pending.id,
+        .waiter = {on_uploaded, txn, index}};
+
+    if (list->old != 0) {
+        options.need.needed[1] = MAX(sets->old.r, sets->old.w);
+    }
+    /* A voter that lacks this value votes on no key, and the quorum of another key may need it. */
+    if (txn->needs_all_voters) {
+        options.need = tally_of_count(options.need, list->count);
+    }
+    return options;
+}
+
+/* Upload a value if a part of `part_size` bytes would delay the link to one of its replicas. */
+static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t part_size)
+{
+    struct env *env = txn->protocol->env;
+    uint64_t size = access_at(txn, index)->write.value.size;
+    uint16_t partition = partition_of_key(env, access_at(txn, index)->read.key);
+    bool is_slow = upload_slow_replicas(env, partition, MAX(part_size, size)) != 0;
+
+    if (!is_slow && txn_uploads_find(txn->waiter.uploads, index) == NULL) {
+        return;
+    }
+    if (!txn->has_uploads) {
+        txn->has_uploads = true;
+        txn->needs_all_voters = lacks_replica(txn);
+    }
+    const struct upload_options options = upload_options_of(txn, index);
+    if (txn_uploads_resume(env, txn->waiter.uploads, index, &options)) {
+        txn->uploading_size += size;
+    } else if (is_slow) {
+        txn_uploads_start(env, txn->waiter.uploads, index, &options);
+        txn->uploading_size += size;
+    }
+}
+
+/* A new replica would otherwise get its values in a part, which no other message can overtake. */
+static void extend_uploads(struct transaction *txn, uint64_t part_size)
+{
+    txn->needs_all_voters = lacks_replica(txn);
+    for (uint32_t i = 0; i < txn->accesses.count; i++) {
+        struct upload *upload = txn_uploads_find(txn->waiter.uploads, i);
+        if (upload == NULL) {
+            continue;
+        }
+        const struct upload_options options = upload_options_of(txn, i);
+        if (upload_extend(txn->protocol->env, upload, &options,
+                          MAX(part_size, options.value.size))) {
+            txn->uploading_size += options.value.size;
+            return;
+        }
+    }
+}
+
+/* Start further uploads, about one part at a time. Return false if the attempt has to wait. */
+static bool upload_values(struct transaction *txn)
+{
+    uint64_t part_size = txn->large_size;
+
+    if (txn->is_split) {
+        part_size = MIN(part_size, txn_plan_window(txn->protocol));
+    }
+    for (; txn->next_upload < txn->accesses.count && txn->uploading_size < part_size;
+         txn->next_upload++) {
+        if (may_upload(txn->protocol->env, access_at(txn, txn->next_upload))) {
+            upload_if_slow(txn, txn->next_upload, part_size);
+        } else {
+            txn_uploads_end(txn->protocol->env, txn->waiter.uploads, txn->next_upload);
+        }
+    }
+    if (txn->uploading_size == 0 && txn->has_uploads) {
+        extend_uploads(txn, part_size);
+    }
+    return txn->uploading_size == 0;
+}
+
+/* -- Sending a part (rule 15). */
+
+/* Return the position in `order` at which the next part ends. */
+static uint32_t part_end(const struct transaction *txn)
+{
+    uint32_t last = txn->next < txn->order.guards_end ? txn->order.guards_end : txn->accesses.count,
+             at = txn->next;
+    uint64_t cost = 0, cost_max = txn->is_split ? txn_plan_window(txn->protocol) : UINT64_MAX;
+
+    for (; at < last; at++) {
+        cost += txn_plan_cost(access_at(txn, txn->order.indexes[at]));
+        if (at > txn->next && cost > cost_max) {
+            break;
+        }
+    }
+    return at;
+}
+
+/* The items of a part, each encoded once. */
+struct part {
+    struct buf items;
+    size_t *ends;
+    uint32_t first, count;
+};
+
+static struct bytes items_for(const struct transaction *txn, const struct part *part,
+                              unsigned voter, struct buf *out)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < part->count; i++) {
+        count += attempt_group_has(
+            &txn->header.groups[txn->groups[txn->order.indexes[part->first + i]]], voter);
+    }
+    buf_clear(out);
+    buf_put_varint(out, count);
+    if (count == part->count) {
+        buf_put_bytes(out, buf_bytes(&part->items));
+    }
+    for (uint32_t i = 0; count < part->count && i < part->count; i++) {
+        size_t start = i > 0 ? part->ends[i - 1] : 0;
+        if (attempt_group_has(&txn->header.groups[txn->groups[txn->order.indexes[part->first + i]]],
+                              voter)) {
+            buf_put(out, part->items.data + start, part->ends[i] - start);
+        }
+    }
+    return buf_bytes(out);
+}
+
+/* Like items_for, but omit the values that the voter holds as uploads, and set both in `prepare`.
+ * Return false if a value is still on its way to the voter. */
+static bool items_without_uploads(const struct transaction *txn, const struct part *part,
+                                  unsigned voter, struct buf *out,
+                                  struct message_txn_prepare *prepare)
+{
+    const uint32_t *indexes = txn->order.indexes + part->first;
+    uint16_t member = txn->header.voters[voter].member;
+    struct message_omitted *omitted =
+        ARENA_ARRAY(&txn->protocol->env->step, struct message_omitted, part->count);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < part->count; i++) {
+        count += attempt_group_has(&txn->header.groups[txn->groups[indexes[i]]], voter);
+    }
+    buf_clear(out);
+    buf_put_varint(out, count);
+    prepare->omitted = omitted;
+    prepare->omitted_count = 0;
+    for (uint32_t i = 0; i < part->count; i++) {
+        const struct upload *upload = txn_uploads_find(txn->waiter.uploads, indexes[i]);
+        size_t start = i > 0 ? part->ends[i - 1] : 0, size = part->ends[i] - start;
+        if (!attempt_group_has(&txn->header.groups[txn->groups[indexes[i]]], voter)) {
+            continue;
+        }
+        if (upload != NULL && upload_is_awaited(upload, member)) {
+            return false;
+        }
+        if (upload != NULL && upload_is_held(upload, member)) {
+            const struct txn_access *access = access_at(txn, indexes[i]);
+            size_t trailer_size = attempt_item_trailer_size(access->read.key);
+            buf_put(out, part->items.data + start, size - trailer_size - access->write.value.size);
+            omitted[prepare->omitted_count++] =
+                (struct message_omitted){upload->pending.id, out->size};
+            start += size - trailer_size;
+            size = trailer_size;
+        }
+        buf_put(out, part->items.data + start, size);
+    }
+    prepare->items = buf_bytes(out);
+    return true;
+}
+
+static struct part encode_part(struct transaction *txn, uint32_t last)
+{
+    struct env *env = txn->protocol->env;
+    struct part part = {.first = txn->next, .count = last - txn->next};
+
+    part.ends = ARENA_ARRAY(&env->step, size_t, part.count);
+    buf_init(&part.items, SIZE_MAX);
+    for (uint32_t i = 0; i < part.count; i++) {
+        uint32_t index = txn->order.indexes[txn->next];
+        struct attempt_item item =
+            txn_plan_item(env, access_at(txn, index), txn->waiter.time_ms != 0);
+        item.index = txn->next++;
+        item.group = txn->groups[index];
+        attempt_item_encode(&item, &part.items);
+        part.ends[i] = part.items.size;
+    }
+    return part;
+}
+
+/* Return true if the other voters can make both checks of rule 16 at once. `self` is this node's
+ * voter, which has just been given the first part.
+ *
+ * The rule needs an instant at which a quorum watches all keys. If this node watches them already,
+ * and is a quorum with any one other voter, that is the instant of the other one's vote. Below
+ * feature level 2, a voter would ignore the items of a part that rechecks. */
+static bool may_recheck_alone(const struct transaction *txn, unsigned self)
+{
+    const struct attempt_header *header = &txn->header;
+
+    if (!txn->needs_recheck || txn->awaits_time || txn->parts_count > 0 ||
+        txn->next < txn->accesses.count || txn->votes[self] != SAID_YES) {
+        return false;
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_set *sets = header->groups[i].sets;
+        if (sets[0].count != header->voters_count || sets[0].quorum != 2 || sets[1].count > 0) {
+            return false;
+        }
+    }
+    return env_feature_level(txn->protocol->env) >= FEATURE_LEVEL_2_2;
+}
+
+/* Return true if a voter has made its last check, although this node's voter has not. */
+static bool is_finished(const struct transaction *txn, unsigned voter)
+{
+    return txn->rechecks_alone && txn->parts_count > 0 &&
+           txn->header.voters[voter].member != txn->protocol->env->options.self;
+}
+
+/* Send a part to the voters that are asked, this node first. If its own voter meets a rival's lock
+ * in the first part, the others probably have that lock too, and the attempt ends without them. */
+static void send_to_voters(struct transaction *txn, const struct part *part,
+                           struct message *message)
+{
+    struct env *env = txn->protocol->env;
+    const struct attempt_header *header = &txn->header;
+    unsigned first = (unsigned)MAX(attempt_voter_index(header, env->options.self), 0);
+    struct buf items;
+
+    buf_init(&items, SIZE_MAX);
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        unsigned voter = (first + i) % header->voters_count;
+        uint16_t member = header->voters[voter].member;
+        if (!header->voters[voter].is_asked || is_finished(txn, voter)) {
+            continue;
+        }
+        if (!txn->has_uploads || member == env->options.self) {
+            message->txn_prepare.items = items_for(txn, part, voter, &items);
+        } else if (!items_without_uploads(txn, part, voter, &items, &message->txn_prepare)) {
+            txn->votes[voter] = IS_OUT; /* To the protocol, this is a lost message. */
+            txn->has_left_voter = true;
+            continue;
+        }
+        if (!header->only_reads && !txn->is_bulk) {
+            latency_sent(&env->members[member].latencies[LATENCY_ACK], message->request,
+                         env->now.ns);
+        }
+        if (member != env->options.self) {
+            send_message(env, member, message);
+            continue;
+        }
+        txn_voter_on_message(&txn->protocol->voter, member, message);
+        if (txn->parts_count == 0 && txn->result.blocker != QUORUM_MEMBER_NONE) {
+            txn->failure = OUTCOME_CONFLICT;
+            break;
+        }
+        if (may_recheck_alone(txn, voter)) {
+            txn->rechecks_alone = true;
+            txn->needs_recheck = !MUTANT(txn_no_own_recheck);
+            message->txn_prepare.is_last = true;
+            message->txn_prepare.rechecks = true;
+        }
+    }
+    txn->parts_count += txn->failure == OUTCOME_DONE;
+    buf_release(&items);
+}
+
+/* Send the items before `last`, or a further round of an attempt that only reads. */
+static void send_part(struct transaction *txn, uint32_t last, bool ignores_fields)
+{
+    struct env *env = txn->protocol->env;
+    bool rechecks = last == txn->next;
+    uint64_t sent_hlc =
+        /* The clock is read before the ranks are chosen, so that none is more than RANK_GAP_MS
+         * behind `sent_hlc`. The voters judge the age of the ranks by that time (rules 3 and
+         * 4b). */
+        hlc_next(env, 0);
+    struct part part = encode_part(txn, last);
+    uint64_t left_ns = txn->pending.deadline_ns - MIN(txn->pending.deadline_ns, env->now.ns);
+
+    ASSERT(txn->failure == OUTCOME_DONE);
+    ASSERT(!rechecks || txn->header.only_reads);
+    if (txn->parts_count > 0) {
+        /* A recovery sees only the votes on the first part, so it must not be able to commit. */
+        ASSERT(txn->header.is_two_round || txn->header.only_reads);
+        ASSERT(has_quorums_of_yes(txn));
+        pending_renumber(env, &txn->pending);
+    }
+    txn->has_sent_last =
+        (txn->next == txn->accesses.count || txn->order.direct_end == txn->accesses.count) &&
+        !txn->needs_recheck && !txn->awaits_time;
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        if (is_finished(txn, i) && txn->votes[i] == SAID_YES) {
+            continue;
+        }
+        /* A voter that has not answered the previous round may have begun to watch the keys late,
+         * so its yes to a further round would prove nothing. */
+        bool is_out = (txn->votes[i] & (rechecks ? IS_OUT | IS_AWAITED : IS_OUT)) != 0 ||
+                      !txn->header.voters[i].is_asked;
+        txn->has_left_voter |= is_out && txn->header.voters[i].is_asked;
+        txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
+    }
+    /* Two finished voters share no instant, so only the first yes of them has been counted. */
+    ASSERT(!txn->rechecks_alone || !has_quorums_of_yes(txn));
+    enter(txn, VOTING);
+    txn->sent_ns = env->now.ns;
+    txn->late_ns = 0;
+    trace_scope_stage(&txn->pending.trace, txn->header.only_reads ? "validate" : "vote");
+    uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&txn->pending.trace));
+    send_to_voters(
+        txn, &part,
+        &(struct message){.type = MESSAGE_TXN_PREPARE,
+                          .request = txn->pending.id,
+                          .txn_prepare = {.header = txn->encoded,
+                                          .number = txn->parts_count,
+                                          .sent_hlc = sent_hlc,
+                                          .wall_ms = wall_clock_reported_ms(env),
+                                          .left_ms = txn->header.only_reads && !txn->has_sent_last
+                                                         ? (uint32_t)MIN(left_ns / NS_PER_MS,
+                                                                         (uint64_t)UINT32_MAX)
+                                                         : 0,
+                                          .is_last = txn->header.only_reads && txn->has_sent_last,
+                                          .rechecks = rechecks,
+                                          .ignores_fields = ignores_fields}});
+    tracer_leave(&env->tracer, outer);
+    buf_release(&part.items);
+}
+
+/* -- Direct writes. */
+
+/* Handle the end of a direct write. One whose outcome is unknown fails the attempt and is not
+ * repeated, because a late copy could outrank a later change of the page. The next attempt has
+ * other pages. */
+static void on_written(void *context, uint64_t index, const void *answer)
+{
+    struct transaction *txn = context;
+    const struct op_result *result = answer;
+
+    ASSERT(txn->writing_cost >= txn_plan_cost(access_at(txn, index)));
+    txn->writing_cost -= txn_plan_cost(access_at(txn, index));
+    if (result->outcome == OUTCOME_DONE) {
+        note_progress(txn);
+        report_progress(txn);
+    } else if (txn->failure == OUTCOME_DONE) {
+        txn->failure = result->outcome == OUTCOME_UNCERTAIN ? OUTCOME_NO_QUORUM : result->outcome;
+        txn->result.partition =
+            partition_of_key(txn->protocol->env, access_at(txn, index)->read.key);
+    }
+    advance(txn);
+}
+
+/* Start further direct writes, and return false if the attempt has to wait. A write can end inside
+ * the call that starts it, so one turn starts at most a window of them, or other events would be
+ * held up. */
+static bool write_directly(struct transaction *txn)
+{
+    struct env *env = txn->protocol->env;
+    uint64_t cost_max = txn->is_bulk ? txn_plan_window(txn->protocol) : UINT64_MAX,
+             started_cost = 0;
+    uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&txn->pending.trace));
+
+    while (txn->next < txn->order.direct_end && txn->failure == OUTCOME_DONE &&
+           txn->writing_cost < cost_max && started_cost < cost_max) {
+        uint32_t index = txn->order.indexes[txn->next++];
+        const struct txn_access *access = access_at(txn, index);
+        ASSERT(access->role == TXN_ROLE_DIRECT);
+        /* The caller has admitted the transaction, so a quorum may use the disk's reserve. */
+        bool needs_reserve = !vnode_has_space(
+            txn->protocol->vnodes, partition_of_key(env, access->read.key), DISK_SPACE_OK);
+        const struct op op = {.kind = access->write.live ? OP_SET : OP_DEL,
+                              .removes = needs_reserve,
+                              .one_round = true,
+                              .timeout_ms =
+                                  MAX(env->config->request_timeout_ms, (uint32_t)PROGRESS_MS),
+                              .key = access->read.key,
+                              .value = access->write.value,
+                              .parent = txn->pending.id};
+        txn->writing_cost += txn_plan_cost(access);
+        started_cost += txn_plan_cost(access);
+        coordinator_start(txn->protocol->coordinator, &op,
+                          (struct callback){on_written, txn, index});
+    }
+    tracer_leave(&env->tracer, outer);
+    if (txn->next < txn->order.direct_end && txn->writing_cost < cost_max) {
+        pending_wake_at(env, &txn->pending, env->now.ns + 1);
+    }
+    return txn->failure != OUTCOME_DONE ||
+           (txn->next == txn->order.direct_end && txn->writing_cost == 0);
+}
+
+/* -- Counting the votes (rules 6 to 8). */
+
+/* Return true if the attempt has committed without a second round (rule 6). A mere quorum of yes
+ * would not do: a recovery could miss one of those voters, find a no, and abort. */
+static bool is_unanimous(const struct transaction *txn)
+{
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        if ((txn->votes[i] & SAID_YES) == 0) {
+            return MUTANT(txn_quorum_is_fast) && has_quorums_of_yes(txn);
+        }
+    }
+    return !txn->header.is_two_round;
+}
+
+/* Return true if the attempt has aborted without a second round (rule 6). After fewer votes of no,
+ * a recovery could still find a quorum of yes, and commit. */
+static bool has_quorum_of_no(const struct transaction *txn)
+{
+    for (unsigned i = 0; i < txn->header.groups_count; i++) {
+        const struct attempt_set *set = &txn->header.groups[i].sets[0];
+        if (attempt_set_count(set, txn->votes, SAID_NO) >=
+            (MUTANT(txn_one_no_aborts) ? 1 : set->quorum)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A quorum has answered. The other votes are worth as long a wait as a second round would take,
+ * which is about as long as this one has taken. A voter that is known to be slower gets none. */
+static uint64_t late_time_ns(const struct transaction *txn)
+{
+    const struct env *env = txn->protocol->env;
+    uint64_t usual_ns = UINT64_MAX, expected_ns = 0;
+
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        uint16_t member = txn->header.voters[i].member;
+        const struct latency *latency = &env->members[member].latencies[LATENCY_ACK];
+        if ((txn->votes[i] & IS_AWAITED) != 0) {
+            expected_ns = MAX(expected_ns, latency_expected_ns(latency, env->now.ns));
+        } else if (member != env->options.self && (txn->votes[i] & SAID_YES) != 0) {
+            usual_ns = MIN(usual_ns, MIN(latency->mean_ns, member_patience_ns(env, member)));
+        }
+    }
+    uint64_t round_ns = MAX(env->now.ns - txn->sent_ns, usual_ns != UINT64_MAX ? usual_ns : 0);
+    uint64_t limit_ns = 2 * round_ns + LATE_SLACK_MS * NS_PER_MS;
+    return expected_ns > limit_ns ? env->now.ns : txn->sent_ns + limit_ns;
+}
+
+/* Return true once the voters that have not answered are no longer worth waiting for. */
+static bool are_late(struct transaction *txn)
+{
+    struct env *env = txn->protocol->env;
+
+    if (txn->late_ns == 0) {
+        txn->late_ns = late_time_ns(txn);
+        pending_wake_at(env, &txn->pending, txn->late_ns);
+    }
+    return env->now.ns >= txn->late_ns;
+}
+
+static bool has_any(const struct transaction *txn, uint8_t mask)
+{
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        if ((txn->votes[i] & mask) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if a voter of `group` that is still awaited has probably stopped. Probes detect that,
+ * unless only its disk hangs. The wait therefore also ends halfway to the deadline, which leaves
+ * time for the requests that wait for this attempt's locks. That limit does not apply to a bulk
+ * part, which takes long on any node. */
+static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_group *group)
+{
+    enum { BULK_TIMES = 4 };
+    struct env *env = txn->protocol->env;
+    uint64_t half_ns = txn->is_bulk || MUTANT(hung_voter_awaited)
+                           ? UINT64_MAX
+                           : txn->sent_ns / 2 + txn->pending.deadline_ns / 2;
+
+    if (env->now.ns >= half_ns) {
+        return true;
+    }
+    for (unsigned k = 0; k < (unsigned)group->sets[0].count + group->sets[1].count; k++) {
+        bool is_old = k >= group->sets[0].count;
+        unsigned i = group->sets[is_old].voters[is_old ? k - group->sets[0].count : k];
+        uint16_t member = txn->header.voters[i].member;
+        uint64_t patience_ns = member_patience_ns(env, member) * (txn->is_bulk ? BULK_TIMES : 1);
+        if ((txn->votes[i] & IS_AWAITED) == 0 || member == env->options.self ||
+            env->now.ns - txn->sent_ns < SNITCH_VERY_SLOW_MS * NS_PER_MS) {
+            continue;
+        }
+        snitch_probe(env, member, group->partition);
+        if (MIN(env->now.ns - txn->sent_ns,
+                latency_expected_ns(&env->members[member].probes, env->now.ns)) > patience_ns) {
+            return true;
+        }
+    }
+    uint64_t next_ns = MIN(snitch_next_probe_ns(env, txn->sent_ns), half_ns);
+    pending_wake_at(env, &txn->pending,
+                    txn->late_ns > env->now.ns ? MIN(txn->late_ns, next_ns) : next_ns);
+    return false;
+}
+
+/* Return true if the attempt needs a voter that answers no probes, while a third member does. Only
+ * the link to the voter may be cut, and other nodes may reach a quorum. Their requests would wait
+ * for this attempt's locks until they time out, unless a recovery through a relay aborts it. A bulk
+ * part keeps a voter so busy that its probes show nothing. */
+static bool awaits_unreachable_voter(struct transaction *txn, const struct attempt_group *group)
+{
+    struct env *env = txn->protocol->env;
+
+    if (txn->decision == NULL || txn->is_bulk || relay_choose(env, 0) == QUORUM_MEMBER_NONE ||
+        MUTANT(unreachable_voter_awaited)) {
+        return false;
+    }
+    if (env->now.ns - txn->sent_ns >= SNITCH_VERY_SLOW_MS * NS_PER_MS) {
+        uint8_t *may_agree = arena_alloc(&env->step, txn->header.voters_count);
+        snitch_probe(env, env->options.self, group->partition);
+        for (unsigned i = 0; i < txn->header.voters_count; i++) {
+            may_agree[i] = (txn->votes[i] & SAID_YES) != 0 ||
+                           ((txn->votes[i] & IS_AWAITED) != 0 &&
+                            !snitch_is_unresponsive(env, txn->header.voters[i].member));
+        }
+        if (attempt_find_short_group(&txn->header, may_agree, 1) != NULL) {
+            return true;
+        }
+    }
+    uint64_t next_ns = snitch_next_probe_ns(env, txn->sent_ns);
+    if (txn->pending.wake_ns <= env->now.ns || next_ns < txn->pending.wake_ns) {
+        pending_wake_at(env, &txn->pending, next_ns);
+    }
+    return false;
+}
+
+/* Return false if more votes are needed.
+ *
+ * For example, the voters are n1, n2 and n3, and a quorum is two of them. If n1 says yes and n2
+ * reports a conflict, n3 could still make the quorum, so it is awaited briefly. If n3 says no too,
+ * the attempt fails. If n1 and n2 say yes, the quorum is reached. An attempt that may take the fast
+ * path still waits for n3 until that is late, because a unanimous vote saves a round. */
+static bool count_votes(struct transaction *txn)
+{
+    const struct attempt_header *header = &txn->header;
+    const struct attempt_group *lacking = attempt_find_short_group(header, txn->votes, SAID_YES);
+    bool may_be_fast = txn->decision != NULL && !header->is_two_round;
+
+    if (lacking != NULL) {
+        const struct attempt_group *hopeless =
+            attempt_find_short_group(header, txn->votes, SAID_YES | IS_AWAITED);
+        bool has_answers = attempt_find_short_group(header, txn->votes, SAID_YES | SAID_NO) == NULL;
+        txn->result.partition = (hopeless != NULL ? hopeless : lacking)->partition;
+        /* The missing voters could still make a quorum, so they are awaited. After a conflict they
+         * are awaited only briefly, because they will probably report it too. */
+        if (hopeless == NULL &&
+            !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
+            /* A new attempt can also use the voters that this one has left behind. */
+            bool has_spare = txn->has_left_voter || has_any(txn, IS_SPARE);
+            bool gives_up = has_spare ? awaits_stopped_voter(txn, lacking)
+                                      : awaits_unreachable_voter(txn, lacking);
+            if (!gives_up) {
+                return false;
+            }
+            txn->reason = OUTCOME_CONFLICT;
+        }
+        txn->failure = OUTCOME_NO_QUORUM;
+        return true;
+    }
+    /* A voter has a receipt, so one of the jobs has committed before. Committing on the yes of the
+     * other voters would apply it twice. */
+    if (txn->has_receipt) {
+        txn->failure = OUTCOME_CONFLICT;
+        return true;
+    }
+    if (may_be_fast && !is_unanimous(txn) && !has_any(txn, IS_OUT) && !are_late(txn)) {
+        return false;
+    }
+    /* The part has its quorums, so the objections of the other voters no longer count. */
+    txn->reason = OUTCOME_DONE;
+    txn->result.stale_count = 0;
+    txn->refusals = NULL;
+    note_progress(txn);
+    enter(txn, SENDING);
+    return true;
+}
+
+static void note_stale(struct transaction *txn, const struct message_txn_vote *vote)
+{
+    if (txn->stale == NULL) {
+        txn->result.stale = txn->stale = ARENA_ARRAY(&txn->arena, uint32_t, txn->accesses.count);
+    }
+    uint8_t *is_listed = arena_alloc_zero(&txn->protocol->env->step, txn->accesses.count);
+    for (uint32_t i = 0; i < txn->result.stale_count; i++) {
+        is_listed[txn->stale[i]] = true;
+    }
+    for (uint32_t i = 0; i < vote->stale_count; i++) {
+        if (vote->stale[i] < txn->accesses.count &&
+            !is_listed[txn->order.indexes[vote->stale[i]]]) {
+            is_listed[txn->order.indexes[vote->stale[i]]] = true;
+            txn->stale[txn->result.stale_count++] = txn->order.indexes[vote->stale[i]];
+        }
+    }
+}
+
+static void note_refusal(struct transaction *txn, const struct message_refused_job *job)
+{
+    if (job->index >= txn->accesses.count ||
+        !key_is_job(access_at(txn, txn->order.indexes[job->index])->read.key)) {
+        return;
+    }
+    if (txn->refusals == NULL) {
+        txn->refusals = arena_alloc_zero(&txn->arena, txn->accesses.count * sizeof(*txn->refusals));
+    }
+    struct txn_refusal *refusal = &txn->refusals[txn->order.indexes[job->index]];
+    if (!refusal->has_receipt) {
+        *refusal = (struct txn_refusal){true, job->has_receipt,
+                                        arena_copy_bytes(&txn->arena, job->receipt)};
+    }
+    txn->has_receipt |= job->has_receipt;
+}
+
+/* Voters can say no for different reasons, and the caller gets the weightiest. A conflict outweighs
+ * a voter's own trouble, because the next attempt may not need that voter. */
+static unsigned weight_of(enum outcome reason)
+{
+    if (reason == OUTCOME_BLOCKED) {
+        return 4;
+    }
+    if (reason == OUTCOME_CONFLICT) {
+        return 3;
+    }
+    if (reason == OUTCOME_NO_QUORUM) {
+        return 1;
+    }
+    if (reason == OUTCOME_DONE) {
+        return 0;
+    }
+    return 2;
+}
+
+static void note_no(struct transaction *txn, const struct message_txn_vote *vote)
+{
+    const struct env *env = txn->protocol->env;
+    struct txn_commit_result *result = &txn->result;
+    uint16_t blocking =
+        vote->blocking_partition < env->options.partitions_count ? vote->blocking_partition : 0;
+    /* A voter that is cut off takes its locks for blocked. If this node sees a quorum of that
+     * partition, the rival can be decided, and this is an ordinary conflict. */
+    enum outcome reason =
+        vote->reason == OUTCOME_BLOCKED && vnode_has_quorum(txn->protocol->vnodes, blocking)
+            ? OUTCOME_CONFLICT
+            : vote->reason;
+
+    if (weight_of(reason) > weight_of(txn->reason)) {
+        txn->reason = reason;
+        result->blocking_partition = blocking;
+    }
+    if (vote->stale_count > 0) {
+        note_stale(txn, vote);
+    }
+    if (result->blocker == QUORUM_MEMBER_NONE && vote->blocker < env->options.members_count) {
+        result->blocker = vote->blocker;
+    }
+    for (uint32_t i = 0; i < vote->refused_count; i++) {
+        note_refusal(txn, &vote->refused[i]);
+    }
+}
+
+/* Add the publications that a yes names to the result, each once and as far as they fit. */
+static void note_publications(struct transaction *txn, const struct message_txn_vote *vote)
+{
+    uint32_t *count = &txn->result.follows_count;
+    uint32_t most = (uint32_t)MIN((uint64_t)txn->accesses.count * txn->header.voters_count,
+                                  (uint64_t)PUBLICATION_FOLLOWS_MAX);
+
+    if (txn->follows == NULL) {
+        txn->result.follows = txn->follows = ARENA_ARRAY(&txn->arena, uint64_t, most);
+    }
+    for (uint32_t i = 0; i < vote->follows_count && *count < most; i++) {
+        uint32_t at = *count;
+        while (at > 0 && txn->follows[at - 1] > vote->follows[i]) {
+            at--;
+        }
+        if (at == 0 || txn->follows[at - 1] != vote->follows[i]) {
+            memmove(&txn->follows[at + 1], &txn->follows[at], ((*count)++ - at) * sizeof(uint64_t));
+            txn->follows[at] = vote->follows[i];
+        }
+    }
+}
+
+/* -- The phases. */
+
+static void commit(struct transaction *txn)
+{
+    ASSERT(txn->next == txn->accesses.count);
+    ASSERT(txn->writing_cost == 0);
+    ASSERT(has_quorums_of_yes(txn));
+    for (unsigned i = 0; txn->decision != NULL && i < txn->header.voters_count; i++) {
+        if ((txn->votes[i] & SAID_YES) != 0) {
+            txn_decision_add_issuer(txn->decision, i);
+        }
+    }
+    if (txn->decision == NULL || is_unanimous(txn)) {
+        conclude(txn, TXN_COMMIT);
+    } else if (txn->header.is_two_round && !may_go_on(txn)) {
+        /* It is too late to commit this attempt. After a conflict, the caller decides by its own
+         * deadline whether to make another. */
+        txn->failure = OUTCOME_CONFLICT;
+    } else {
+        propose(txn, TXN_COMMIT);
+    }
+}
+
+/* Return false if the time of the transaction has yet to come. */
+static bool has_reached_time(struct transaction *txn)
+{
+    struct env *env = txn->protocol->env;
+    int64_t ahead_ms = MUTANT(lead_not_awaited) ? 0 : txn->waiter.time_ms - env->now.wall_ms;
+
+    if (ahead_ms > 0 && env->now.ns + (uint64_t)ahead_ms * NS_PER_MS < txn->pending.deadline_ns) {
+        uint64_t wait_ns = MIN((uint64_t)ahead_ms * NS_PER_MS, pending_transit_interval_ns(env));
+        pending_wake_at(env, &txn->pending, env->now.ns + wait_ns);
+        report_progress(txn);
+        return false;
+    }
+    txn->awaits_time = false;
+    enter(txn, SENDING);
+    if (ahead_ms > 0) { /* The clock has been set back. */
+        txn->failure = OUTCOME_CONFLICT;
+    } else if (txn->header.only_reads && txn->parts_count > 0) {
+        send_part(txn, txn->next, true /* ignores_fields */);
+    }
+    return true;
+}
+
+/* Begin whatever comes next. */
+static void send_next(struct transaction *txn)
+{
+    if (txn->next < txn->accesses.count && !may_go_on(txn)) {
+        txn->failure = OUTCOME_CONFLICT;
+    } else if (txn->next >= txn->order.guards_end && txn->next < txn->order.direct_end) {
+        enter(txn, WRITING);
+        trace_scope_stage(&txn->pending.trace, "write pages");
+    } else if (txn->next < txn->accesses.count) {
+        send_part(txn, part_end(txn), false /* ignores_fields */);
+    } else if (txn->needs_recheck) {
+        txn->needs_recheck = false;
+        send_part(txn, txn->next, false /* ignores_fields */);
+    } else if (txn->awaits_time) {
+        enter(txn, AWAITING_TIME);
+    } else {
+        commit(txn);
+    }
+}
+
+/* The votes that arrive during the second round can still make it needless. Return false if the
+ * attempt has to wait. */
+static bool step(struct transaction *txn)
+{
+    if (txn->phase == APPLYING) {
+        return false;
+    }
+    if (txn->phase == DECIDING) {
+        if (txn->proposal == TXN_COMMIT ? !is_unanimous(txn) : !has_quorum_of_no(txn)) {
+            return false;
+        }
+        conclude(txn, txn->proposal);
+    } else if (txn->failure != OUTCOME_DONE) {
+        if (txn->decision != NULL && txn->parts_count > 0 && has_quorum_of_no(txn)) {
+            conclude(txn, TXN_ABORT);
+        } else {
+            abort_attempt(txn);
+        }
+    } else if (txn->phase == UPLOADING) {
+        if (txn->waiter.uploads != NULL && !upload_values(txn)) {
+            return false;
+        }
+        enter(txn, SENDING);
+        txn->failure = plan(txn);
+        /* Planning has visited every key, so the first of several parts gets a turn of its own. */
+        if (txn->is_split && txn->failure == OUTCOME_DONE &&
+            txn_is_bulk(txn_cost(txn->accesses.count, 0))) {
+            pending_wake_at(txn->protocol->env, &txn->pending, txn->protocol->env->now.ns + 1);
+            return false;
+        }
+    } else if (txn->phase == VOTING) {
+        return count_votes(txn);
+    } else if (txn->phase == WRITING) {
+        if (!write_directly(txn)) {
+            return false;
+        }
+        enter(txn, SENDING);
+    } else if (txn->phase == AWAITING_TIME) {
+        return has_reached_time(txn);
+    } else {
+        send_next(txn);
+    }
+    return true;
+}
+
+/* Take steps until the attempt has to wait, and call the waiter once it has ended. Direct writes in
+ * flight refer to the transaction, so the call waits for them. */
+static void advance(struct transaction *txn)
+{
+    if (txn->is_advancing) {
+        return;
+    }
+    txn->is_advancing = true;
+    while (txn->phase != ENDED && step(txn)) {
+    }
+    txn->is_advancing = false;
+    if (txn->phase == ENDED && txn->writing_cost == 0) {
+        struct tracer *tracer = &txn->protocol->env->tracer;
+        uint64_t outer = tracer_enter(tracer, txn->pending.trace.span);
+        trace_scope_stage(&txn->pending.trace, NULL);
+        txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &txn->result);
+        tracer_leave(tracer, outer);
+        transaction_free(txn);
+    }
+}
+
+/* -- Events. */
+
+/* Return false if a voter is known to refuse every attempt, because it rebuilds a partition. */
+static bool is_ready(const struct transaction *txn, unsigned voter)
+{
+    for (unsigned i = 0; i < txn->header.groups_count; i++) {
+        uint16_t partition = txn->header.groups[i].partition;
+        int replica =
+            replica_index(txn->protocol->env, partition, txn->header.voters[voter].member);
+        if (replica >= 0 &&
+            !replica_is_ready(txn->protocol->vnodes, partition, (unsigned)replica)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void on_response(struct pending_request *pending, uint16_t from,
+                        const struct message *message)
+{
+    struct transaction *txn = pending->context;
+    struct env *env = txn->protocol->env;
+    int voter = attempt_voter_index(&txn->header, from);
+
+    if (voter < 0 || (txn->votes[voter] & IS_AWAITED) == 0 || txn->phase == ENDED) {
+        return;
+    }
+    if (from == env->options.self) {
+        txn->result.disk_us += (uint32_t)MIN((env->now.ns - txn->sent_ns) / NS_PER_US, 1U << 24);
+    }
+    bool is_yes = message->type == MESSAGE_ACKS || message->txn_vote.reason == OUTCOME_DONE;
+    txn->votes[voter] = is_yes ? SAID_YES : SAID_NO | IS_OUT;
+    if (!is_yes && message->txn_vote.reason == OUTCOME_NO_QUORUM &&
+        is_ready(txn, (unsigned)voter)) {
+        txn->votes[voter] |= IS_SPARE;
+    }
+    if (message->type == MESSAGE_TXN_VOTE) {
+        (is_yes ? note_publications : note_no)(txn, &message->txn_vote);
+    }
+    advance(txn);
+}
+
+static bool has_any_quorum(const struct transaction *txn)
+{
+    for (unsigned i = 0; i < txn->header.groups_count; i++) {
+        if (vnode_has_quorum(txn->protocol->vnodes, txn->header.groups[i].partition)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void on_timeout(struct pending_request *pending)
+{
+    struct transaction *txn = pending->context;
+    struct env *env = txn->protocol->env;
+    bool has_time =
+        txn->overtime_ns < TXN_DECIDE_OVERTIME_MS * NS_PER_MS && env->now.ns < env->drain_ns;
+
+    txn->has_timed_out = true;
+    if (txn->failure == OUTCOME_DONE) {
+        txn->failure = OUTCOME_NO_QUORUM;
+    }
+    txn->is_advancing = true;
+    while (txn->phase != DECIDING && txn->phase != ENDED && step(txn)) {
+    }
+    txn->is_advancing = false;
+    if (txn->phase == DECIDING && has_time && has_any_quorum(txn)) {
+        txn->overtime_ns += OVERTIME_STEP_MS * NS_PER_MS;
+        pending_set_deadline(env, pending, env->now.ns + OVERTIME_STEP_MS * NS_PER_MS);
+        return;
+    }
+    if (txn->phase == DECIDING || txn->phase == APPLYING) {
+        txn_decision_detach(txn->decision);
+        end(txn, txn->phase == APPLYING ? OUTCOME_DONE : OUTCOME_UNCERTAIN);
+    }
+    pending_remove(env, pending);
+    advance(txn);
+}
+
+static void on_wake(struct pending_request *pending)
+{
+    advance(pending->context);
+}
+
+/* Stop waiting for a voter that is down or has a new connection, because the PREPARE or the vote
+ * may be lost, and neither is sent again. A voter that is only suspect may still answer. */
+static void on_member(struct pending_request *pending, struct member_change change)
+{
+    struct transaction *txn = pending->context;
+    const struct member *member = &txn->protocol->env->members[change.member];
+    int voter = attempt_voter_index(&txn->header, change.member);
+
+    if (voter >= 0 && (txn->votes[voter] & IS_AWAITED) != 0 &&
+        (change.reconnected || (!member->live && !member->silent))) {
+        txn->votes[voter] = IS_OUT;
+        advance(txn);
+    }
+}
+
+static void on_resume(struct pending_request *pending, uint64_t paused_ns)
+{
+    struct transaction *txn = pending->context;
+
+    txn->is_overdue |= env_pause_is_long(paused_ns);
+}
+
+static void on_transit(struct pending_request *pending, enum transit_cause cause)
+{
+    struct transaction *txn = pending->context;
+
+    note_progress(txn);
+    report_progress(txn);
+    pending_on_transit(txn->protocol->env, txn->waiter.parent, cause);
+}
+
+static const struct pending_kind TRANSACTION = {
+    .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_TXN_VOTE),
+    .on_response = on_response,
+    .on_timeout = on_timeout,
+    .on_wake = on_wake,
+    .on_member = on_member,
+    .on_resume = on_resume,
+    .on_transit = on_transit,
+};
+
+/* -- The beginning. */
+
+/* Set all of the header but the voters and groups, and find out how large the attempt is. */
+static void describe(struct transaction *txn)
+{
+    struct txn_protocol *protocol = txn->protocol;
+    struct attempt_header *header = &txn->header;
+    uint64_t cost = 0;
+    uint32_t keys_count = 0;
+
+    header->only_reads = true;
+    header->time_ms = MAX(protocol->env->now.wall_ms, txn->waiter.time_ms);
+    for (uint32_t i = 0; i < txn->accesses.count; i++) {
+        const struct txn_access *access = access_at(txn, i);
+        ASSERT(access->writes || !access->blind);
+        ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
+        if (may_upload(protocol->env, access)) {
+            txn->large_size += access->write.value.size;
+        }
+        cost += txn_plan_cost(access);
+        keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
+        header->only_reads &= !access->writes || access->role == TXN_ROLE_DIRECT;
+        /* The key may have expired by a replica's clock that is ahead of this one. At an earlier
+         * time the voters would find it live, and say no. */
+        if (!access->blind && !access->read.live) {
+            header->time_ms = MAX(header->time_ms, access->read.expiry_ms);
+        }
+    }
+    header->is_sole = keys_count == 1;
+    header->publication = header->only_reads ? 0 : txn->waiter.publication;
+    txn->is_bulk = txn_is_bulk(cost);
+    protocol->bulk_count += txn->is_bulk;
+    txn->is_split = txn->is_bulk && txn->accesses.count > 1 && cost > txn_plan_window(protocol);
+    txn->awaits_time = txn->waiter.time_ms != 0;
+    txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses);
+}
+
+static enum outcome plan(struct transaction *txn)
+{
+    struct txn_protocol *protocol = txn->protocol;
+    struct env *env = protocol->env;
+    struct attempt_header *header = &txn->header;
+    /* A node that has withdrawn refuses its own vote, and commits with those of the others. */
+    bool is_stalled = write_stall_refuses(env) && !env->members[env->options.self].is_withdrawn;
+
+    if (env->now.ns >= env->drain_ns || (!header->only_reads && is_stalled)) {
+        return OUTCOME_BUSY;
+    }
+    txn->groups = ARENA_ARRAY(&txn->arena, uint16_t, txn->accesses.count);
+    enum outcome outcome = txn_plan_voters(protocol, txn->accesses, &txn->arena, header,
+                                           txn->groups, &txn->result.partition);
+    txn->votes = arena_alloc_zero(&txn->arena, header->voters_count);
+    if (outcome != OUTCOME_DONE || header->groups_count == 0) {
+        return outcome;
+    }
+    header->id = (struct attempt_id){env->options.self, hlc_next(env, 0)};
+    header->is_two_round = txn->is_split || txn->order.direct_end > 0 || txn->awaits_time;
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        header->is_two_round |= !header->voters[i].is_asked;
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        header->is_two_round |= header->groups[i].sets[1].count > 0;
+    }
+    buf_clear(&protocol->scratch);
+    attempt_header_encode(header, &protocol->scratch);
+    txn->encoded = arena_copy_bytes(&txn->arena, buf_bytes(&protocol->scratch));
+    if (!header->only_reads) {
+        txn->decision = txn_decision_new(&protocol->decisions, header, txn->encoded,
+                                         (struct txn_decision_waiter){on_decided, txn});
+    }
+    return OUTCOME_DONE;
+}
+
+void txn_commit(struct txn_protocol *protocol, struct txn_accesses accesses, uint64_t deadline_ns,
+                struct txn_commit_waiter waiter)
+{
+    struct arena arena;
+
+    ASSERT(waiter.on_done != NULL);
+    arena_init(&arena, 1984);
+    struct transaction *txn = arena_alloc_zero(&arena, sizeof(*txn));
+    txn->arena = arena;
+    txn->protocol = protocol;
+    txn->waiter = waiter;
+    txn->began_ns = protocol->env->now.ns;
+    txn->accesses = accesses;
+    txn->result.blocker = QUORUM_MEMBER_NONE;
+    list_push_back(&protocol->commits, &txn->link);
+    pending_add(protocol->env, &txn->pending, &TRANSACTION, txn, deadline_ns);
+    txn->order = txn_plan_order(accesses, &txn->arena);
+    describe(txn);
+    advance(txn);
+}
+
+static const struct txn_access *array_at(void *array, uint32_t index)
+{
+    return (const struct txn_access *)array + index;
+}
+
+struct txn_accesses txn_accesses_of(struct txn_access *array, uint32_t count)
+{
+    return (struct txn_accesses){array_at, array, count};
+}
+
+uint64_t txn_commit_memory(uint32_t keys_count, uint32_t written_count)
+{
+    /* A key's position and group, the numbers in its encoded item, and its slot among the locks. */
+    enum { KEY_OVERHEAD = 64 };
+
+    ASSERT(written_count <= keys_count);
+    return (uint64_t)keys_count * KEY_OVERHEAD +
+           (uint64_t)written_count * sizeof(struct entry_item) +
+           (uint64_t)(keys_count - written_count) * sizeof(struct entry_read);
+}
+
+void txn_commit_release(struct txn_protocol *protocol)
+{
+    while (!list_empty(&protocol->commits)) {
+        transaction_free(CONTAINER_OF(protocol->commits.next, struct transaction, link));
+    }
+}

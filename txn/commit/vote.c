@@ -1,0 +1,704 @@
+/* txn/commit/vote.c - checks the parts of an attempt, locks their keys, and votes.
+ *
+ * Each key is locked as soon as it has been checked, so a record that leaves the cache while the
+ * next one is read need not be checked again. A no releases the locks of its part. */
+#include "txn/commit/vote.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "base/time_units.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/record/key.h"
+#include "quorum/record/message.h"
+#include "quorum/record/tally.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/settling.h"
+#include "txn/commit/waiting.h"
+
+enum { WATCH_MAX_MS = 3600 * 1000 }; /* No request has a longer timeout. */
+
+/* The vote on one part, while its items are being checked. */
+struct check {
+    struct txn_voter *voter;
+    struct entry *entry;
+    struct entry_part *part;
+    struct attempt_header header;
+    struct message_txn_vote no; /* Its outcome is OUTCOME_DONE until there is a reason. */
+    uint32_t *stale;
+    struct message_refused_job *refused;
+    uint64_t receipts_size; /* Of those in `refused`. */
+    bool meets_slow_commit; /* A rival has held its lock for a while, and is making progress. */
+};
+
+static struct message_txn_vote no_for(enum outcome reason)
+{
+    return (struct message_txn_vote){.reason = reason, .blocker = QUORUM_MEMBER_NONE};
+}
+
+static void send_no(struct txn_voter *voter, uint16_t to, uint64_t request,
+                    struct message_txn_vote no)
+{
+    ASSERT(no.reason != OUTCOME_DONE);
+    no.wall_ms = wall_clock_reported_ms(voter->env);
+    voter->env->stats.txn_votes_against++;
+    voter_answer(voter, to,
+                 &(struct message){.type = MESSAGE_TXN_VOTE, .request = request, .txn_vote = no},
+                 0 /* sequence */);
+}
+
+/* -- Rule 4a and 4b: the attempt as a whole. */
+
+/* Return false if a voter has lost its disk, or was replaced, since the attempt began. That member
+ * may have said yes, and then been rebuilt from this node without the attempt. A yes from here
+ * could complete a quorum of which only one voter has the locks. */
+static bool names_current_stores(const struct env *env, const struct attempt_header *header)
+{
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        const struct attempt_voter *named = &header->voters[i];
+        if (named->member >= env->options.members_count) {
+            return false;
+        }
+        const struct member *known = &env->members[named->member];
+        if (known->admitted != named->admitted || known->store_epoch != named->store_epoch) {
+            return MUTANT(txn_loss_ignored);
+        }
+    }
+    return true;
+}
+
+/* Return true if this node counts toward the quorum of a group that names it. In another epoch, a
+ * move may have copied the partition without this attempt's locks. During a rebuild, this node may
+ * lack the version that makes a read stale. */
+static bool counts_in_group(const struct check *check, const struct attempt_group *group)
+{
+    const struct replica_list *replicas = &check->voter->env->replicas[group->partition];
+
+    return (replicas->epoch == group->epoch || MUTANT(txn_vote_in_any_epoch)) &&
+           replicas->self >= 0 &&
+           (!vnode_is_excluded(&check->voter->layer->vnodes, group->partition) ||
+            MUTANT(txn_rebuilding_votes));
+}
+
+/* Return OUTCOME_DONE if this node counts toward the quorums that the header names. */
+static enum outcome check_groups(const struct check *check)
+{
+    struct env *env = check->voter->env;
+    const struct attempt_header *header = &check->header;
+    int self = attempt_voter_index(header, env->options.self);
+
+    if (self >= 0) {
+        for (unsigned i = 0; i < header->groups_count; i++) {
+            const struct attempt_group *group = &header->groups[i];
+            uint64_t epoch = env->replicas[group->partition].epoch;
+            if (!attempt_group_has(group, (unsigned)self)) {
+                continue;
+            }
+            if (epoch < group->epoch && header->id.coordinator != env->options.self) {
+                report_newer_epoch(env, header->id.coordinator, group->partition, group->epoch);
+            }
+            if (!counts_in_group(check, group)) {
+                return OUTCOME_NO_QUORUM;
+            }
+        }
+    }
+    return self >= 0 ? OUTCOME_DONE : OUTCOME_NO_QUORUM;
+}
+
+/* Return why no item of the attempt can get a yes, or OUTCOME_DONE. A PREPARE from below the
+ * horizon is refused, because its versions could rank below a tombstone that this node has
+ * collected and another replica still holds. */
+static enum outcome check_attempt(const struct check *check)
+{
+    struct env *env = check->voter->env;
+
+    (void)hlc_next(env, 0);
+    if (check->entry->has_no || !names_current_stores(env, &check->header) ||
+        (check->part->sent_hlc < settling_horizon(env) && !MUTANT(txn_late_prepare))) {
+        return OUTCOME_NO_QUORUM;
+    }
+    if (!check->entry->only_reads && !disk_space_here(env, true /* deletes */)) {
+        return OUTCOME_DISK_FULL;
+    }
+    if (!check->entry->only_reads && env->write_stall == WRITE_STALL_STOPPED) {
+        return OUTCOME_BUSY;
+    }
+    return check_groups(check);
+}
+
+/* -- Rules 4d and 4e: one record. */
+
+/* Return true if a quorum has durably applied `dot`, as far as the reports show. */
+static bool is_on_quorum(const struct check *check, uint16_t partition, struct dot dot)
+{
+    const struct env *env = check->voter->env;
+    const struct vnode *vnode = &check->voter->layer->vnodes.partitions[partition];
+    const struct replica_list *list = &env->replicas[partition];
+    uint32_t holders = 1U << list->self;
+
+    for (unsigned i = 0; i < list->count; i++) {
+        holders |= (uint32_t)(vnode->report_valid[i] && dotset_has(&vnode->reports[i], dot)) << i;
+    }
+    return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), holders);
+}
+
+/* Return true if this replica can confirm an absence that the attempt only reads. A plain delete
+ * may be on one replica alone, and other readers then still find the value. So this replica must
+ * have the plain version that was read, and a different one that it holds must be on a quorum. A
+ * committed delete needs no such proof. */
+static bool confirms_absence(const struct check *check, const struct attempt_item *it,
+                             const struct object *object)
+{
+    uint16_t partition = check->header.groups[it->group].partition;
+    const struct dotset *applied = &check->voter->layer->vnodes.partitions[partition].vector;
+    struct rank held = rank_to_exceed(object);
+
+    if (rank_compare(held, it->read_rank) == 0) {
+        return true;
+    }
+    bool has_read = !rank_is_plain(it->read_rank) || dotset_has(applied, it->read_dot) ||
+                    MUTANT(txn_plain_read_not_held);
+    return has_read &&
+           (!rank_is_plain(held) || is_on_quorum(check, partition, rank_dot_in(held, object)) ||
+            MUTANT(txn_plain_expiry_is_absence));
+}
+
+/* Return true if this replica knows a later delete than the one that was read. The key is absent
+ * either way, but WATCH must notice that it was created and deleted in between. A delete does not
+ * count if it was old enough to be collected when the key was read through a quorum, because the
+ * reading replica may have forgotten it. */
+static bool has_later_delete(const struct check *check, const struct attempt_item *it,
+                             const struct object *object)
+{
+    struct txn_record record = {.key = it->key};
+
+    txn_absences_describe(check->voter->absences, object, &record);
+    bool is_known = record.stamp.timestamp < settling_collectable(it->latest_hlc);
+    return txn_record_has_later_delete(&record, &it->stamp) && !is_known &&
+           !MUTANT(txn_watch_ignored);
+}
+
+static bool shows_what_was_read(const struct check *check, const struct attempt_item *it,
+                                const struct object *object)
+{
+    struct env *env = check->voter->env;
+    bool by_own_time = it->was_live || MUTANT(txn_voter_time_for_absence);
+    struct txn_record record = txn_record_at(
+        env, it->key, object, by_own_time ? env->now.wall_ms : check->header.time_ms, &env->step);
+
+    if (it->stale_ms != 0 && it->stale_ms <= env->now.wall_ms && !check->part->ignores_fields) {
+        return false;
+    }
+    if (!txn_record_same(&record, &(struct txn_record){.live = it->was_live, .stamp = it->stamp})) {
+        return MUTANT(txn_stale_read_accepted);
+    }
+    return it->was_live || (!has_later_delete(check, it, object) &&
+                            (it->writes || confirms_absence(check, it, object)));
+}
+
+static bool names_dot(struct bytes dots, struct dot dot)
+{
+    for (size_t at = 0; at < dots.size; at += sizeof(dot)) {
+        if (dot_equal(txn_dot_at(dots, at), dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if the new version would replace all that the record holds. Otherwise the commit
+ * would succeed and stay hidden. Causal versions do not yield to rank, so the item must name
+ * them. */
+static bool supersedes(const struct attempt_item *it, const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version_is_sibling(version) && !names_dot(it->replaced, version->dot)) {
+            return false;
+        }
+    }
+    return rank_compare(rank_of(&it->version), rank_to_exceed(object)) > 0 ||
+           MUTANT(txn_low_rank_accepted);
+}
+
+/* -- The items of a part. */
+
+static void note_objection(struct check *check, enum outcome reason)
+{
+    if (check->no.reason == OUTCOME_DONE || check->no.reason == OUTCOME_CONFLICT) {
+        check->no.reason = reason;
+    }
+}
+
+static void note_stale(struct check *check, const struct attempt_item *it)
+{
+    if (check->stale == NULL) {
+        check->stale = ARENA_ARRAY(&check->voter->env->step, uint32_t, check->part->count);
+    }
+    check->stale[check->no.stale_count++] = it->index;
+    note_objection(check, OUTCOME_CONFLICT);
+}
+
+static void note_rival(struct check *check, const struct attempt_item *it,
+                       const struct lock_holder *rival)
+{
+    note_stale(check, it);
+    check->no.blocker = rival->coordinator;
+    check->meets_slow_commit |= locks_is_slow_commit(&check->voter->layer->locks, rival);
+    if (rival->is_blocked) {
+        check->no.blocking_partition = rival->blocking_partition;
+        note_objection(check, OUTCOME_BLOCKED);
+    }
+}
+
+/* The vote names as many jobs as fit a small message, so that one round ends all their repeats. */
+static void check_job(struct check *check, const struct attempt_item *it)
+{
+    struct arena *step = &check->voter->env->step;
+    const struct bytes *reply;
+
+    if (txn_receipts_admit(&check->voter->receipts, it, &reply)) {
+        return;
+    }
+    note_objection(check, OUTCOME_CONFLICT);
+    if (check->refused == NULL) {
+        check->refused = ARENA_ARRAY(step, struct message_refused_job, check->part->count);
+    }
+    if (!txn_is_bulk(check->receipts_size)) {
+        struct bytes receipt = reply != NULL ? arena_copy_bytes(step, *reply) : (struct bytes){0};
+        check->receipts_size += receipt.size;
+        check->refused[check->no.refused_count++] =
+            (struct message_refused_job){it->index, reply != NULL, receipt};
+    }
+}
+
+static void check_record(struct check *check, const struct attempt_item *it,
+                         const struct object *object, uint64_t sequence)
+{
+    struct vnode_layer *layer = check->voter->layer;
+
+    /* If this node's disk may have lost a record, what it holds confirms no read. */
+    if (it->reads &&
+        health_may_lack(&layer->health, check->header.groups[it->group].partition, object)) {
+        note_objection(check, OUTCOME_NO_QUORUM);
+    } else if ((it->reads && !shows_what_was_read(check, it, object)) ||
+               (it->writes && !supersedes(it, object)) ||
+               (it->version.payload_absent && attempt_item_find_value(it, object) == NULL)) {
+        note_stale(check, it);
+        /* The quorum that has read the key did not include this replica, but that of another key
+         * may need its vote. Every attempt would then fail until anti-entropy has run. */
+        if (it->latest_hlc != 0 && rank_compare(it->read_rank, rank_to_exceed(object)) > 0) {
+            check->voter->hooks.on_outdated(check->voter->hooks.context, it->key);
+        }
+    }
+    check->part->sequence =
+        MAX(check->part->sequence, store_read_sequence(&layer->store, it->key, sequence));
+}
+
+/* Start to read the records of the items that follow the current one in this turn. */
+static void prefetch(struct check *check)
+{
+    struct entry_part *part = check->part;
+
+    if (part->has_prefetched) {
+        return;
+    }
+    part->has_prefetched = true;
+    for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
+        struct attempt_item scratch;
+        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
+    }
+}
+
+/* Return false if the item has to wait. After the first objection nothing waits, and the other
+ * items are only checked so that the next attempt reads all that are stale. */
+static bool check_item(struct check *check, const struct attempt_item *it)
+{
+    struct txn_voter *voter = check->voter;
+    bool may_wait = check->no.reason == OUTCOME_DONE;
+    bool is_exclusive = it->is_exclusive && !check->entry->only_reads;
+    const struct lock_holder *rival =
+        locks_find_rival(&voter->layer->locks, &check->entry->holder, it->key,
+                         is_exclusive ? LOCK_WRITE : LOCK_SHARED, it->read_rank);
+    struct object object;
+    uint64_t sequence;
+
+    if (rival != NULL && may_wait && voter_awaits_decided(voter, check->part, it->key)) {
+        return false;
+    }
+    if (rival != NULL) {
+        note_rival(check, it, rival);
+    } else if (key_is_job(it->key)) {
+        check_job(check, it);
+    } else if (store_peek_for(&voter->layer->store, it->key, LOAD_METADATA, &object, &sequence)) {
+        check_record(check, it, &object, sequence);
+    } else if (may_wait) {
+        /* This record is requested last, so the others have usually arrived when the check goes on.
+         * The check would otherwise stop again at each of them. */
+        prefetch(check);
+        if (voter_load(voter, check->entry, it->key, LOAD_METADATA, &object, &sequence) ==
+            VOTER_LOAD_WAITING) {
+            return false;
+        }
+        note_objection(check, OUTCOME_UNREADABLE);
+    }
+    return true;
+}
+
+static void note_expiry(struct entry *entry, int64_t expiry_ms)
+{
+    if (expiry_ms != 0 && (entry->expiry_ms == 0 || expiry_ms < entry->expiry_ms)) {
+        entry->expiry_ms = expiry_ms;
+    }
+}
+
+/* Return false if the part has to wait. A turn ends at a fixed position and not after a count,
+ * because a record that the store has in memory arrives without any other event in between. */
+static bool check_items(struct check *check)
+{
+    struct entry_part *part = check->part;
+    bool takes_locks = !check->entry->only_reads || !part->is_last || part->rechecks;
+
+    while (part->checked < part->count) {
+        struct attempt_item scratch;
+        const struct attempt_item *it = entry_part_item(part, part->checked, &scratch);
+        if (!counts_in_group(check, &check->header.groups[it->group])) {
+            note_objection(check, OUTCOME_NO_QUORUM); /* That has changed during a wait. */
+            return true;
+        }
+        if (!check_item(check, it)) {
+            prefetch(check);
+            return false;
+        }
+        part->checked++;
+        if (check->no.reason != OUTCOME_DONE) {
+            continue;
+        }
+        if (takes_locks) {
+            entry_lock_item(&check->voter->entries, part, part->checked - 1, it);
+            note_expiry(check->entry, it->expiry_ms);
+            note_expiry(check->entry, it->stale_ms);
+        }
+        if (part->checked % VOTER_ITEMS_PER_TURN == 0 && part->checked < part->count) {
+            part->has_prefetched = false;
+            check->entry->news_ns = check->voter->env->now.ns;
+            voter_run_later(check->voter, check->entry);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Check the watched keys of an attempt that only reads (rule 16), including those of this part.
+ * Each key has been checked at another time. All held at one instant only if none has changed, been
+ * locked or expired since. */
+static void recheck(struct check *check)
+{
+    const struct entry *entry = check->entry;
+    int64_t now_ms = check->voter->env->now.wall_ms;
+
+    ASSERT(entry->only_reads);
+    if (entry->holder.is_broken && !MUTANT(txn_no_watch)) {
+        note_objection(check, OUTCOME_CONFLICT);
+    }
+    if (entry->expiry_ms != 0 && entry->expiry_ms <= now_ms && !check->part->ignores_fields) {
+        note_objection(check, OUTCOME_CONFLICT);
+    }
+    for (const struct lock *watch = entry->holder.first; watch != NULL; watch = watch->next_held) {
+        const struct lock_holder *rival = locks_find_rival(
+            &check->voter->layer->locks, &entry->holder, watch->key, LOCK_SHARED, watch->read);
+        if (rival != NULL) {
+            note_objection(check, OUTCOME_CONFLICT);
+            check->no.blocker = rival->coordinator;
+        }
+    }
+}
+
+/* -- The vote. */
+
+static struct entry_part *first_open_part(const struct entry *entry)
+{
+    struct entry_part *first = NULL;
+
+    for (struct list *link = entry->parts.prev; link != &entry->parts; link = link->prev) {
+        struct entry_part *part = CONTAINER_OF(link, struct entry_part, link);
+        if (part->vote != PART_OPEN) {
+            break;
+        }
+        first = part;
+    }
+    return first;
+}
+
+static void say_no(struct txn_voter *voter, struct entry *entry, struct entry_part *part,
+                   struct message_txn_vote no)
+{
+    ASSERT(part->vote == PART_OPEN);
+    if (part->has_begun) {
+        locks_drop(&voter->layer->locks, &entry->holder, part->earlier);
+    }
+    part->vote = PART_NO;
+    entry->has_no = true;
+    entry_check(entry);
+    send_no(voter, entry->id.coordinator, part->request, no);
+}
+
+/* Return a yes that names the last publications of the written keys. Without them, subscribers
+ * could get this attempt's messages before those of earlier writes (rule 2 of
+ * model/message_order_model.py). Neighbouring keys usually name the same one, which is listed
+ * once. */
+static struct message_txn_vote name_publications(struct txn_voter *voter,
+                                                 const struct entry_part *part)
+{
+    struct env *env = voter->env;
+    const struct recent_map *recent = &voter->publications;
+    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, part->count);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < part->written_count && !MUTANT(message_follows_nothing); i++) {
+        const struct attempt_item *it = &part->items[i].it;
+        ids[count] = recent_map_get(recent, hash_seeded(it->key, env->options.hash_seed));
+        count += ids[count] != 0 && (count == 0 || ids[count] != ids[count - 1]);
+    }
+    return (struct message_txn_vote){.follows = ids, .follows_count = count};
+}
+
+static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
+{
+    struct group_commit *commit = &voter->layer->commit;
+
+    ASSERT(part->vote == PART_OPEN);
+    ASSERT(part->checked == part->count);
+    ASSERT(!entry->has_no);
+    ASSERT(part->number == 0 || entry->has_yes || entry->only_reads);
+    part->vote = PART_YES;
+    if (!entry->only_reads && !entry->has_yes) {
+        entry->has_yes = true;
+        entry_log(&voter->entries, entry);
+    }
+    if (!entry->only_reads && part->count > 0) {
+        txn_log_put(&voter->entries.log, &part->slot);
+    }
+    /* The yes waits for the sync. After a crash this node would otherwise have lost the locks and
+     * versions of an attempt that has committed, or the records that it has compared. */
+    entry->sequence = MAX(entry->sequence, entry->only_reads || MUTANT(txn_yes_unsynced)
+                                               ? part->sequence
+                                               : group_commit_newest(commit));
+    entry_check(entry);
+    struct message_txn_vote yes = {.reason = OUTCOME_DONE};
+    if (entry->decoded.publication != 0) {
+        yes = name_publications(voter, part);
+    }
+    if (yes.follows_count == 0) {
+        voter_acknowledge(voter, entry->id.coordinator, part->request, entry->sequence);
+    } else {
+        voter_answer(
+            voter, entry->id.coordinator,
+            &(struct message){.type = MESSAGE_TXN_VOTE, .request = part->request, .txn_vote = yes},
+            entry->sequence);
+    }
+}
+
+/* Give the coordinator more time for the latest part, whose votes it is waiting for. */
+static void tell_coordinator(struct txn_voter *voter, struct entry *entry, enum transit_cause cause)
+{
+    const struct entry_part *latest = CONTAINER_OF(entry->parts.prev, struct entry_part, link);
+
+    entry->told_ns = voter->env->now.ns;
+    send_transit_notice(
+        voter->env, entry->id.coordinator,
+        (struct message_in_transit){.ids = &latest->request, .ids_count = 1, .cause = cause});
+}
+
+/* Record that further items have been checked. Only this voter knows of that until it votes, which
+ * can take seconds if the records are on a slow disk. */
+static void note_checked(struct txn_voter *voter, struct entry *entry)
+{
+    struct env *env = voter->env;
+
+    locks_note_progress(&voter->layer->locks, &entry->holder);
+    if (env->now.ns - entry->told_ns >= pending_transit_interval_ns(env)) {
+        tell_coordinator(voter, entry, TRANSIT_OWN_WORK);
+    }
+}
+
+/* Return false if the part has to wait. An answer to this node may free the entry.
+ *
+ * The attempt as a whole is checked before the first item, and again before the vote if the part
+ * has waited. That check walks all partitions, so it is not repeated after each loaded key. */
+static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
+{
+    struct check check = {.voter = voter, .entry = entry, .part = part, .header = entry->decoded};
+    bool has_waited = part->has_begun;
+    uint32_t checked_before = part->checked;
+
+    check.no = no_for(has_waited ? OUTCOME_DONE : check_attempt(&check));
+    if (!has_waited) {
+        part->has_begun = true;
+        part->earlier = entry->holder.first;
+    }
+    if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
+        if (part->checked > checked_before) {
+            note_checked(voter, entry);
+        }
+        return false;
+    }
+    if (check.no.reason == OUTCOME_DONE && part->rechecks &&
+        !(part->count > 0 && MUTANT(txn_one_check_takes_time))) {
+        recheck(&check);
+    }
+    enum outcome refusal = has_waited ? check_attempt(&check) : OUTCOME_DONE;
+    if (refusal != OUTCOME_DONE) {
+        check.no = no_for(refusal);
+    }
+    check.no.stale = check.stale;
+    check.no.refused = check.refused;
+    entry->news_ns = voter->env->now.ns;
+    locks_note_progress(&voter->layer->locks, &entry->holder);
+    /* The next attempt does not wait for a shared lock, and may get the same answer many times. */
+    if (check.meets_slow_commit) {
+        tell_coordinator(voter, entry, TRANSIT_LOCK);
+    }
+    if (check.no.reason == OUTCOME_DONE) {
+        say_yes(voter, entry, part);
+    } else {
+        say_no(voter, entry, part, check.no);
+    }
+    return true;
+}
+
+void vote_continue(struct txn_voter *voter, struct entry *entry)
+{
+    const struct attempt_id id = entry->id;
+    struct tracer *tracer = &voter->env->tracer;
+
+    for (struct entry_part *part;
+         entry != NULL && voter_may_run(entry) && (part = first_open_part(entry)) != NULL;) {
+        bool is_last = entry->only_reads && part->is_last;
+        uint64_t outer = part->span != 0 ? tracer_resume(tracer, part->span) : tracer->current;
+        part->span = 0;
+        bool has_voted = vote_on(voter, entry, part);
+        if (!has_voted) {
+            part->span = tracer_suspend(tracer, "wait to vote");
+        }
+        tracer_leave(tracer, outer);
+        entry = entry_find(&voter->entries, id);
+        if (entry != NULL && has_voted && entry->only_reads && (is_last || entry->has_no)) {
+            entry_free(&voter->entries, entry);
+            return;
+        }
+    }
+}
+
+/* The votes are closed when the second round or a recovery has begun, or the attempt has ended.
+ * Nobody waits for the open votes then, so no answer is sent. */
+void vote_close(struct txn_voter *voter, struct entry *entry)
+{
+    entry->has_no = true;
+    entry->is_waiting = entry->is_waiting && first_open_part(entry) == NULL;
+    for (struct entry_part *part; (part = first_open_part(entry)) != NULL;) {
+        if (part->has_begun) {
+            locks_drop(&voter->layer->locks, &entry->holder, part->earlier);
+        }
+        /* No later part is open any more, and none of them has begun. */
+        for (struct list *link = &part->link; link != &entry->parts; link = link->next) {
+            struct entry_part *later = CONTAINER_OF(link, struct entry_part, link);
+            later->vote = PART_NO;
+            (void)tracer_close(&voter->env->tracer, later->span, NULL);
+        }
+    }
+}
+
+/* -- The arrival of a part. */
+
+/* Return the entry to which the part belongs, or NULL if it cannot get a yes and is of no use. */
+static struct entry *entry_for(struct txn_voter *voter, const struct attempt_header *header,
+                               const struct message_txn_prepare *body)
+{
+    struct entries *entries = &voter->entries;
+    struct entry *entry = entry_find(entries, header->id);
+
+    if (entry != NULL) {
+        bool is_next = entry->parts_count == body->number && entry->outcome == TXN_UNDECIDED &&
+                       bytes_equal(entry->header, body->header);
+        entry->has_no |= !is_next;
+        return is_next ? entry : NULL;
+    }
+    if (body->number > 0) {
+        return NULL;
+    }
+    entry = entry_new(entries, header, body->header);
+    entry->has_no =
+        !header->only_reads && header->id.stamp <= entries->floors[header->id.coordinator];
+    return entry;
+}
+
+/* Claim the memory of a part. The coordinator's voter claims nothing, because the job on this node
+ * has already claimed the memory of what it writes. */
+static enum outcome claim_memory(const struct txn_voter *voter, struct entry *entry,
+                                 const struct entry_part *part)
+{
+    if (entry->id.coordinator == voter->env->options.self) {
+        return OUTCOME_DONE;
+    }
+    enum budget_answer answer =
+        budget_resize(&entry->claim, entry->claim.size + entry_part_size(part));
+    if (answer == BUDGET_GRANTED) {
+        return OUTCOME_DONE;
+    }
+    if (answer == BUDGET_BUSY) {
+        return OUTCOME_NO_MEMORY;
+    }
+    return OUTCOME_MEMORY_LIMIT;
+}
+
+/* Return false if a new version is ahead of the hybrid clock, which has seen the sender's. Only a
+ * faulty peer sends that, and the version would outrank later writes. */
+static bool has_plausible_ranks(const struct env *env, const struct entry_part *part)
+{
+    for (uint32_t i = 0; i < part->written_count; i++) {
+        if (part->items[i].it.version.timestamp > env->hlc) {
+            return false;
+        }
+    }
+    return true;
+}
+
+struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const struct message *message)
+{
+    struct env *env = voter->env;
+    const struct message_txn_prepare *body = &message->txn_prepare;
+    struct attempt_header header;
+
+    env_note_request(env);
+    if (!attempt_header_decode(body->header, env->options.partitions_count, &env->step, &header) ||
+        header.id.coordinator != from || message->request == 0 ||
+        (body->rechecks && !header.only_reads)) {
+        return NULL;
+    }
+    struct entry_part *part = entry_part_decode(&voter->entries, &header, body->items);
+    struct entry *entry =
+        part != NULL && has_plausible_ranks(env, part) ? entry_for(voter, &header, body) : NULL;
+    enum outcome refusal = entry != NULL ? claim_memory(voter, entry, part) : OUTCOME_NO_QUORUM;
+    if (refusal != OUTCOME_DONE) {
+        entry_part_free(part);
+        if (entry != NULL) {
+            entry->has_no = true;
+            entry_check(entry);
+        }
+        send_no(voter, from, message->request, no_for(refusal));
+        return NULL;
+    }
+    part->number = entry->parts_count++;
+    part->request = message->request;
+    part->sent_hlc = MIN(body->sent_hlc, env->hlc);
+    part->is_last = body->is_last;
+    part->rechecks = body->rechecks;
+    part->ignores_fields = body->ignores_fields;
+    entry_add_part(&voter->entries, entry, part);
+    entry->news_ns = entry->told_ns = env->now.ns;
+    entry->until_ns = env->now.ns + MIN(body->left_ms, (uint32_t)WATCH_MAX_MS) * NS_PER_MS;
+    return entry;
+}

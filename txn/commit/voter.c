@@ -1,0 +1,695 @@
+/* txn/commit/voter.c - the voter's messages and timers, and its part in a recovery. */
+#include "txn/commit/voter.h"
+
+#include "base/mutant.h"
+#include "base/time_units.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/record/message.h"
+#include "quorum/record/meta.h"
+#include "quorum/vnode/layer.h"
+#include "txn/commit/apply.h"
+#include "txn/commit/kept_value.h"
+#include "txn/commit/vote.h"
+#include "txn/commit/waiting.h"
+
+enum {
+    CHECK_MS = 50,
+    /* A voter that has waited so long for a dot issues its own. One round trip is normal. */
+    STALLED_MS = 250,
+    /* An applied entry waits so long for the notice that the attempt is done, and then collects the
+     * confirmations itself. The notice is slow, because it follows a deferred sync on every
+     * voter. */
+    UNCONFIRMED_MS = 2000,
+    /* The locks of an attempt count as blocked after this time if a partition lacks a quorum. Until
+     * then the coordinator may end the attempt without that partition. Replicas that are only
+     * silent may be paused, and are given longer. */
+    BLOCKED_AFTER_MS = 500,
+    BLOCKED_BY_SILENT_AFTER_MS = 5000,
+    STALLED_PER_CHECK = 256,
+    RUNS_PER_TURN = 64,
+};
+
+static void watch_entries(struct txn_voter *voter)
+{
+    timer_set_by(voter->env->background, &voter->check, voter->env->now.ns + CHECK_MS * NS_PER_MS);
+}
+
+/* Drop an entry whose locks nobody relies on: it has applied its outcome, or has logged no yes. */
+static void forget(struct txn_voter *voter, struct entry *entry)
+{
+    vote_close(voter, entry);
+    ASSERT(entry->only_reads || entry->holder.first == NULL);
+    entry_free(&voter->entries, entry);
+}
+
+/* -- Continuing with an entry. */
+
+/* Send the dots that this node has issued to the other voters of its partitions. */
+static void send_dots(struct txn_voter *voter, const struct attempt_header *header)
+{
+    struct env *env = voter->env;
+    uint8_t *shares = arena_alloc_zero(&env->step, header->voters_count);
+    unsigned self = (unsigned)attempt_voter_index(header, env->options.self);
+
+    ASSERT(self < header->voters_count); /* entry_part_decode admits items only for a voter. */
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_group *group = &header->groups[i];
+        if (!attempt_group_has(group, self)) {
+            continue;
+        }
+        for (unsigned j = 0; j < ARRAY_COUNT(group->sets); j++) {
+            for (unsigned k = 0; k < group->sets[j].count; k++) {
+                shares[group->sets[j].voters[k]] = true;
+            }
+        }
+    }
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        const struct attempt_voter *other = &header->voters[i];
+        if (shares[i] && i != self && other->is_asked &&
+            other->member < env->options.members_count) {
+            send_message(env, other->member,
+                         &(struct message){.type = MESSAGE_TXN_LEARN,
+                                           .txn_learn = {.coordinator = header->id.coordinator,
+                                                         .stamp = header->id.stamp,
+                                                         .dots = buf_bytes(&voter->dots)}});
+        }
+    }
+}
+
+static void run(struct txn_voter *voter, struct entry *entry)
+{
+    entry_check(entry);
+    if (entry->outcome == TXN_UNDECIDED) {
+        vote_continue(voter, entry);
+        return;
+    }
+    struct attempt_header header = {0};
+    /* apply_continue may free the entry, and send_dots needs the header after that. */
+    if (entry->unfinished_count > 0) {
+        header = attempt_header_copy(
+            &entry->decoded, arena_alloc(&voter->env->step, attempt_header_size(&entry->decoded)));
+    }
+    buf_clear(&voter->dots);
+    apply_continue(voter, entry);
+    if (voter->dots.size > 0 && header.groups_count > 0) {
+        send_dots(voter, &header);
+    }
+}
+
+static void on_work(void *context, struct timer *timer)
+{
+    struct txn_voter *voter = context;
+    struct list *last = voter->runnable.prev;
+
+    for (unsigned left = RUNS_PER_TURN; left > 0 && !list_empty(&voter->runnable); left--) {
+        struct list *first = voter->runnable.next;
+        list_remove(first);
+        run(voter, CONTAINER_OF(first, struct entry, runnable));
+        if (first == last) {
+            break; /* Entries that were queued meanwhile wait for the next turn. */
+        }
+    }
+    if (!list_empty(&voter->runnable)) {
+        timer_set(voter->env->timers, timer, voter->env->now.ns + 1);
+    }
+}
+
+/* Return false if too many answers wait for a sync, as when the disk hangs. Requests that this node
+ * need not answer are then dropped, or their answers would fill the memory. */
+static bool has_room_for_answer(const struct txn_voter *voter)
+{
+    return voter->layer->commit.waiters_count < 2 * (size_t)voter->env->config->requests_max;
+}
+
+/* -- Paxos (rules 8, 9, 13 and 14). */
+
+/* Return true if this node has lost its log since the attempt, or is a later member with the same
+ * index. It may have said yes or accepted a proposal, so an answer from its present log could make
+ * a recovery abort what has committed (rule 14). */
+static bool has_lost_log(const struct txn_voter *voter, const struct attempt_voter *named)
+{
+    const struct env *env = voter->env;
+
+    return (named->store_epoch < voter->log_epoch && !MUTANT(txn_lost_voter_votes)) ||
+           named->admitted != env->members[env->options.self].admitted;
+}
+
+/* Return true if this node has copied one of the partitions since the attempt began. The sources of
+ * that copy have waited for their locks and handed over their commits, so an attempt that this node
+ * does not know as committed will never commit (rule 13). `self` is its index among the voters, or
+ * -1. */
+static bool is_successor(const struct txn_voter *voter, const struct attempt_header *header,
+                         int self)
+{
+    const struct vnodes *vnodes = &voter->layer->vnodes;
+    bool is_lost = self >= 0 && has_lost_log(voter, &header->voters[self]);
+
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_group *group = &header->groups[i];
+        uint64_t copied_epoch = vnodes->handoffs[group->partition].copied_epoch;
+        if (copied_epoch > group->epoch ||
+            (copied_epoch == group->epoch && is_lost && attempt_group_has(group, (unsigned)self))) {
+            return !MUTANT(txn_successor_stays_silent);
+        }
+    }
+    return false;
+}
+
+/* Fill in the response to an INQUIRE or ACCEPT, and return the entry if this node is to act as an
+ * acceptor. */
+static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt_header *header,
+                                   struct bytes encoded, struct message_txn_promise *response)
+{
+    struct entry *entry = entry_find(&voter->entries, header->id);
+    int self = attempt_voter_index(header, voter->env->options.self);
+
+    if (entry != NULL && entry->outcome != TXN_UNDECIDED) {
+        response->outcome = entry->outcome;
+        return NULL;
+    }
+    if (is_successor(voter, header, self)) {
+        response->outcome = TXN_ABORT;
+        return NULL;
+    }
+    response->abstains = self < 0 || has_lost_log(voter, &header->voters[self]);
+    if (response->abstains || (entry != NULL && entry->only_reads)) {
+        return NULL;
+    }
+    if (entry == NULL) {
+        entry = entry_new(&voter->entries, header, encoded);
+    }
+    /* A recovery takes a missing vote for a no, and may abort. A later yes could complete a
+     * unanimous vote, on which the coordinator would commit. */
+    if (!MUTANT(txn_inquiry_leaves_vote_open)) {
+        vote_close(voter, entry);
+    }
+    entry->news_ns = voter->env->now.ns;
+    watch_entries(voter);
+    return entry;
+}
+
+/* Record a step toward the decision. Without a quorum of every partition, the rounds of a recovery
+ * repeat without end, and are no progress. */
+static void note_deciding(struct txn_voter *voter, struct entry *entry)
+{
+    for (unsigned i = 0; i < entry->decoded.groups_count; i++) {
+        if (!vnode_has_quorum(&voter->layer->vnodes, entry->decoded.groups[i].partition)) {
+            return;
+        }
+    }
+    if (!MUTANT(recovery_is_no_progress)) {
+        locks_note_progress(&voter->layer->locks, &entry->holder);
+    }
+}
+
+void txn_voter_note_deciding(struct txn_voter *voter, struct attempt_id id)
+{
+    struct entry *entry = entry_find(&voter->entries, id);
+
+    if (entry != NULL) {
+        note_deciding(voter, entry);
+    }
+}
+
+/* A proposer forgets its ballots in a crash, and could then propose both outcomes with one ballot.
+ * A ballot is therefore granted only once. The answer waits for the sync, or a restart of this node
+ * could break the promise. */
+static void on_inquire(struct txn_voter *voter, uint16_t from, const struct message *message,
+                       const struct attempt_header *header)
+{
+    const struct message_txn_inquire *body = &message->txn_inquire;
+    struct message response = {.type = MESSAGE_TXN_PROMISE, .request = message->request};
+    struct message_txn_promise *promise = &response.txn_promise;
+    struct entry *entry = find_acceptor(voter, header, body->header, promise);
+
+    promise->is_ahead = voter->env->newest_epoch > body->newest_epoch;
+    promise->wall_ms = wall_clock_reported_ms(voter->env);
+    if (entry != NULL) {
+        promise->is_granted = body->ballot > entry->promised;
+        entry->promised = MAX(entry->promised, body->ballot);
+        promise->promised = entry->promised;
+        promise->has_yes = entry->has_yes;
+        promise->accepted = entry->accepted;
+        promise->accepted_ballot = entry->accepted_ballot;
+        entry_log(&voter->entries, entry);
+        entry_check(entry);
+        note_deciding(voter, entry);
+    }
+    voter_answer(voter, from, &response,
+                 MUTANT(txn_promise_unsynced) ? 0 : group_commit_newest(&voter->layer->commit));
+}
+
+static void on_accept(struct txn_voter *voter, uint16_t from, const struct message *message,
+                      const struct attempt_header *header)
+{
+    const struct message_txn_accept *body = &message->txn_accept;
+    struct group_commit *commit = &voter->layer->commit;
+    struct message response = {.type = MESSAGE_TXN_PROMISE, .request = message->request};
+    struct entry *entry = find_acceptor(voter, header, body->header, &response.txn_promise);
+
+    /* A recovery with a higher ballot relies on this voter's answer, and may be proposing the
+     * opposite. Accepting a lower ballot now could get both outcomes chosen. */
+    if (entry == NULL || (body->ballot < entry->promised && !MUTANT(txn_promise_ignored))) {
+        response.txn_promise.promised = entry != NULL ? entry->promised : 0;
+        response.txn_promise.wall_ms = wall_clock_reported_ms(voter->env);
+        voter_answer(voter, from, &response, group_commit_newest(commit));
+        return;
+    }
+    ASSERT(entry->outcome == TXN_UNDECIDED);
+    ASSERT(body->ballot >= entry->accepted_ballot || MUTANT(txn_promise_ignored));
+    entry->promised = entry->accepted_ballot = body->ballot;
+    entry->accepted = body->proposal;
+    locks_note_progress(&voter->layer->locks, &entry->holder);
+    entry_log(&voter->entries, entry);
+    entry_check(entry);
+    voter_acknowledge(voter, from, message->request,
+                      MUTANT(txn_accept_unsynced) ? 0 : commit->sequence);
+}
+
+/* -- Outcomes (rules 10 and 11). */
+
+/* Handle a MESSAGE_TXN_LEARN. Return the entry if it has work to do. */
+static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct message *message)
+{
+    const struct message_txn_learn *body = &message->txn_learn;
+    const struct attempt_id id = {body->coordinator, body->stamp};
+    struct entry *entry = entry_find(&voter->entries, id);
+    struct group_commit *commit = &voter->layer->commit;
+
+    if ((entry == NULL || entry->is_applied) && from != voter->env->options.self &&
+        !has_room_for_answer(voter)) {
+        return NULL; /* The sender repeats the outcome. */
+    }
+    if (entry != NULL && !entry->only_reads) {
+        enum txn_verdict known = entry->outcome;
+        if (body->dots.size > 0) {
+            apply_take_dots(voter, entry, from, body->dots);
+        }
+        if (body->outcome != TXN_UNDECIDED) {
+            apply_learn(voter, entry, body->outcome, body->issuers, body->issuers_count);
+            /* Several nodes may announce the outcome. Only the last is answered, and the others
+             * send it again. */
+            entry->ack_member = from;
+            entry->ack_request = message->request;
+        }
+        if (entry->outcome == TXN_UNDECIDED) { /* The attempt is making progress elsewhere. */
+            locks_note_progress(&voter->layer->locks, &entry->holder);
+        }
+        ASSERT(known == TXN_UNDECIDED || entry->outcome == known);
+        return entry->outcome != TXN_UNDECIDED ? entry : NULL;
+    }
+    /* The outcome may have overtaken the PREPARE. The attempt can be done after this confirmation,
+     * so the floor must refuse that PREPARE, whose locks would find no outcome. */
+    if (body->outcome != TXN_UNDECIDED && message->request != 0) {
+        uint64_t *floor = &voter->entries.floors[id.coordinator];
+        bool defers = group_commit_defer(commit, true);
+        if (!MUTANT(txn_done_id_forgotten)) {
+            *floor = MAX(*floor, MIN(id.stamp, voter->env->hlc));
+        }
+        voter_acknowledge(voter, from, message->request, group_commit_newest(commit));
+        (void)group_commit_defer(commit, defers);
+    }
+    return NULL;
+}
+
+struct bytes txn_voter_learn_first(struct txn_voter *voter, const struct message *message)
+{
+    struct entry *entry = learn(voter, voter->env->options.self, message);
+
+    buf_clear(&voter->dots);
+    if (entry != NULL) {
+        apply_continue(voter, entry);
+    }
+    return buf_bytes(&voter->dots);
+}
+
+/* Drop the entries of attempts that are done. An entry that has said yes and has not applied its
+ * outcome stays, whatever a faulty peer says, because it may hold a committed write. */
+static void on_done(struct txn_voter *voter, struct bytes ids)
+{
+    for (struct reader in = reader_of(ids); reader_left(&in) > 0;) {
+        struct attempt_id id = attempt_id_decode(&in);
+        if (in.failed) {
+            return;
+        }
+        struct entry *entry = entry_find(&voter->entries, id);
+        if (entry != NULL && (entry->is_applied || !entry->has_yes)) {
+            forget(voter, entry);
+        }
+    }
+}
+
+static bool is_asked(const struct env *env, const struct attempt_header *header)
+{
+    int self = attempt_voter_index(header, env->options.self);
+
+    return self >= 0 && header->voters[self].is_asked;
+}
+
+void txn_voter_on_message(struct txn_voter *voter, uint16_t from, const struct message *message)
+{
+    struct env *env = voter->env;
+    struct entry *entry = NULL;
+    struct attempt_header header;
+
+    if (message->type == MESSAGE_TXN_PREPARE) {
+        entry = vote_on_prepare(voter, from, message);
+        watch_entries(voter);
+    } else if (message->type == MESSAGE_TXN_LEARN) {
+        entry = learn(voter, from, message);
+    } else if (message->type == MESSAGE_TXN_DONE) {
+        on_done(voter, message->txn_done.ids);
+    } else {
+        bool inquires = message->type == MESSAGE_TXN_INQUIRE;
+        if (attempt_header_decode(inquires ? message->txn_inquire.header
+                                           : message->txn_accept.header,
+                                  env->options.partitions_count, &env->step, &header) &&
+            !header.only_reads && message->request != 0 &&
+            (is_asked(env, &header) || has_room_for_answer(voter))) {
+            (inquires ? on_inquire : on_accept)(voter, from, message, &header);
+        }
+    }
+    if (entry != NULL) {
+        run(voter, entry);
+    }
+}
+
+/* -- Entries that stand still. */
+
+static bool has_silent_replica(const struct env *env, uint16_t partition)
+{
+    unsigned count;
+    const uint16_t *members = replicas_of(env, partition, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (env->members[members[i]].silent) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Tell the requests that meet the locks of an undecided entry whether waiting is futile. */
+static void note_blocked(struct txn_voter *voter, struct entry *entry)
+{
+    uint64_t age_ms = (voter->env->now.ns - entry->holder.since_ns) / NS_PER_MS;
+
+    ASSERT(entry->outcome == TXN_UNDECIDED);
+    entry->holder.is_blocked = false;
+    if (entry->holder.first == NULL || age_ms < BLOCKED_AFTER_MS) {
+        return;
+    }
+    const struct attempt_header header = entry->decoded;
+    for (unsigned i = 0; i < header.groups_count && !entry->holder.is_blocked; i++) {
+        uint16_t partition = entry->holder.blocking_partition = header.groups[i].partition;
+        entry->holder.is_blocked =
+            !vnode_has_quorum(&voter->layer->vnodes, partition) &&
+            (age_ms >= BLOCKED_BY_SILENT_AFTER_MS || !has_silent_replica(voter->env, partition));
+    }
+}
+
+static void await_done(struct txn_voter *voter, struct entry *entry)
+{
+    ASSERT(entry->is_applied);
+    entry->news_ns = voter->env->now.ns;
+    list_remove(&entry->checked);
+    list_push_back(&voter->entries.applied, &entry->checked);
+}
+
+/* Return false if a voter cannot confirm the outcome now, and has not left. */
+static bool can_be_done(const struct txn_voter *voter, const struct entry *entry)
+{
+    const struct env *env = voter->env;
+    const struct attempt_header header = entry->decoded;
+
+    for (const struct attempt_voter *named = header.voters;
+         named < header.voters + header.voters_count; named++) {
+        if (named->is_asked && named->member < env->options.members_count &&
+            !member_is_live(env, named->member) && !env->members[named->member].is_gone &&
+            env->members[named->member].admitted == named->admitted) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Very many entries can wait for a member that is down, so each check looks at only a few. */
+static void check_applied(struct txn_voter *voter)
+{
+    struct list *applied = &voter->entries.applied;
+
+    for (unsigned left = STALLED_PER_CHECK; left > 0 && !list_empty(applied); left--) {
+        struct entry *entry = CONTAINER_OF(applied->next, struct entry, checked);
+        if (voter->env->now.ns - entry->news_ns < UNCONFIRMED_MS * NS_PER_MS) {
+            return;
+        }
+        await_done(voter, entry);
+        if (can_be_done(voter, entry)) {
+            (void)voter->hooks.on_stalled(voter->hooks.context, &entry->decoded, entry->header,
+                                          entry->outcome);
+        }
+    }
+}
+
+/* Return true if the owner must have the attempt decided. */
+static bool check_entry(struct txn_voter *voter, struct entry *entry)
+{
+    struct env *env = voter->env;
+    uint64_t quiet_ms = (env->now.ns - entry->news_ns) / NS_PER_MS;
+    bool has_duties = entry->slot.segment != NULL;
+
+    if (entry->outcome != TXN_UNDECIDED && !entry->is_applied) {
+        if (quiet_ms >= STALLED_MS) {
+            apply_stop_waiting(voter, entry);
+            voter_run_later(voter, entry);
+        }
+        return false;
+    }
+    if (!has_duties) {
+        if (quiet_ms >= UNCONFIRMED_MS && env->now.ns >= entry->until_ns) {
+            forget(voter, entry);
+        }
+        return false;
+    }
+    if (entry->is_applied) {
+        await_done(voter, entry);
+        return false;
+    }
+    note_blocked(voter, entry);
+    return entry->is_recovered || entry->id.coordinator >= env->options.members_count ||
+           !member_is_live(env, entry->id.coordinator) ||
+           env->now.ns - entry->news_ns >= member_patience_ns(env, entry->id.coordinator);
+}
+
+static void on_check(void *context, struct timer *timer)
+{
+    struct txn_voter *voter = context;
+    struct env *env = voter->env;
+    unsigned left = STALLED_PER_CHECK;
+
+    (void)timer;
+    if (env->drain_ns == UINT64_MAX) {
+        check_applied(voter);
+    }
+    LIST_FOR_SAFE (link, after, &voter->entries.open) {
+        struct entry *entry = CONTAINER_OF(link, struct entry, checked);
+        if (check_entry(voter, entry) && left > 0 && env->drain_ns == UINT64_MAX) {
+            left -= voter->hooks.on_stalled(voter->hooks.context, &entry->decoded, entry->header,
+                                            entry->outcome);
+        }
+    }
+    if (!list_empty(&voter->entries.all)) {
+        watch_entries(voter);
+    }
+}
+
+/* -- Moves and rebuilds (rule 12). */
+
+static bool has_partition(const struct attempt_header *header, uint16_t partition)
+{
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        if (header->groups[i].partition == partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An entry that is not logged has neither said yes nor accepted anything, so no quorum relies on
+ * it. It is left out, because its outcome may be the wrong one of a recovery that ran after the
+ * attempt was done (rule 11). */
+struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partition)
+{
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    LIST_FOR (link, &voter->entries.all) {
+        const struct entry *entry = CONTAINER_OF(link, const struct entry, link);
+        if (entry->outcome != TXN_COMMIT || entry->slot.segment == NULL ||
+            MUTANT(txn_commits_not_handed_over)) {
+            continue;
+        }
+        const struct attempt_header header = entry->decoded;
+        if (has_partition(&header, partition)) {
+            buf_put_varint(&out, 1 + entry->header.size);
+            buf_put_u8(&out, TXN_LOG_ENTRY);
+            buf_put_bytes(&out, entry->header);
+        }
+    }
+    if (!MUTANT(txn_receipts_not_handed_over)) {
+        txn_receipts_hand_over(&voter->receipts, partition, &out);
+    }
+    struct bytes handed = arena_copy_bytes(&voter->env->step, buf_bytes(&out));
+    buf_release(&out);
+    return handed;
+}
+
+/* Record a commit that the source of a move has handed over, or this node would answer a recovery
+ * with abort (rule 13). The entry may exist already, with locks in another partition. */
+static bool take_over_commit(struct txn_voter *voter, struct bytes encoded)
+{
+    struct env *env = voter->env;
+    struct attempt_header header;
+
+    if (!attempt_header_decode(encoded, env->options.partitions_count, &env->step, &header) ||
+        header.only_reads) {
+        return false;
+    }
+    struct entry *entry = entry_find(&voter->entries, header.id);
+    if (entry == NULL) {
+        entry = entry_new(&voter->entries, &header, encoded);
+    }
+    if (entry->only_reads) {
+        return false;
+    }
+    if (entry->outcome == TXN_UNDECIDED) {
+        apply_learn(voter, entry, TXN_COMMIT, NULL, 0);
+        voter_run_later(voter, entry);
+    }
+    entry_log(&voter->entries, entry);
+    entry_check(entry);
+    watch_entries(voter);
+    return true;
+}
+
+bool txn_voter_take_over(struct txn_voter *voter, struct bytes handed)
+{
+    struct reader in = reader_of(handed);
+    bool is_valid = true;
+
+    while (is_valid && reader_left(&in) > 0) {
+        struct reader one = reader_of(reader_bytes(&in, reader_varint(&in)));
+        uint8_t kind = reader_u8(&one);
+        is_valid = !in.failed && !one.failed &&
+                   (kind == TXN_LOG_RECEIPT
+                        ? txn_receipts_take(&voter->receipts, &one, 0 /* logged_size */)
+                        : kind == TXN_LOG_ENTRY &&
+                              take_over_commit(voter, reader_bytes(&one, reader_left(&one))));
+    }
+    return is_valid;
+}
+
+/* -- Life cycle. */
+
+enum err txn_voter_recover_segment(struct txn_voter *voter, uint64_t number, struct bytes record)
+{
+    struct reader in = reader_of(record);
+    bool is_valid = txn_log_recover_segment(&voter->entries.log, number, record.size);
+
+    while (is_valid && reader_left(&in) > 0) {
+        size_t left = reader_left(&in);
+        struct reader slot = reader_of(reader_bytes(&in, reader_varint(&in)));
+        uint8_t kind = reader_u8(&slot);
+        size_t size = left - reader_left(&in);
+        is_valid =
+            !in.failed && !slot.failed &&
+            (kind == TXN_LOG_RECEIPT ? txn_receipts_take(&voter->receipts, &slot, size)
+                                     : entries_recover_slot(&voter->entries, kind, &slot, size));
+    }
+    return is_valid ? OK : ERR_MALFORMED;
+}
+
+enum err txn_voter_recover_log_epoch(struct txn_voter *voter, struct bytes record)
+{
+    if (record.size != sizeof(uint32_t)) {
+        return ERR_MALFORMED;
+    }
+    voter->log_epoch = be32_at(record.data);
+    return OK;
+}
+
+enum err txn_voter_end_recovery(struct txn_voter *voter)
+{
+    return entries_end_recovery(&voter->entries) ? OK : ERR_MALFORMED;
+}
+
+void txn_voter_serve(struct txn_voter *voter)
+{
+    struct env *env = voter->env;
+
+    txn_log_serve(&voter->entries.log);
+    txn_receipts_serve(&voter->receipts);
+    LIST_FOR (link, &voter->entries.all) {
+        struct entry *entry = CONTAINER_OF(link, struct entry, link);
+        entry->is_recovered = true;
+        entry->news_ns = entry->holder.since_ns = env->now.ns;
+        if (entry->outcome != TXN_UNDECIDED && !entry->is_applied) {
+            apply_stop_waiting(voter, entry);
+            voter_run_later(voter, entry);
+        }
+        timer_set(env->background, &voter->check, env->now.ns);
+    }
+}
+
+void txn_voter_on_log_loss(struct txn_voter *voter, uint32_t epoch)
+{
+    uint8_t value[sizeof(uint32_t)];
+
+    while (!list_empty(&voter->entries.all)) {
+        struct entry *entry = CONTAINER_OF(voter->entries.all.next, struct entry, link);
+        vote_close(voter, entry);
+        entry_free(&voter->entries, entry);
+    }
+    ASSERT(list_empty(&voter->runnable));
+    txn_receipts_clear(&voter->receipts);
+    txn_log_clear(&voter->entries.log);
+    voter->log_epoch = epoch;
+    be32_set(value, epoch);
+    group_commit_set_meta(&voter->layer->commit, BYTES_LITERAL(QUORUM_VOTE_EPOCH_RECORD),
+                          (struct bytes){value, sizeof(value)});
+}
+
+void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_absences *absences,
+                    struct vnode_layer *layer, struct txn_voter_hooks hooks)
+{
+    *voter = (struct txn_voter){
+        .env = layer->env,
+        .layer = layer,
+        .fence = fence,
+        .absences = absences,
+        .hooks = hooks,
+        .run = run,
+        .work = {.fire = on_work, .context = voter},
+        .check = {.fire = on_check, .context = voter, .rank = TIMER_RANK_RECOVERY}};
+    entries_init(&voter->entries, layer);
+    kept_values_observe(&voter->entries);
+    txn_receipts_init(&voter->receipts, &layer->vnodes, &voter->entries.log);
+    recent_map_init(&voter->publications, PUBLICATIONS_RECENT);
+    list_init(&voter->runnable);
+    buf_init(&voter->dots, SIZE_MAX);
+}
+
+void txn_voter_release(struct txn_voter *voter)
+{
+    recent_map_release(&voter->publications);
+    txn_receipts_release(&voter->receipts);
+    entries_release(&voter->entries);
+    buf_release(&voter->dots);
+}
+
+void txn_voter_age_publications(struct txn_voter *voter)
+{
+    recent_map_age(&voter->publications);
+}

@@ -1,0 +1,36 @@
+/* txn/commit/waiting.h - how the files of the voter wait and answer. Only they use this header. */
+#pragma once
+
+#include "quorum/vnode/store.h"
+#include "txn/commit/voter.h"
+
+/* The voter checks so many items of an entry before it lets other events pass. That
+ * takes a millisecond or two. The locks hide from other requests how far the entry has come. */
+enum { VOTER_ITEMS_PER_TURN = 256 };
+
+/* Have the voter continue with an entry on its next turn. */
+void voter_run_later(struct txn_voter *voter, struct entry *entry);
+/* Return false if the entry waits for a record, for a lock or for the voter's next turn. */
+bool voter_may_run(const struct entry *entry);
+
+enum voter_load {
+    VOTER_LOADED,
+    VOTER_LOAD_WAITING,   /* The voter continues with the entry when the record has been read. */
+    VOTER_LOAD_UNREADABLE /* The record is quarantined, or the entry's last disk read has failed. */
+};
+
+/* Load the record of `key` for an entry, like store_load. */
+enum voter_load voter_load(struct txn_voter *voter, struct entry *entry, struct bytes key,
+                           enum load_need need, struct object *object, uint64_t *sequence);
+/* Start to read the record of `key` if it is not cached, without waiting for it. */
+void voter_prefetch(struct txn_voter *voter, struct bytes key);
+/* Return true if `key` is locked for an attempt whose outcome is being applied. The voter then
+ * continues with the entry of `part` when that lock is gone. */
+bool voter_awaits_decided(struct txn_voter *voter, const struct entry_part *part, struct bytes key);
+
+/* Send the response to a request of `member`, which may be this node, once the batch `sequence` is
+ * durable. The message is borrowed. */
+void voter_answer(struct txn_voter *voter, uint16_t member, const struct message *message,
+                  uint64_t sequence);
+/* As voter_answer, with a plain acknowledgement of the request `id`. */
+void voter_acknowledge(struct txn_voter *voter, uint16_t member, uint64_t id, uint64_t sequence);
